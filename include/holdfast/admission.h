@@ -53,9 +53,9 @@ bool admission_requires_auth(const struct admission *admission);
  * header, or NULL.  `certificate` is the common name of a verified client certificate, or NULL, and
  * is used only if there is no header.
  *
- * The header must hold a token from --root-token-file, or something that looks like a token issued
- * by the cluster.  Otherwise the function returns false, with a message in `why`.  Whether the
- * cluster has really issued the token is checked later, by the node. */
+ * If there is a header, it must hold a token from --root-token-file, or something that looks like a
+ * token issued by the cluster.  For any other header the function returns false, with a message in
+ * `why`.  Whether the cluster has really issued the token is checked later, by the node. */
 bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out,
                         char *why);
@@ -87,23 +87,23 @@ enum { SEALED_TOKEN_MAX = 292 }; /* The maximum size of an encrypted token, in b
 /* Encrypts the token in the Authorization header `authorization`, for use in a cookie.  Returns
  * a blob that the caller owns, or NULL if memory is exhausted.
  *
- * `credential` must be the result of admission_identify for that header.  If the cluster issued
- * the token, the node must also have verified `credential`, because that fills in the salt for
- * the encryption key. */
+ * `credential` must be the result of admission_identify for that header.  Unless the token is from
+ * --root-token-file, `credential` must also have passed through the node's check_permissions
+ * (access.c).  That check sets `credential->salt`, which the encryption needs. */
 struct blob *admission_seal(const char *authorization, const struct credential *credential);
 /* Like admission_identify, but takes an encrypted token from a cookie.  Returns false if `sealed`
  * is invalid.
  *
- * A root token is decrypted at once.  Any other token can only be decrypted later, by
- * admission_unseal, because that needs data from the node's state.  Until then, *out keeps a
- * pointer to `sealed` and matches no identity. */
+ * A token from --root-token-file is decrypted at once.  Any other token can only be decrypted
+ * later, by admission_unseal, because that needs data from the node's state.  Until then, *out
+ * keeps a pointer to `sealed`, and does not authenticate the client. */
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out);
-/* Decrypts the cookie `credential->sealed`, and fills in `credential` from its contents.
+/* Decrypts the cookie `credential->sealed`, and fills in `credential` from the token inside.
  * Changes nothing if decrypting fails, or if the cookie holds an expired login token.
  *
- * `stored` is the cluster's record of the identity `credential->id`.  The decryption key is
- * derived from `stored->digest` and `stored->salt`. */
+ * `stored` is the cluster's record of the identity `credential->id`, an id that the cookie carries
+ * unencrypted.  The decryption key is derived from `stored->digest` and `stored->salt`. */
 void admission_unseal(struct admission *admission, struct credential *credential,
                       const struct auth_token *stored, uint64_t wall_ms);
 
@@ -133,9 +133,10 @@ uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_
  * requests may have to wait as a result. */
 void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
                       uint64_t now_ms);
-/* Checks the byte rate limits again for a request that has already been admitted.  The check
- * ignores `counted_bytes`, the bytes that were already counted for this same request.  Returns 0 if
- * the request may proceed, and otherwise the milliseconds to wait. */
+/* Checks the byte rate limits again for a request that has already been admitted.  `counted_bytes`
+ * were counted for this same request earlier.  They are subtracted from the usage, so that the
+ * request does not wait because of its own bytes.  Returns 0 if the request may proceed, and
+ * otherwise the milliseconds to wait. */
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key,
                                  size_t counted_bytes, uint64_t now_ms);
 bool admission_limits_bytes(const struct admission *admission);
@@ -143,15 +144,13 @@ bool admission_limits_bytes(const struct admission *admission);
  * or for each client.  If none is, the caller may skip admission_admit and admission_charge. */
 bool admission_has_limits(const struct admission *admission);
 
-/* The next three functions slow down the guessing of tokens, by counting failed authentications for
- * each address.  After too many failures in a short time, the address is locked out.  A wrong token
- * from that address then gets a response that asks the client to wait, instead of saying that the
- * token is wrong.  admission_lockout_ms returns the remaining time of the lockout, or 0.
- *
- * admission_has_failures is a cheap check to make first.  If it returns false, no address is locked
- * out. */
+/* Returns false if certainly no address is locked out for failed authentications.  This is a cheap
+ * check to make before admission_lockout_ms. */
 bool admission_has_failures(const struct admission *admission, uint64_t now_ms);
+/* Counts a failed authentication.  Too many failures in a short time lock the address out. */
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms);
+/* Returns the remaining time of the address's lockout, or 0 if it has none.  During a lockout, the
+ * caller answers a wrong token by asking the client to wait, but still accepts a valid token. */
 uint64_t admission_lockout_ms(struct admission *admission, const char *address, uint64_t now_ms);
 
 /* Returns the key under which failed password logins are counted.  The key depends on both the
@@ -159,8 +158,9 @@ uint64_t admission_lockout_ms(struct admission *admission, const char *address, 
  * on its machine. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name);
-/* Returns a hash that identifies one login attempt: this password, for this user, from this
- * address.  The hash changes when the user gets a new password.
+/* Returns a hash that identifies one login attempt (a "guess"): this password, for this user, from
+ * this address.  The hash also covers the user's stored digest, so it changes when the user gets a
+ * new password.
  *
  * If admission_guess_has_failed returns true for the hash, the same attempt has already failed.
  * The caller can then refuse the login without the slow password hashing.  It need not count
@@ -194,8 +194,9 @@ bool admission_try_audit_long(struct admission *admission, struct slice line);
  * admission_count_omitted. */
 bool admission_may_audit(struct admission *admission, uint64_t client_key, uint64_t now_ms);
 void admission_count_omitted(struct admission *admission);
-/* Returns how many refused requests were left out of the audit log since the last nonzero result.
- * The result is nonzero at most once a second, which limits how often the caller reports it. */
+/* Returns the number of audit lines that were omitted (admission_count_omitted), and resets the
+ * count.  For one second after returning a nonzero count, the function returns 0 and keeps
+ * counting.  So the caller reports omissions at most once a second. */
 uint64_t admission_take_omitted(struct admission *admission, uint64_t now_ms);
 
 #endif

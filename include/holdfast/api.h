@@ -31,9 +31,9 @@ struct reloaded {
      * refused. */
     char refused[1600];
 };
-/* An api_reload_fn reloads the configuration, on the node's thread.  If it fails, it changes
- * nothing, writes the reason to `why` (API_WHY_MAX bytes) and returns false. */
 enum { API_WHY_MAX = 768 };
+/* Reloads the configuration, on the node's thread.  If it fails, it changes nothing, writes the
+ * reason to `why` (API_WHY_MAX bytes) and returns false. */
 typedef bool api_reload_fn(void *arg, struct reloaded *out, char *why);
 
 struct api_config {
@@ -115,9 +115,9 @@ uint16_t api_port(const struct api *api);
 void api_stop(struct api *api);
 /* Returns true if all requests are answered and all responses have been sent. */
 bool api_idle(struct api *api);
-/* Stops the HTTP threads and ends the streaming responses.  Requests that are still on their way
- * from those threads to the node are not dropped, but submitted to the node.  Call this after
- * the event loop has stopped, and before freeing the node and its stores. */
+/* Stops the HTTP threads and ends the streaming responses.  Then submits to the node any requests
+ * that those threads left queued; node_free or api_free completes them later.  Call this after the
+ * event loop has stopped, and before freeing the node and its stores. */
 void api_detach(struct api *api);
 /* Frees the API server, and does nothing if `api` is NULL.  Requests that are still open fail with
  * the error "shutting_down"; open writes also report that their outcome is unknown.

@@ -2,8 +2,8 @@
  *
  * A credential is what a request presents: a token, a client certificate, or nothing.
  * src/admission extracts it from the request.  The node then looks up the identity that the
- * credential proves, among the tokens in the replicated state.  An identity has roles, and a role
- * has permissions on keys or on administrative areas.  A write is checked when its log entry is
+ * credential proves, in the replicated state.  An identity has roles, and a role has permissions on
+ * keys or on areas of administration, such as backups.  A write is checked when its log entry is
  * applied, so that all nodes reach the same decision.
  *
  * The functions here are pure: they do no I/O and read no clock. */
@@ -18,7 +18,8 @@
 
 enum credential_kind {
     /* The node runs without --auth, so the request's credential was not read.  Such a request may
-     * do everything, unless authentication has been enabled through etcd's API. */
+     * do everything.  But if a client has enabled authentication through etcd's API, the node
+     * treats the request as anonymous. */
     CREDENTIAL_UNCHECKED = 0,
     CREDENTIAL_NONE, /* The request presented neither a token nor a client certificate. */
     /* The request presented a token from this node's --root-token-file, which allows everything.
@@ -40,14 +41,14 @@ enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
 
 struct credential {
     enum credential_kind kind;
-    /* A user's password has a version number.  When the node checks this credential, it stores the
-     * current version here.  A write fails if the version has changed by the time that the write is
-     * applied. */
+    /* The generation of the user's password, which grows with each new password.  The node sets it
+     * when it checks this credential.  A write with this credential fails if the generation has
+     * changed by the time that the write is applied. */
     uint32_t generation;
-    /* True if the node has already verified `digest` during this API call.  Later checks in the
-     * same call then still look up the token by its `id`, but do not compare `digest` again.
-     * This lets a long call, such as a watch, survive a change of the user's password, which
-     * changes the stored digest. */
+    /* True if the node has already verified `digest`, the hash of the client's secret, during this
+     * API call.  Later checks in the same call still look up the identity by its `id`, but do not
+     * compare `digest` again.  So a long call, such as a watch, survives a change of the user's
+     * password. */
     bool is_confirmed;
     struct {
         /* A hash of the login token, which a user gets in exchange for a password.  0 if the
@@ -57,13 +58,13 @@ struct credential {
     } login;
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* The salt for deriving the key that encrypts a browser's cookie (admission_seal).  The node
-     * sets it when it verifies the credential. */
+    /* The salt stored in the token's record.  The node copies it here when it verifies the
+     * credential.  admission_seal needs the salt to encrypt the token for a browser's cookie. */
     unsigned char salt[AUTH_SALT_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
-    /* The encrypted token from a browser's cookie.  NULL if the request does not use a cookie,
-     * or once the node has decrypted the token (node_host.unseal).  Before the decryption, the
-     * token's `id` is known, but its `digest` is not.  The request owns the blob. */
+    /* The encrypted token from a browser's cookie, borrowed from the request.  NULL if there is no
+     * cookie, or once the node has decrypted the token.  Until the decryption, this credential's
+     * `id` is valid, but its `digest` is not. */
     const struct blob *sealed;
     /* A hash of the cookie that `sealed` came from, or 0 if the request has no such cookie.
      * admission.c remembers verified cookies by this hash.  Unlike `sealed`, the hash stays set
@@ -157,9 +158,9 @@ struct auth_token {
     struct slice roles[TOKEN_ROLES_MAX];
 };
 
-/* The name of the built-in role that has all permissions and always exists.  Clients of etcd's API
- * may still create a role and a user with this name, as etcd requires.  The permissions of that
- * stored role are ignored. */
+/* The name of the built-in role that has all permissions and always exists.  etcd makes its clients
+ * create a role and a user with this name, so Holdfast lets them do that too.  If a client creates
+ * the role, the permissions that it gives the role are ignored. */
 #define AUTH_ROOT "root"
 const struct auth_role *auth_root_role(void);
 
@@ -176,8 +177,8 @@ bool auth_permission_valid(const struct auth_permission *permission);
 bool auth_role_valid(const struct auth_role *role);
 bool auth_token_valid(const struct auth_token *token);
 
-/* Returns the mask for the area `name`, which is "members", "backup", "auth", "operate" or "all".
- * Returns 0 for any other name. */
+/* Returns the bits of enum auth_area for `name`, which is "members", "backup", "auth", "operate" or
+ * "all".  Returns 0 for any other name. */
 uint32_t auth_area_of(struct slice name);
 /* Returns the name of the administrative area whose bit is set in `area`, such as "backup".
  * Returns "all" for AREA_ALL, and NULL for any other mask that does not have exactly one area. */

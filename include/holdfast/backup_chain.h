@@ -45,9 +45,9 @@ struct chain_extent {
     uint64_t begin_ms, end_ms;
     /* The last revision that can be restored from this chain, and its time. */
     struct moment latest;
-    /* The highest revision that the cluster is known to have reached, and its time.  Each block
-     * records the cluster's revision when the block was made.  Saving can lag behind the
-     * cluster, so this revision may be too new to restore. */
+    /* The highest revision that the cluster is known to have reached, and its time.  It may be too
+     * new to restore from this chain: each block records the revision of the node that sent it, and
+     * that node may have applied more entries than fit into the block. */
     struct moment newest;
     uint64_t cluster_version; /* The cluster version when the chain began. */
 
@@ -74,9 +74,9 @@ typedef bool chain_block_fn(void *arg, const struct entry_block *block);
  * `backup->is_readable` must be true.  Another process may append entries during the call. */
 void chain_read(const char *folder, const struct stored_backup *backup, chain_block_fn *fn,
                 void *arg, struct chain_extent *out);
-/* Returns the revision that the cluster had reached when log entries were last saved for the
- * backup `name`, or 0 if no intact block of entries exists.  Unlike chain_read, it reads only
- * the newest files of entries. */
+/* Each saved block of log entries records the cluster's revision at that time.  Returns the last
+ * such revision for the backup `name`, or 0 if it has no intact block.  Unlike chain_read, this
+ * function reads only the newest files. */
 uint64_t chain_last_revision(const char *folder, const char *name);
 
 /* ---- writing.  Functions that return an int return 0 on success, or an errno value. */

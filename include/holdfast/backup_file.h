@@ -17,8 +17,8 @@ enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 /* Says how far a backup's data has advanced.  `holdfast backup --keep` compares two positions to
  * see whether a new backup makes an old one obsolete. */
 struct backup_position {
-    /* An id that tells apart two stores with the same revision numbers.  A cluster that starts
-     * again without data repeats the revision numbers, but gets a new `timeline`. */
+    /* Identifies the history that `revision` belongs to.  A cluster that is rebuilt from scratch
+     * repeats the revision numbers, but gets a new `timeline`. */
     uint64_t timeline;
     uint64_t revision;
     uint64_t time_ms; /* The wall-clock time at which `revision` was written. */
@@ -56,9 +56,11 @@ void backup_file_close(struct backup_file *backup);
 /* Prints backup->message to standard error, and returns the program's exit status for `err`. */
 int backup_file_fail(const struct backup_file *backup, enum err err);
 
-/* Checks that a cluster could be restored from a backup with this last log index and term.  A node
- * announces both before it sends a backup, so a useless download can be refused early.  Returns
- * NULL if they are valid, and otherwise a text that describes the fault. */
+/* Checks that a cluster could be restored from a backup with this last log index and term.  Returns
+ * NULL if so, and a text that describes the fault if either number is 0 or impossibly large.
+ *
+ * A node announces the two numbers before it sends a backup, so a useless download can be refused
+ * early. */
 const char *backup_file_check_index(uint64_t index, uint64_t term);
 
 /* Reads the backup's revision, log index and cluster id from the beginning of the file.  Does not

@@ -58,8 +58,8 @@ void backup_folder_entries_path(const char *folder, const char *name, char out[S
 /* Creates the directory <folder>/<name>.log for log entries, and marks it as unfinished.  Call
  * this before downloading the backup file `name`.
  *
- * A crash during the download leaves the directory without its backup file.  The mark tells
- * backup_folder_list that the file was never complete, and so has not been lost. */
+ * A crash during the download leaves the directory without its backup file.  Without the mark,
+ * backup_folder_list would take that for a finished backup whose file has been lost. */
 int backup_folder_create_entries(const char *folder, const char *name);
 /* Removes the "unfinished" mark that backup_folder_create_entries has set. */
 int backup_folder_confirm_entries(const char *folder, const char *name);

@@ -6,9 +6,11 @@
  *
  * *Rolling back* starts from a later backup, and undoes changes using the history inside that
  * backup.  The history covers only keys, so leases, roles and tokens stay as they are in the later
- * backup.  Rolling back is used for a single file, and for a moment that replaying cannot reach.
+ * backup.  Rolling back is used if only a single backup file is given, and for a moment that
+ * replaying cannot reach.
  *
- * After an error, file.message says what is wrong, and backup_file_fail prints that message. */
+ * After an error, backup_source.file.message says what is wrong, and backup_file_fail prints that
+ * message. */
 #ifndef HOLDFAST_BACKUP_SOURCE_H
 #define HOLDFAST_BACKUP_SOURCE_H
 
@@ -28,8 +30,8 @@ struct backup_source {
     /* The revision of the requested state.  If `replays` is true, the revision is known only after
      * backup_source_replay. */
     uint64_t revision;
-    /* The highest revision that is recorded anywhere in the source, and its time.  A restored
-     * cluster must continue above that revision. */
+    /* The highest revision that is recorded anywhere in the source, and when it was written.  A
+     * restored cluster must give its new writes higher revisions. */
     struct moment newest;
     /* True if log entries must be applied to `file` to get the requested state
      * (backup_source_replay). */
@@ -44,13 +46,13 @@ struct backup_source {
     char path[SUMS_PATH_MAX];
 };
 
-/* Prepares to reconstruct the state at the moment `at`, by choosing and verifying backup files.
+/* Chooses and verifies the backup files that are needed to reconstruct a past state.
  *
  * `path` is a backup file or a folder of backups, and must stay valid while *out is in use.
  *
- * `at` is a revision or a time, as the user typed it, or NULL for the newest moment.  A cluster
- * that is rebuilt from scratch reuses revision numbers.  If a folder has backups from before and
- * after such a rebuild, a revision is looked up only in those from after it.
+ * The argument `at` selects the state.  It is a revision or a time, as the user typed it, or NULL
+ * for the newest state.  A revision is ambiguous if the cluster once lost its data and started
+ * again empty.  Only the backups made after that new start are then searched for the revision.
  *
  * Returns the errors of backup_file_open, or ERR_BAD_REQUEST if the backups do not cover `at`. */
 MUST_CHECK enum err backup_source_open(const char *path, const char *at, struct backup_source *out);
@@ -62,30 +64,31 @@ MUST_CHECK enum err backup_source_refuse_time(struct backup_source *source);
 void backup_source_close(struct backup_source *source);
 
 /* Brings `state` to the point in time that was passed to backup_source_open, by applying the
- * backup's log entries.  `state` must be a copy of source->file.  Checks the result against the
- * digest that the cluster had, and then flushes `state`.
+ * backup's log entries.  The caller must have loaded the data of source->file into `state`.  Checks
+ * the result against the digests of the cluster's state that were saved with the entries, and then
+ * flushes `state`.
  *
  * Sets *out to a new state machine, even after an error.  The caller must close `state` first, and
  * then free that state machine. */
 MUST_CHECK enum err backup_source_replay(struct backup_source *source, struct state_store *state,
                                          struct statemachine **out);
 
-/* backup_source_read lets `fn` read the backed-up data.  It calls `fn` with a state machine and the
- * revision at which to read it (source->revision), and fails if `fn` fails.
+typedef enum err backup_read_fn(void *arg, struct statemachine *sm, uint64_t revision);
+/* Lets `fn` read the backed-up data.  `fn` gets a state machine, and must read the keys as of
+ * `revision` (source->revision).  Fails if `fn` fails.
  *
  * If source->replays is set, the function first replays log entries onto a temporary copy of the
  * backup.  That copy needs space in $TMPDIR, or in /var/tmp if $TMPDIR is not set. */
-typedef enum err backup_read_fn(void *arg, struct statemachine *sm, uint64_t revision);
 MUST_CHECK enum err backup_source_read(struct backup_source *source, backup_read_fn *fn, void *arg);
 
 /* Lists the backups in `folder`, newest first.  Returns 0 or an errno value.
  *
- * The order is by the time in the file name.  A wrong clock can falsify that time, so adjacent
- * backups are reordered by revision if their revisions are comparable.  They are not comparable
- * if the cluster was rebuilt from scratch in between (their `timeline` ids differ). */
+ * The backups are first sorted by the time in their file names.  A wrong clock can falsify that
+ * time, so each run of readable backups with the same `timeline` id is then sorted by revision.
+ * The id changes when a cluster is rebuilt from scratch, and so reuses revision numbers. */
 int backup_source_list(const char *folder, struct stored_backup **out, size_t *n);
-/* Returns the `timeline` (the id of the history of revisions) of the newest readable backup, or
- * 0 if no backup is readable.  `backups` must come from backup_source_list. */
+/* Returns the `timeline` id of the newest readable backup, or 0 if no backup is readable.  The id
+ * changes when a cluster is rebuilt from scratch.  `backups` must come from backup_source_list. */
 uint64_t backup_source_timeline(const struct stored_backup *backups, size_t n);
 
 #endif

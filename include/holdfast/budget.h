@@ -9,16 +9,16 @@
  *
  *         A asks for 100   granted
  *         A asks for 1     refused
- *         B asks for 30    granted from the overdraft; A must release 30
+ *         B asks for 30    granted from the overdraft; A must release 30, and keeps 70
  *         B asks for 30    refused, because 60 is more than half of A's 70
  *
  * This rule applies separately to two pools of clients.  Authenticated clients may use the whole
  * limit.  Anonymous clients share what is left, but get at least an eighth of the limit.  See
  * docs/internals/FAIRNESS.md.
  *
- * A budget only counts.  Refusing requests and evicting clients is up to the caller.  All functions
- * are thread-safe and deterministic.  A budget owns no memory while no client holds anything, so it
- * needs no destructor. */
+ * A budget only counts and advises.  The caller does the actual refusing and evicting.  All
+ * functions are thread-safe and deterministic.  A budget owns no memory while no client holds
+ * anything, so it needs no destructor. */
 #ifndef HOLDFAST_BUDGET_H
 #define HOLDFAST_BUDGET_H
 
@@ -30,12 +30,12 @@
 /* The caller identifies each client by an arbitrary 64-bit number.  This bit is set in the number
  * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_AUTHENTICATED_BIT (UINT64_C(1) << 63)
-/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  A budget
- * may grant up to 3/2 of its limit (docs/internals/FAIRNESS.md).
+/* Returns the limit to pass to budget_init so that the total use normally stays within `ceiling`.
+ * To keep small clients from starving, a budget grants up to 3/2 of its limit
+ * (docs/internals/FAIRNESS.md).
  *
- * There is one exception.  Anonymous clients may have taken much of the budget before the
- * authenticated clients arrived.  The total can then exceed `ceiling` until the caller evicts
- * anonymous clients. */
+ * The total can still exceed `ceiling`, because a grant to an authenticated client ignores what
+ * anonymous clients hold.  The excess lasts until the caller evicts anonymous clients. */
 #define BUDGET_LIMIT_FOR(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
@@ -44,12 +44,12 @@ struct budget {
     RB_HEAD(budget_clients, budget_holder) clients;
     struct budget_pool {
         uint64_t used;
-        /* True if the largest client must release resources for a small one.  Set when a small
-         * client asks for more than is left in the pool.  Cleared when the pool is within its
-         * limit again.
+        /* True if the caller should evict from the client that holds the most in this pool
+         * (budget_victim), to make room for smaller clients.
          *
-         * A client is small if its holdings plus its request are at most half of the largest
-         * client's holdings. */
+         * Set when a client asks for more than is left, and with that amount would still hold at
+         * most half as much as the largest client.  Cleared when the pool is within its limit
+         * again. */
         bool contested;
         RB_HEAD(budget_amounts, budget_holder) amounts;
     } identities, anonymous; /* The pools of authenticated and of anonymous clients. */
@@ -65,17 +65,17 @@ void budget_add(struct budget *budget, uint64_t client, int64_t amount);
 void budget_move(struct budget *budget, uint64_t from, uint64_t to, uint64_t amount);
 uint64_t budget_held(struct budget *budget, uint64_t client);
 
-/* The client to evict next.  Clients form two pools, the authenticated and the anonymous clients,
- * and each pool has its own limit. */
+/* The client whose resources the caller should take back next, and the amount that it holds.  The
+ * client is from one of two pools, authenticated or anonymous, each with its own limit. */
 struct budget_victim {
     uint64_t client, held;
-    /* How far the pool of `client` is above its limit, or 0 if no eviction is needed.  The
-     * caller must free this much now, which may take many evictions.  The excess can be large
-     * because the anonymous pool's limit drops when authenticated clients take more. */
+    /* The amount that the caller must free now to bring the pool of `client` back to its limit, or
+     * 0 if no eviction is needed.  It can be much more than `held`, so the caller may have to evict
+     * other clients too. */
     uint64_t excess;
 };
-/* Chooses a pool, and returns the client that holds the most in that pool.  It normally chooses
- * the anonymous pool if that pool holds more than an eighth of the budget, and the authenticated
+/* Returns the client to evict next, which is the largest holder in one of the two pools.  Normally
+ * the anonymous pool is chosen if it holds more than an eighth of the budget, and the authenticated
  * pool otherwise.  docs/internals/FAIRNESS.md has the exact rule. */
 struct budget_victim budget_victim(struct budget *budget);
 

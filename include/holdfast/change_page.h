@@ -1,9 +1,10 @@
-/* change_page.h - a page of changes that many watches share, together with its encodings.
+/* change_page.h - a batch ("page") of changes that many watches share, with its encodings.
  *
- * Watches on the same keys at the same position need the same bytes.  So the node reads their
- * changes once, and gives each watch a reference to the same page.  The first watch that sends the
- * page in some format, such as protobuf, stores the encoded bytes in the page, and the other
- * watches reuse those bytes.  The encodings are freed with the page, so they cannot become stale.
+ * Watches on the same keys at the same position in the history need the same bytes.  So the node
+ * reads their changes once, and gives each watch a reference to the same page.  The first watch
+ * that sends the page in some format, such as protobuf, stores the encoded bytes in the page, and
+ * the other watches reuse those bytes.  The encodings are freed with the page, so they cannot
+ * become stale.
  *
  * Any thread that holds a reference may call these functions. */
 #ifndef HOLDFAST_CHANGE_PAGE_H
@@ -14,9 +15,9 @@
 
 struct change_page;
 
-/* A page caches its changes in each format in which a watch has sent them, such as JSON or
- * protobuf.  These encodings count against no client's memory limit, so their number and size are
- * limited here.  An encoding that does not fit is made anew for each watch. */
+/* A change_page caches its encodings, such as JSON or protobuf, for other watches to reuse.  No
+ * client's memory limit covers this cache, so the number and size of the encodings are limited
+ * here.  An encoding that does not fit is made anew for each watch. */
 enum {
     CHANGE_PAGE_ENCODINGS_MAX = 8,
     /* All encodings of a page together have at most CHANGE_PAGE_GROWTH_MAX times the size of its

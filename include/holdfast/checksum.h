@@ -1,5 +1,5 @@
-/* checksum.h - the checksum that protects log records, frames, rows and backups, and the digest
- * by which members compare their data. */
+/* checksum.h - the checksum that protects log records, network frames, rows and backups.  This file
+ * also declares the digest by which members compare their data. */
 #ifndef HOLDFAST_CHECKSUM_H
 #define HOLDFAST_CHECKSUM_H
 
@@ -9,8 +9,8 @@
  * the seed of the next. */
 uint64_t checksum(uint64_t seed, struct slice bytes);
 
-/* Returns the checksum that is stored with a row of the state.  The checksums of all replicated
- * rows add up to the `sum` of state_digest. */
+/* Returns the checksum that is stored with a row of the state.  The sum of these checksums over all
+ * replicated rows is passed to state_digest. */
 uint64_t row_checksum(unsigned table, struct slice key, struct slice content);
 /* Returns the digest by which members compare their data.  `sum` is the sum of row_checksum over
  * the replicated tables, modulo 2^64.  The other arguments are the store's revision, its compacted

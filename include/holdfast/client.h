@@ -13,8 +13,8 @@
  *
  * Compile and link with `pkg-config --cflags --libs libholdfast`.  The manual is libholdfast(3).
  *
- * REVISIONS.  Each write that changes keys gets the next number of one counter for the whole store,
- * its revision.  The revision of a key is that of the last write to the key.
+ * REVISIONS.  The store numbers all writes that change keys in one sequence.  A write's number is
+ * called its revision.  The revision of a key is that of the last write to the key.
  *
  * THREADS.  Any number of threads may use one handle (`struct holdfast`).  Their calls run
  * concurrently, each on a connection of its own.  Call holdfast_close after all other calls have
@@ -50,10 +50,11 @@
  * idempotency key for each write.  The cluster recognizes a repeated write by that key, and does
  * not apply it again.
  *
- * A write ends with the outcome HOLDFAST_UNKNOWN if the deadline passes while it may have been
- * applied, or if its response is lost and the cluster did not accept its idempotency key.  Only the
- * caller can know whether calling again is then safe.  It is safe if both calls have the same
- * `if_revision`, or the same `idempotency_key` of the caller's own.
+ * The outcome HOLDFAST_UNKNOWN means that a write may or may not have been applied.  Usually the
+ * deadline has passed, or the response was lost and the write had no idempotency key, for example
+ * because the cluster had no room to store one.  Only the caller can know whether calling again is
+ * then safe.  It is safe if both calls have the same `if_revision`, or the same `idempotency_key`
+ * of the caller's own.
  *
  * NODES.  Any node serves any request.  The library learns the leader from the nodes' responses,
  * and asks it first.  Unless `only_endpoints` is set, it also learns the other members, so a handle
@@ -91,8 +92,8 @@ enum {
     HOLDFAST_ENDPOINTS_MAX = 32,
     HOLDFAST_KEY_MAX = 8192,
     HOLDFAST_IDEMPOTENCY_KEY_MAX = 64,
-    /* The library refuses larger values.  Nodes accept only 1.5 MiB, unless they were started with
-     * a larger --max-request-size. */
+    /* The largest value that the library sends.  Nodes accept only 1.5 MiB, unless
+     * --max-request-size raises their limit. */
     HOLDFAST_VALUE_MAX = 10 * 1024 * 1024,
 };
 
@@ -122,7 +123,7 @@ enum holdfast_error {
     HOLDFAST_UNREACHABLE,
     HOLDFAST_BROKEN_ANSWER, /* The connection broke, or the response is not from a Holdfast node. */
     /* The node failed internally (HTTP 500), or sent an error that this library does not know.  The
-     * result's `code` names the error. */
+     * result's `code` has the node's own name for the error. */
     HOLDFAST_SERVER_ERROR,
     HOLDFAST_NO_MEMORY,
     /* The request conflicts with the current state (HTTP 409).  For example, a membership change is
@@ -269,10 +270,10 @@ struct holdfast_call {
     /* Makes a get or a list read the data as it was in the past.  The text is a revision ("4711"),
      * a time ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  NULL means now. */
     const char *at;
-    /* How long the node may hold the request until it can succeed.  A transaction waits until
-     * all its comparisons hold.  A batch waits until all its pop operations find a key.  When
-     * the time is up, the request runs anyway.  0 means no waiting, and the maximum is
-     * HOLDFAST_CALL_WAIT_MAX_MS.
+    /* How long the node may delay a request that cannot succeed yet.  A transaction waits until all
+     * its comparisons hold.  A batch waits until all its pop operations find a key.  When the time
+     * is up, the request runs as it would without `wait_ms`.  0 means no waiting, and the maximum
+     * is HOLDFAST_CALL_WAIT_MAX_MS.
      *
      * The call may take `wait_ms` plus its timeout.  If a node fails, the call spends what is
      * left of `wait_ms` on another node. */
@@ -362,7 +363,8 @@ enum holdfast_op_type {
      * operation's `key`.
      *
      * If the operation gives a second prefix in `extras->to`, the item is not deleted.  The pop
-     * creates a marker key under that prefix instead, and later pops skip the marked item. */
+     * creates a marker key instead: with the prefix "taken/", the marker for "jobs/1" is
+     * "taken/jobs/1".  Later pops skip the marked item. */
     HOLDFAST_OP_POP,
     HOLDFAST_OP_TOUCH, /* Makes the key expire `ttl_ms` from now, as holdfast_touch does. */
     /* Like HOLDFAST_OP_ADD, but fails if the sum is below `extras->min` or above `extras->max`.
@@ -388,7 +390,8 @@ struct holdfast_op_result {
     /* How many elements this operation has added to `holdfast_result.kvs`, after those of the
      * earlier operations:
      *   - A list adds the keys that it found.
-     *   - A pop with the option `to` adds one key: the marker that it created for the popped item.
+     *   - A pop with holdfast_op.extras->to adds one key: the new key that marks the popped item as
+     *     taken.
      *   - Other operations add none. */
     uint32_t n_kvs;
     /* For a list operation with a delimiter, the number of items in `holdfast_result.prefixes` that
@@ -448,9 +451,9 @@ struct holdfast_result {
     size_t n_kvs;
     bool created;     /* True if a put created the key, and false if it replaced a value. */
     uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
-    /* For a list, the number of keys and prefixes in this page, or with `count_only`, the number
-     * of keys in the whole range.  For holdfast_compact, the number of revisions that it
-     * discards. */
+    /* For a list, the number of items in this page (`n_kvs` plus `n_prefixes`).  For a list with
+     * `count_only`, the number of keys in the whole range.  For holdfast_compact, the number of
+     * revisions that it discards. */
     uint64_t count;
     /* True if a list or a history has another page.  Pass `cursor` in the next call to get it. */
     bool more;
@@ -471,8 +474,9 @@ struct holdfast_result {
 
     /* True if all comparisons of a transaction held, so that its `then_ops` were applied. */
     bool succeeded;
-    /* The part of a transaction that made it fail: "then" or "else" for the operation `failed_op`
-     * in that branch, or "if" for a comparison.  It is "" for all other results. */
+    /* Where a transaction hit an error: "if" (in a comparison), "then" or "else".  Empty for all
+     * other results.  With "then" or "else", `failed_op` is an index into that branch.  A
+     * comparison that is merely false is no error. */
     const char *branch;
 
     /* holdfast_history returns `count` changes here, newest first. */
@@ -486,14 +490,16 @@ struct holdfast_result {
      * calls. */
     const struct holdfast_reverted *reverted;
 
-    /* For a list with a `delimiter`, the prefixes that stand for deeper keys, like the
-     * subdirectories in a directory listing.  They are sorted like `kvs`. */
+    /* For a list with a `delimiter`, the "subdirectories": listing "a/" with the delimiter "/"
+     * yields the prefix "a/b/" in place of the keys "a/b/1" and "a/b/2".  The prefixes are sorted
+     * like `kvs`. */
     const struct holdfast_bytes *prefixes;
     size_t n_prefixes;
 
-    /* The time until a counter's key expires.  It is set only when an increment fails because
-     * the sum is out of range, and tells a client that uses the counter as a rate limit when to
-     * retry.  It is 0 if the key never expires, or is bound to a lease. */
+    /* The time until a counter expires.  It is set when an increment fails because the sum is out
+     * of range, for example above the caller's `max`.  A client that uses the counter as a rate
+     * limit can retry after this time.  The field is 0 unless the counter's expiry was set with
+     * `ttl_ms`. */
     uint64_t left_ms;
 };
 
@@ -507,14 +513,14 @@ void holdfast_result_free(struct holdfast_result *result);
 struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes key,
                                      const struct holdfast_call *call);
 
-/* Creates a key or replaces its value.  In the result, `revision` is the revision of this write,
- * and `created` is true if the key did not exist before. */
+/* Creates a key or replaces its value.  `holdfast_result.revision` is the revision of this write,
+ * and `holdfast_result.created` is true if the key did not exist before. */
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call);
 
 /* Makes the key expire `ttl_ms` from now, without changing its value.  A key that already has a
- * time to live keeps its revision, even if `ttl_ms` differs from that time.  A key that had no time
- * to live gets a new revision.
+ * time to live keeps its revision, even if `ttl_ms` differs from the old time to live.  A key that
+ * had no time to live gets a new revision.
  *
  * Fails with HOLDFAST_NOT_FOUND if there is no such key, and with HOLDFAST_BAD_REQUEST if the
  * key is bound to a lease. */
@@ -570,10 +576,10 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
 struct holdfast_op_extras {
     /* The bounds of the sum for HOLDFAST_OP_ADD_WITHIN, as decimal text.  NULL means no bound. */
     const char *min, *max;
-    /* If `to` is set, HOLDFAST_OP_POP marks the queue's item as taken instead of deleting it.  The
-     * marker's key consists of `to` and of the item's whole key.  Later pops skip the item while
-     * the marker exists.  The operation must also have `ttl_ms` or `lease`, so that the marker
-     * expires. */
+    /* If this prefix is set, HOLDFAST_OP_POP creates a marker key instead of deleting the queue's
+     * item.  With "taken/", the marker for "jobs/1" is "taken/jobs/1".  Later pops skip the item
+     * while the marker exists.  The operation must also have `ttl_ms` or `lease`, so that the
+     * marker expires. */
     struct holdfast_bytes to;
     /* For HOLDFAST_OP_LIST, these work as in struct holdfast_range. */
     struct holdfast_bytes delimiter, match;
@@ -588,11 +594,11 @@ struct holdfast_op {
      *   - set or append: the value to write.
      *   - add: the number to add, as decimal text.  Empty means 1.
      *   - list: the maximum number of keys, as decimal text.  Empty means 1,000.
-     *   - pop: if `extras->to` is set, the pop creates a key that marks the queue's item as taken.
-     *     `value` is the value of that marker key. */
+     *   - pop with `extras->to`: the value for the new key that marks the popped item as taken. */
     struct holdfast_bytes value;
-    /* If true, the whole batch fails unless the key's revision equals `if_revision`.  Allowed
-     * only for a set, get, delete, touch or HOLDFAST_OP_ADD, and never in a transaction. */
+    /* If true, holdfast_batch applies none of its operations unless this key's revision equals
+     * `if_revision`.  Allowed only for HOLDFAST_OP_SET, _GET, _DELETE, _TOUCH and _ADD.  Not
+     * allowed in holdfast_txn, which has comparisons instead. */
     bool conditional;
     union {
         uint64_t if_revision;
@@ -636,8 +642,8 @@ struct holdfast_history {
         sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false, { NULL, 0 }     \
     }
 
-/* Returns one page of past puts and deletes in `changes`, newest first.  Even an empty page need
- * not be the last, so always check `more`. */
+/* Reads one page of past puts and deletes into result->changes, newest first.  Even an empty page
+ * need not be the last, so always check result->more. */
 struct holdfast_result *holdfast_history(struct holdfast *db,
                                          const struct holdfast_history *history,
                                          const struct holdfast_call *call);
@@ -748,9 +754,10 @@ struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfa
  * addresses for later calls, unless it was opened with `only_endpoints`. */
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call);
 
-/* Finds out which key prefixes under `prefix` hold the most bytes and the most keys.  The scan
- * begins at the key `start`.  `prefix` and `start` may be empty.  The result's `json` has the
- * response of GET /usage. */
+/* Finds out which key prefixes under `prefix` hold the most bytes and the most keys.  One call may
+ * scan only a part of the keys.  To continue, pass the key in the response's member "next" (or
+ * "next_b64", for a binary key) as `start`.  `prefix` and `start` may be empty.  The result's
+ * `json` has the response of GET /usage. */
 struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_bytes prefix,
                                        struct holdfast_bytes start,
                                        const struct holdfast_call *call);
@@ -792,9 +799,10 @@ struct holdfast_lease_options {
      * quarter of `ttl_ms` to stop its work. */
     void (*lost)(void *arg, bool revoked);
     void *arg;
-    /* While holdfast_lock waits, it calls this function on the caller's thread, about once a second
-     * and after a signal.  If the function returns true, holdfast_lock stops waiting and returns
-     * HOLDFAST_CANCELLED.  From then on, the function must keep returning true.  It may be NULL. */
+    /* An optional callback that cancels the wait.  holdfast_lock calls it on the caller's thread,
+     * about once a second and after a signal.  If the callback returns true, holdfast_lock returns
+     * HOLDFAST_CANCELLED.  Once the callback has returned true, it must do so in any further calls
+     * too. */
     bool (*cancelled)(void *arg);
     /* holdfast_lock calls this function, on the caller's thread, whenever all nodes have failed and
      * it is about to try them again.  `why` is the error message.  The function may be NULL. */
@@ -853,14 +861,14 @@ struct holdfast_event {
     struct holdfast_bytes previous;
 };
 
-/* The events of one revision, as a watch delivers them.  A change without events is a heartbeat: it
- * says that everything up to `revision` has been delivered. */
+/* The events of one revision, as a watch delivers them.  A holdfast_change without events is a
+ * heartbeat: it says that everything up to `revision` has been delivered. */
 struct holdfast_change {
     uint64_t revision;
     const struct holdfast_event *events;
     size_t n_events;
-    /* True if the events are not changes, but keys that existed when the watch began.  Only a watch
-     * that sets `initial` gets those. */
+    /* True if the events report keys that already existed when the watch began.  A watch gets such
+     * events only if it sets `holdfast_watch.initial`. */
     bool initial;
     /* True if all the existing keys that `holdfast_watch.initial` asked for have now been
      * delivered.  Later notifications carry real changes. */
@@ -893,9 +901,10 @@ struct holdfast_watch {
      * `change` is valid only until the function returns.  Return false to end the watch. */
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
-    /* To resume a watch safely, copy this id from the last change that you received.  A cluster
-     * that has been rebuilt from scratch reuses old revision numbers for different writes, but
-     * has a new `timeline`.  The node compares the ids to detect that case.  0 skips the check. */
+    /* To resume a watch safely, set this field to the `timeline` id of the last change that you
+     * received.  A cluster that has been rebuilt from scratch reuses old revision numbers for
+     * different writes, but has a new `timeline`.  The node compares the ids to detect that case.
+     * 0 skips the check. */
     uint64_t timeline;
     /* If set, only keys that match this pattern are watched.  `*` matches any bytes except `/`, and
      * `**` matches any bytes. */

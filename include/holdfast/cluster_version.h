@@ -12,29 +12,30 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Request handlers need not check the cluster version.  command_decode computes the version that
- * a command needs.  If the cluster's version is lower, the write fails with ERR_NOT_FINALIZED.
- * Both the node that accepts the write (access.c) and the leader (writes.c) check this. */
+/* Request handlers need not check the cluster version.  command_decode computes the version that a
+ * command needs.  The node that accepts the write (access.c) and the leader (writes.c) both refuse
+ * the command with ERR_NOT_FINALIZED if the cluster's version is lower. */
 
 /* How to add a feature that affects the result of a log entry:
  *
- * A released cluster version must never change.  So if the newest version has been released, add
- * 1 to CLUSTER_VERSION_NEWEST.  Then edit the newest row in src/wire/command/version_table.c:
+ * A released cluster version must never change.  So if the newest version has been released, add 1
+ * to CLUSTER_VERSION_NEWEST, and add a row to the table in src/wire/command/version_table.c.  Then
+ * edit the newest row:
  *
- *   - For a new command type, operation type, field of an operation, or enum kv_aspect, list it
- *     in the row.  Anything unlisted fails to decode.
- *   - For a newly allowed combination of existing fields, treat the combination as a new field,
- *     with its own bit in `enum field`.
- *   - For a new format of a command that is not a transaction, add a new command type.
+ *   - For a new command type, operation type, field of an operation, or kind of comparison (enum
+ *     kv_aspect), list it in the row.  Anything unlisted fails to decode.
+ *   - To allow two existing fields of struct kv_op together for the first time, add a bit to `enum
+ *     field`.  Set the bit for each operation that uses both fields, and list it in the row.
+ *   - To change the encoding of any command other than a transaction, add a new command type.
  *   - For a new limit or rule, add a field to struct version_rules, and read it from
  *     version_rules(statemachine_version(sm)). */
 
 /* Take care with a new format for stored rows, stored results or messages to peers.  Older members
  * cannot read it, and no automatic check keeps it from being written during an upgrade.
  *
- * So write the format only when applying a new type of command, or only when a new field of struct
- * version_rules allows it.  Both are safe, because they take effect only after all members have
- * been upgraded and the cluster version has been raised. */
+ * So write the new format only for a new type of command, or when a new field of struct
+ * version_rules says so.  New commands and new rules take effect only after all members have been
+ * upgraded and the cluster version has been raised. */
 
 /* Version 1 was used during development and never released.  No program supports it. */
 enum { CLUSTER_VERSION_FIRST = 2, CLUSTER_VERSION_NEWEST = 2 };

@@ -33,9 +33,9 @@ enum command_type {
     COMMAND_DELETE_ROLE = 4,
     COMMAND_SET_TOKEN = 5,
     COMMAND_DELETE_TOKEN = 6,
-    /* A command that carries nothing, not even the optional header.  The state machine knows the
-     * time only from the time stamps of log entries.  An idle cluster logs this command so that
-     * tokens still expire. */
+    /* An empty command, which never has a header (command_header.h).  The state machine knows the
+     * time only from the time stamps of log entries.  So an idle cluster appends this command to
+     * the Raft log, to let tokens expire. */
     COMMAND_TIME = 7,
     COMMAND_HEADER = 8,  /* This is not a command, but the first byte of the optional header. */
     COMMAND_COMPACT = 9, /* Drops the history before a revision. */
@@ -45,11 +45,12 @@ enum command_type {
      * cannot have an idempotency key. */
     COMMAND_KEEP_LEASE = 12,
     COMMAND_EDIT_AUTH = 13, /* Makes one change to users or roles (struct auth_edit). */
-    /* A keepalive that is written to the log, unlike COMMAND_KEEP_LEASE.  There are two cases:
-     *   - A lease that implements a single key's time to live logs every keepalive.
-     *   - Any other lease logs only its first keepalive of each term.  The next leader then
-     *     assumes that keepalives continued until that term ended, and so does not expire the
-     *     lease too early. */
+    /* A keepalive that is written to the log, unlike COMMAND_KEEP_LEASE.
+     *   - A put with a time to live creates a lease for its key alone.  Every keepalive of such a
+     *     lease is logged, because its deadline is part of the replicated state.
+     *   - For any other lease, only the first keepalive in each Raft term is logged.  The next
+     *     leader then knows that the lease was in use, and gives the lease its full time to live
+     *     again. */
     COMMAND_RENEW_LEASE = 14,
     COMMAND_UNUSED = 15,          /* No command has this number. */
     COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
@@ -57,15 +58,14 @@ enum command_type {
      * clients can have seen before the recovery. */
     COMMAND_JUMP = 17,
     COMMAND_IMPORT = 18, /* Applies one step of an import from etcd (struct import_step). */
-    /* Sets two limits.  The quota caps the size of the current keys and values.  The charge limit
-     * keeps the disks from filling up: each write adds its worst-case disk usage (its "charge") to
-     * a running total, and is refused if the total would exceed this limit. */
+    /* Sets two limits (see struct command).  `quota` caps the size of the current keys and values.
+     * `charge_limit` keeps writes from filling up the disks. */
     COMMAND_LIMITS = 19,
-    /* Deletes a limited number of keys whose time to live has run out.  If the command has a
-     * list of keys, only those keys are examined.  Otherwise the earliest deadlines go first.
+    /* Deletes up to EXPIRE_KEYS_MAX keys whose time to live has run out.  If the command has a list
+     * of keys, only those keys are examined.  Otherwise the earliest deadlines go first.
      *
-     * Deadlines are compared with a replicated clock, which log entries advance.  So this
-     * command is also used just to advance that clock. */
+     * Deadlines are compared with a replicated clock, which only log entries advance.  So this
+     * command is also proposed just to advance that clock, even if it deletes nothing. */
     COMMAND_EXPIRE = 20,
     COMMAND_TYPES,
     /* Upgrade tests use this type to simulate a command from a future release.  Only test builds
@@ -85,8 +85,8 @@ struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
 struct blob *command_encode_time(void);
-/* Encodes a COMMAND_EXPIRE that names no keys.  The command picks the expired keys with the
- * earliest deadlines, up to the limits below, and deletes them. */
+/* Encodes a COMMAND_EXPIRE without a list of keys.  When applied, the command deletes the expired
+ * keys with the earliest deadlines, up to EXPIRE_KEYS_MAX and EXPIRE_BYTES_MAX. */
 struct blob *command_encode_expire(void);
 /* A COMMAND_EXPIRE takes no further key once it has reached either of these limits, so that it
  * is quick to apply.  All nodes must use the same limits.  Otherwise they would delete different
@@ -114,9 +114,9 @@ struct command {
     uint16_t version;
     /* The id of the token with whose permissions the command runs, or 0 if it has no token. */
     uint64_t as;
-    /* If the token with the id `as` belongs to a user with a password, this is the version number
-     * that the password had when a node accepted the command.  If the password changes before the
-     * entry is applied, the number no longer matches, and the command is refused. */
+    /* The version number of the password of the user `as`, if that user has a password.  The node
+     * that receives the request fills it in.  When the entry is applied, the command is refused if
+     * the user's password has a different version by then. */
     uint32_t generation;
     /* True if the command needs no permission check.  That is so if a node issued the command
      * itself, or if the client presented a token from --root-token-file. */
@@ -132,9 +132,10 @@ struct command {
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* Each write adds its worst-case disk usage in bytes (its "charge") to a counter that never
-     * decreases.  A COMMAND_LIMITS lets that counter grow up to `charge_limit`.  As with TCP's
-     * window, the leader keeps raising the limit while the disks have room. */
+    /* For a COMMAND_LIMITS, the new limit that keeps the disks from filling up.  Each write adds
+     * its worst-case disk usage in bytes to a counter, and is refused if the counter would exceed
+     * this limit.  The counter never decreases, so the leader keeps raising the limit while the
+     * disks have room. */
     uint64_t charge_limit;
     /* For a COMMAND_LIMITS, the limit on the size of the current keys and values, in bytes. */
     uint64_t quota;
@@ -168,8 +169,8 @@ MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct
 bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);
 /* Returns true if the command can be served as a read, without a log entry.  That is so for a
  * transaction (COMMAND_PROGRAM) that has no write in any branch, and no idempotency data in its
- * header.  A flag at the start of the transaction says whether it writes.  The operations are
- * not decoded, so the command may still be invalid. */
+ * header.  The function relies on a flag at the start of the transaction, and does not decode the
+ * operations.  So the command may still be invalid. */
 bool command_is_readonly(struct slice command);
 
 #endif

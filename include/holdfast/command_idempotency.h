@@ -34,10 +34,12 @@ bool idempotency_done_valid(struct slice done);
  * empty. */
 bool idempotency_next_done(struct slice *done, struct slice *key);
 
-/* The state stores the result of each write that has an idempotency key in one row.  The row's key
- * consists of the byte IDEMPOTENCY_ROW, the id of the token that sent the write (8 bytes), and the
- * idempotency key.  One more row, whose key is just the byte IDEMPOTENCY_ROW, holds struct
- * idempotency_clock. */
+/* The state has one row for each stored result of a write with an idempotency key.  The row is
+ * stored under:
+ *
+ *     IDEMPOTENCY_ROW (1 byte), the id of the client's token (8 bytes), the idempotency key
+ *
+ * One more row, stored under the byte IDEMPOTENCY_ROW alone, holds struct idempotency_clock. */
 enum {
     IDEMPOTENCY_ROW = 'i',
     IDEMPOTENCY_ROW_KEY_MAX = 9 + IDEMPOTENCY_KEY_MAX,

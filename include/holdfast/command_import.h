@@ -13,9 +13,10 @@
 #include <holdfast/slice.h>
 
 enum import_action {
-    /* Starts or resumes an import.  From then on, clients cannot access keys, and import
-     * commands from any earlier importer process are refused.  To start, set
-     * import_step.revision to etcd's current revision.  To resume, set it to 0. */
+    /* Starts or resumes an import.  Clients cannot access keys until IMPORT_FINISH.  From now on,
+     * import commands with a different import_step.session are refused, because they come from an
+     * earlier run of the importer.  To start, set import_step.revision to etcd's current revision.
+     * To resume, set it to 0. */
     IMPORT_BEGIN = 1,
     /* Deletes up to IMPORT_ITEMS_MAX keys.  The importer repeats this step to empty the store. */
     IMPORT_CLEAR,
@@ -27,15 +28,16 @@ enum import_action {
      * its revision from etcd.  By sending this step, the importer confirms that the keys imported
      * so far equal etcd's keys at import_step.revision. */
     IMPORT_APPEND,
-    /* Marks every lease to be deleted as soon as it has no keys.  The importer then sends
-     * IMPORT_SET_LEASES, which removes the mark from the leases that still exist in etcd. */
+    /* Marks the imported leases as obsolete.  An obsolete lease is deleted as soon as it has no
+     * keys.  The importer then sends IMPORT_SET_LEASES, which stores a fresh copy of each lease
+     * that etcd still has.  So only the leases that are gone from etcd disappear for good. */
     IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
     /* Ends the import, and lets clients access keys again.  import_step.revision must be the
-     * store's current revision.
+     * current revision of this store.
      *
-     * Unless the store is empty, the importer must first send an IMPORT_APPEND.  Sending that step
-     * is how the importer declares that the imported keys equal etcd's. */
+     * Unless this store is empty, the importer must have sent an IMPORT_APPEND, even one without
+     * changes.  Sending that step is how the importer declares that it has loaded all keys. */
     IMPORT_FINISH,
 };
 

@@ -15,11 +15,12 @@
  * With the REST API's query parameter `wait`, a client asks the node to hold a request until the
  * program is *ready*.  Such a program has the flag `must_be_ready`.
  *
- *   - A program that begins with a KV_GUARD is ready when every KV_GUARD in the program holds.
- *   - Any other program is ready when every KV_POP in it finds an item in its queue.
+ *   - A program that begins with a KV_GUARD is ready when every KV_GUARD in the program holds.  Its
+ *     KV_POPs do not matter.
+ *   - Any other program is ready when every KV_POP in it finds a key to take.
  *
- * If the program runs before it is ready, it fails with ERR_NOT_READY.  It then changes nothing,
- * and stores no result under its idempotency key. */
+ * The node may try such a program several times.  A try before the program is ready fails with
+ * ERR_NOT_READY, changes nothing, and stores no result under the idempotency key. */
 #ifndef HOLDFAST_COMMAND_PROGRAM_H
 #define HOLDFAST_COMMAND_PROGRAM_H
 
@@ -42,30 +43,34 @@ enum kv_op_type {
     KV_REVERT = 7,
     /* This is not an operation.  It is the result type of a command that imports keys from etcd. */
     KV_IMPORT = 8,
-    /* Adds an item to the end of a queue, which is the set of keys with the prefix in `key`.
-     * The item's key consists of the prefix, the transaction's revision, and this operation's
-     * index.
+    /* Adds an item to the end of a queue, which is the set of keys with the prefix in `key`.  The
+     * item's key consists of the prefix, the transaction's revision, and this operation's index in
+     * the transaction.
      *
-     * The new key always sorts last.  If necessary, high characters such as "~" are inserted
-     * after the prefix: "q/zebra" is followed by "q/~<revision>-<index>". */
+     * The new key always sorts last.  If necessary, characters that sort late, such as "~", are
+     * inserted after the prefix.  If the queue "q/" already holds "q/zebra", the new key is
+     * "q/~<revision>-<index>". */
     KV_APPEND = 9,
     /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
-     * `to` is set, the item stays in the queue, and the operation creates a leased key that marks
-     * the item as taken.  For example, if `to` is "taken/", the marker for "jobs/1" is
-     * "taken/jobs/1". */
+     * `to` is set, the item stays in the queue, and the operation creates a marker key, attached to
+     * `lease`, that makes later pops skip the item.  For example, if `to` is "taken/", the marker
+     * for "jobs/1" is "taken/jobs/1". */
     KV_POP = 10,
-    /* Makes a key expire `ttl_ms` from now.  If the key already has a time to live of its own, only
-     * its deadline moves, and no revision is created.  If the key has no lease, it is written again
-     * with the same value, and attached to a new lease with the id `lease`.  That write creates a
-     * revision. */
+    /* Makes a key expire `ttl_ms` from now.  The effect depends on the key's lease:
+     *   - No lease: the key is written again in a new revision, with a lease for this key alone.
+     *     The submitter chooses the new lease's id, in kv_op.lease.
+     *   - A lease for this key alone, as any write with `ttl_ms` creates: only the deadline moves,
+     *     and no revision is created.
+     *   - A lease that a client has requested separately: fails with ERR_BAD_REQUEST. */
     KV_TOUCH = 11,
 };
 /* KV_APPEND builds a new key by adding a suffix such as "00000000000000000064-00002" to a prefix.
  * This is the length of the suffix. */
 enum { APPEND_SUFFIX_SIZE = 26 };
 
-/* What a revert does with a key that has changed since the revision that is being restored.  A key
- * is skipped if it had a lease at that revision, or has one now. */
+/* A KV_REVERT restores keys to an earlier revision.  It takes one of these actions for each key
+ * that has changed after that revision.  A key is skipped if it had a lease at that revision, or
+ * has one now, because such a key belongs to a running client. */
 enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
 
 enum kv_scope {
@@ -142,14 +147,14 @@ struct kv_op {
     union {
         /* With SCOPE_RANGE, the first key after the range.  Empty means no upper bound. */
         struct slice end;
-        /* For a KV_POP, an optional second prefix, such as "taken/".  If it is set, the pop
-         * leaves the item "jobs/1" in the queue, and creates the marker key "taken/jobs/1".
-         * Items that have a marker are skipped.  The marker is attached to `lease`, which must
-         * not be 0. */
+        /* For a KV_POP, an optional prefix for keys that mark items as claimed.  With "taken/", the
+         * pop leaves the item "jobs/1" in the queue, and creates the marker key "taken/jobs/1".
+         * Items that have a marker are skipped.  The marker is attached to `lease`, which must not
+         * be 0. */
         struct slice to;
-        /* If not empty, a list (kv_op_is_list) groups keys into folders, like a directory listing.
-         * With the prefix "a/" and the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single
-         * item "a/b/", whose revision is 0. */
+        /* A non-empty `delimiter` makes a list operation (kv_op_is_list) group keys into folders,
+         * like a directory listing.  With the prefix "a/" and the delimiter "/", the keys "a/b/1"
+         * and "a/b/2" yield the single item "a/b/", whose revision is 0. */
         struct slice delimiter;
     };
     union {
@@ -164,25 +169,29 @@ struct kv_op {
      *     KV_ADD    the increment, as an int64_t
      *     KV_GUARD  the number to compare with
      *     KV_GET    the page size for a prefix or range, from 1 to PAGE_KEYS_MAX keys
-     *     KV_POP    for a dry run, how many items to look for in the queue; otherwise 0 */
+     *     KV_POP    0, unless the pop only tests its queue (`dry_run`): then the least number of
+     *               items that must be available */
     uint64_t number;
     enum kv_condition condition;
     /* This field has two uses:
-     *   - With CONDITION_REVISION, it is the revision that the key is expected to have.
-     *   - A KV_REVERT fails with ERR_CONDITION_FAILED if a key that it would restore has changed
-     *     after this revision, for example since the client's dry run.  0 turns this check off. */
+     *   - If `condition` is CONDITION_REVISION, the revision that the key must have.
+     *   - If `type` is KV_REVERT (restore keys to older values), the operation fails with
+     *     ERR_CONDITION_FAILED if one of the keys to restore has changed after this revision.  0
+     *     turns this check off. */
     uint64_t revision;
 
-    /* The id of the lease to attach the written key to, or 0 for none.
+    /* The id of the lease to attach the written key to, or 0 for none.  The lease must exist,
+     * unless `ttl_ms` is set: the operation then creates a lease with this id.
      *
-     * A KV_ADD uses this field only if it creates the key, or if `ttl_ms` is set and the key has no
-     * lease yet.  Otherwise the key's lease stays as it is. */
+     * An increment (KV_ADD) of an existing key ignores this field, unless `ttl_ms` is set and the
+     * key has no lease yet. */
     uint64_t lease;
-    /* If `ttl_ms` is not 0, the operation creates a lease for this key alone, with the id `lease`
-     * and this time to live.  If `ttl_ms` is 0, `lease` must be 0 or the id of an existing lease.
+    /* If not 0, the time to live of a new lease that the operation creates for this key alone.
+     * `lease` then supplies the id for the new lease.  If `ttl_ms` is 0, `lease` must be 0 or the
+     * id of an existing lease.
      *
-     * A KV_TOUCH of a key that already has a lease of its own creates no new lease.  It restarts
-     * the existing one with `ttl_ms` as the time to live. */
+     * A KV_TOUCH of a key that already has such a single-key lease ignores `lease`, and restarts
+     * the existing lease with `ttl_ms` as the time to live. */
     uint64_t ttl_ms;
     /* If true, a KV_SET keeps the key's current value.  The operation's `condition` must then be
      * CONDITION_EXISTS. */
@@ -194,12 +203,12 @@ struct kv_op {
     bool has_min, has_max;
     int64_t min, max;
 
-    /* If true, a KV_GET that could delay applying the log returns no data.  Its result only says
-     * at which point in the history the caller must read the data itself.  That applies to a get
-     * of:
+    /* If true, a KV_GET that may be slow is skipped when the log entry is applied, so that it does
+     * not hold up the next entries.  Its result then has no data, only the point in the history at
+     * which the caller must read.  A deferrable get is skipped if it asks for:
      *   - any prefix or range,
      *   - a past revision (`as_of`), or
-     *   - a single value that does not fit into the result.
+     *   - a single value that would take the transaction's results above INLINE_BYTES_MAX.
      *
      * A deferrable get cannot have a condition, or a limit on the number of keys. */
     bool deferrable;
@@ -207,10 +216,10 @@ struct kv_op {
      * the past revision to read at, or 0 to read the current state. */
     uint64_t as_of;
 
-    /* If set, the operation changes nothing.
+    /* Makes a KV_REVERT or a KV_POP change nothing.
      *   - A KV_REVERT only reports what it would change.
-     *   - A KV_POP only checks whether its queue has at least `number` available items.  If not, a
-     *     transaction with the flag `must_be_ready` fails with ERR_NOT_READY. */
+     *   - A KV_POP only checks whether at least `number` items could be taken from its queue.  If
+     *     not, a transaction that waits for items (`must_be_ready`) fails with ERR_NOT_READY. */
     bool dry_run;
 
     /* A KV_GUARD compares one property of a key (`aspect`) with an operand, as in "version < 3".
@@ -232,10 +241,9 @@ static inline bool kv_op_writes(const struct kv_op *op)
            ((op->type == KV_REVERT || op->type == KV_POP) && !op->dry_run);
 }
 
-/* A client can ask that its transaction, the `n` operations in `ops`, be delayed until it can
- * succeed.  Returns the type of the operations that the transaction then waits for:
- *   KV_GUARD  it waits until its conditions hold
- *   KV_POP    it waits until the queues that it takes items from have items */
+/* For a transaction that waits until it can succeed (`must_be_ready`), returns what it waits for:
+ *   KV_GUARD  all its comparisons must hold.  Returned if `ops` begins with a comparison.
+ *   KV_POP    each of its pops, if any, must find an item.  Returned in all other cases. */
 static inline enum kv_op_type program_awaited_type(const struct kv_op *ops, uint32_t n)
 {
     return n > 0 && ops[0].type == KV_GUARD ? KV_GUARD : KV_POP;
@@ -263,9 +271,9 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
  * operations to apply if all guards hold, then `n_else` operations to apply otherwise.  The total
  * is at most BATCH_OPS_MAX.
  *
- * The function adds the jumps: it sets each guard's `skip` to lead to the "else" branch, and always
- * inserts a KV_SKIP at index n_if + n_then to jump over that branch.  Returns NULL if an operation
- * is invalid or the command is too large. */
+ * The function adds the jumps to the encoded program.  Each guard's `skip` leads to the "else"
+ * branch.  A KV_SKIP, always inserted at index n_if + n_then, jumps over the "else" branch.
+ * Returns NULL if an operation is invalid or the command is too large. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
 /* Returns a copy of the encoded transaction `command`, with the flag `must_be_ready` set or

@@ -17,9 +17,8 @@
 
 /* The result of one operation.  Fields that its `type` does not use are zero.
  *
- * Granting or renewing a lease has no result type of its own.  It uses KV_SET, and stores its
- * values in the fields of a KV_SET.  The unions below give those fields a second name: for example,
- * `lease_id` is stored in place of `revision`. */
+ * Granting or renewing a lease has no result type of its own.  Its result has the type KV_SET, and
+ * reuses that type's fields through unions: for example, `lease_id` overlays `revision`. */
 struct kv_result {
     enum kv_op_type type;
     bool holds; /* True if the comparison of a KV_GUARD held. */
@@ -27,20 +26,22 @@ struct kv_result {
      * this field too, to say that the object is new. */
     bool created;
     bool more; /* True if a KV_GET reached its limit, and the range has further keys. */
-    /* True if this result of a KV_GET has no data, because a large read would delay applying the
-     * next log entries.  The node that serves the client must then read the data itself, as of
-     * the point in the key history at which the get ran (the field `view` below). */
+    /* True if a KV_GET has left its read for later, and so returns no data.  A large read during
+     * the application of a log entry would hold up the next entries.  So the node that serves the
+     * client must do the read afterwards, at the position kv_result.view in the history. */
     bool deferred;
     /* Set by a step of an import from etcd.  True if this store's keys are now an exact copy of
      * etcd's keys. */
     bool exact;
 
-    /* After a KV_SET, KV_ADD or KV_TOUCH, the fields `revision`, `create_revision` and `version`
-     * describe the key that was written. */
+    /* After a KV_SET, KV_ADD or KV_TOUCH, `revision`, `create_revision` and `version` describe the
+     * key as the operation has left it.  A KV_TOUCH that only moves a deadline does not write the
+     * key, so `revision` is then that of an earlier write. */
     union {
         uint64_t revision;
-        /* A COMMAND_SET_LEASE returns the id of the granted lease.  If the command is a retry, this
-         * is the id that the first attempt was granted, not the id in the retried command. */
+        /* A COMMAND_SET_LEASE returns the id of the granted lease.  That is normally the id in the
+         * command.  A retry with the same idempotency key gets the id from the first attempt
+         * instead. */
         uint64_t lease_id;
         uint64_t remaining_ms; /* A COMMAND_KEEP_LEASE returns the time until the lease expires. */
     };
@@ -66,26 +67,29 @@ struct kv_result {
     uint64_t digest;
     /* After a COMMAND_IMPORT, the number of keys plus the number of leases in this store. */
     uint64_t n_keys_and_leases;
-    /* After a KV_SET, KV_ADD, KV_TOUCH or KV_GET of one key with its own time to live, this is the
-     * time until the key expires, and at least 1.  Otherwise it is 0. */
+    /* The time until the key expires, at least 1 ms.  Set by a KV_SET, KV_ADD, KV_TOUCH or
+     * single-key KV_GET, if the key got its expiry from kv_op.ttl_ms rather than from a separately
+     * requested lease.  Otherwise 0. */
     uint64_t left_ms;
     /* If `left_ms` is set, the id of the lease that implements the key's time to live.  No other
      * key shares that lease.  This field is not part of the encoded result. */
     uint64_t own_lease;
-    /* The position in the history at which a KV_GET ran.  Set only if the get left out its data
-     * (`deferred`), so that the data can be read at this position later. */
+    /* The position in the history at which a KV_GET must read.  Set only if the get was skipped
+     * when its log entry was applied (kv_result.deferred).  The node that serves the client then
+     * does the read afterwards. */
     struct kv_position view;
     /* The bytes that the operation returns.  All results of a command together have at most
      * BATCH_RESULT_MAX bytes.
      *
      *   KV_ADD     the sum, as decimal text
-     *   KV_GET     the items that were found; read them with kv_items_next
-     *   KV_APPEND  one item, with the new key but without its value
-     *   KV_POP     the item taken from the queue.  A pop can also leave the item there, and create
-     *              a key that marks it as taken.  It then returns two items: the marker key
-     *              without its value, and the queue's item.
-     *   KV_REVERT  the first few affected keys for each enum revert_action; read them with
-     *              revert_next_key */
+     *   KV_GET     the key-value pairs that were found
+     *   KV_APPEND  the key that the append created in the queue, without its value
+     *   KV_POP     the item that was taken from the queue.  If the pop has created a marker key
+     *              (kv_op.to), that key comes before the item, without its value.
+     *   KV_REVERT  the keys that were put, deleted or skipped to restore an earlier revision, at
+     *              most REVERT_LISTED_MAX of each kind
+     *
+     * Read a KV_REVERT's keys with revert_next_key, and the other keys with kv_items_next. */
     struct slice value;
 };
 
@@ -96,10 +100,12 @@ void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action a
 bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action);
 
 struct command_result {
-    /* OK, or the reason why the command changed nothing.  ERR_NO_SPACE means that the command would
-     * exceed the quota, or the disk space that the members have allocated for writes.
-     * ERR_IDEMPOTENCY_FULL means that there is no space to store the result under the command's
-     * idempotency key.
+    /* OK, or the reason why the command changed nothing.
+     *   - ERR_NO_SPACE: the command would exceed the quota on the size of all keys and values, or
+     *     the limit that keeps the members' disks from filling up.  The leader sets both with a
+     *     COMMAND_LIMITS entry.
+     *   - ERR_IDEMPOTENCY_FULL: there is no space to store the result under the command's
+     *     idempotency key.
      *
      * Only the errors that result_err_valid (command_result.c) accepts can be encoded in a
      * result. */
@@ -108,9 +114,9 @@ struct command_result {
      * minimum number of bytes that the write needs.  The leader can then ask for more space and
      * retry.  This field is not part of the encoded result. */
     uint64_t needed_bytes;
-    /* With ERR_OVERLOADED, the higher cost class in which the leader must propose the write
-     * again.  The write has tried to read or return more data than its current class allows.
-     * This field is not part of the encoded result. */
+    /* A write fails with ERR_OVERLOADED if it reads or returns more data than its cost class
+     * allows.  `cost` is then the higher class that the write needs, and the leader proposes the
+     * write again in that class.  This field is not part of the encoded result. */
     enum write_cost cost;
     uint64_t revision; /* The revision of the store after the command. */
     raft_index index;  /* The index and the term of the command's log entry. */
@@ -122,26 +128,26 @@ struct command_result {
     bool replayed;
     /* After an error, the index of the operation that failed, counted from 0.
      *
-     * ERR_NOT_READY means that the transaction must wait for a condition or a queue item.  For
-     * that error, only operations of the failed one's type are counted (see wait_condition.h).
-     * So if the second pop of "pop, set, pop" finds its queue empty, the index is 1. */
+     * ERR_NOT_READY means that a guard or a pop makes the transaction wait (wait_condition.h).  The
+     * index is then among the guards alone or the pops alone, and program_awaited_type says which.
+     * So in "pop, set, pop", the second pop has the index 1, not 2. */
     uint32_t failed_op;
     /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
      * the key is absent. */
     uint64_t failed_revision;
-    /* If a KV_ADD failed because the sum was out of bounds (ERR_OUT_OF_RANGE), the time until
-     * its key expires.  0 if the key has no time to live of its own.  A client that uses the key
-     * as a rate-limit counter learns from this when to try again. */
+    /* The time until the key expires, if a KV_ADD failed because the sum was out of bounds
+     * (ERR_OUT_OF_RANGE).  It tells a client that uses the key as a rate-limit counter when to try
+     * again.  Only an expiry set with kv_op.ttl_ms is reported.  For other keys the field is 0. */
     uint64_t failed_left_ms;
-    /* True if the transaction must wait (ERR_NOT_READY) because a range does not yet have the
-     * number of keys that a condition asks for.  result_encode omits this field and
-     * `failed_count`. */
+    /* True if `failed_count` is valid: the error is ERR_NOT_READY, and comes from a comparison
+     * (KV_GUARD) on the number of keys in a range.  Neither field is part of the encoded result. */
     bool has_failed_count;
-    /* The number of keys that the failed condition counted in its range.  Counting stops at N + 1,
-     * where N is the number that the condition compares with. */
+    /* If a transaction's comparison such as "the range has N keys" was false, the number of keys
+     * found in the range.  Counting stops at N + 1. */
     uint64_t failed_count;
     /* The number of `results`.  A successful transaction has one result for each operation,
-     * including skipped ones.  Any other command has a single result, of this type:
+     * including skipped ones, and a failed one has none.  Other kinds of command have a single
+     * result, whose type is:
      *   KV_SET      for renewing a lease, or for setting a role, token or lease
      *   KV_DELETE   for deleting a role, token or lease, and for COMMAND_EXPIRE
      *   KV_IMPORT   for a step of an import */

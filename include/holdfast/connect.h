@@ -42,8 +42,9 @@ struct connect {
  * status.
  *
  * `connect` holds the settings from the command line.  The function fills in the missing settings
- * from the environment or the user's profile, with strings that live until the process exits.  It
- * then copies the settings to `options`, and opens the handle with those options. */
+ * from the environment or ~/.config/holdfast, with strings that live until the process exits.  It
+ * then overwrites the matching fields of the caller's `options`, and passes `options` to
+ * holdfast_open. */
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out);
 
 /* Returns true if the response came from a server other than Holdfast: it is a 404 without one of

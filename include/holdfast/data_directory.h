@@ -39,8 +39,9 @@ enum startup_check {
 };
 /* Returns how thoroughly the data directory `path` should be checked for damage at this startup. */
 enum startup_check data_directory_check_due(const char *path);
-/* Makes each later start verify the whole directory, until one finds it undamaged.  Returns false
- * if the request could not be stored.  This function may be called in a signal handler. */
+/* Stores a request that the node verify the whole directory when it starts.  The request stays
+ * until a verification finds no damage.  Returns false if the request could not be stored.  This
+ * function may be called in a signal handler. */
 bool data_directory_request_check(const char *path);
 /* Opens and locks the data directory `path`, and creates it if necessary.  `identity` describes
  * this node.  The function stores the directory's unique id (its incarnation) in `identity`.
@@ -70,9 +71,9 @@ void data_directory_prepare_start(const char *path);
  * `message`. */
 MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);
 
-/* Removes the log and the state from `path` if its node has never voted or stored an entry, so that
- * another node can safely use the directory.  Otherwise returns ERR_NOT_FOUND, and changes
- * nothing. */
+/* Removes the log and the state from `path`, so that another node can safely use the directory.  If
+ * the directory's node has ever voted or stored an entry, changes nothing and returns
+ * ERR_NOT_FOUND, meaning that no unused directory was found. */
 MUST_CHECK enum err data_directory_clear_unused(const char *path, char *message);
 
 /* ---- Creating a data directory from a backup */
@@ -93,8 +94,9 @@ struct adoption {
 };
 
 /* These empty files mark a data directory that is about to get its data from a backup, or from a
- * running cluster.  If the process crashes first, the marker keeps the next start from creating an
- * empty cluster there.  The markers are removed once the directory holds a node. */
+ * running cluster.  They are removed once the node's log and state have been created.  If the
+ * process crashes before then, the marker keeps the next start from creating an empty cluster in
+ * the directory. */
 #define RESTORING_FILE "RESTORING"
 #define JOINING_FILE "JOINING"
 

@@ -25,12 +25,12 @@ void server_print_word(FILE *out, const char *word);
 enum { PEER_LIST_MAX = MEMBERS_MAX * (ADDRESS_MAX + 1) };
 
 /* Writes the raft addresses of the other members to `out`, separated by commas as --join takes
- * them.  The addresses are read from the data directory `path`, whose files may be damaged.  Writes
- * "" if the node has no other members, and the placeholder "ADDRESS" if the files are
- * unreadable. */
+ * them.  The list may omit witnesses (members without data).  The addresses are read from the data
+ * directory `path`, whose files may be damaged.  Writes "" if the node has no other members, and
+ * the placeholder "ADDRESS" if the files are unreadable. */
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
-/* Like server_stored_peers, but includes the witnesses (members without data), which that
- * function may omit.  To find the witnesses, reads the state's file as well as the log's file. */
+/* Like server_stored_peers, but also lists the witnesses (members without data).  They are named in
+ * the state's file but not in the log's, so this function always reads both files. */
 void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
  * a new node can start in `path`.  The caller frees the command. */
@@ -40,11 +40,13 @@ char *server_aside_command(const char *path);
  * current Unix time.  The caller frees the command. */
 char *server_remote_aside_command(const char *path);
 /* A node refuses to create an empty cluster if it finds its former data nearby, for example in a
- * sibling of its data directory.  The operator gives up such data by adding this suffix to the
- * directory's name.  The node then ignores that directory. */
+ * sibling of its data directory.  The operator gives up such data by adding this suffix to the name
+ * of the directory with the former data.  The node then ignores that directory. */
 #define RETIRED_SUFFIX ".retired"
-/* Returns a shell command that moves the data in `path` to a name that ends in RETIRED_SUFFIX.
- * Afterwards a node may create an empty cluster in `path`.  The caller frees the command. */
+/* Returns a shell command that renames `path` to a name that ends in RETIRED_SUFFIX.  If `path`
+ * cannot be renamed, the command moves the data into a subdirectory with such a name.  A node
+ * ignores retired data, and so no longer refuses to create an empty cluster.  The caller frees the
+ * command. */
 char *server_retire_command(const char *path);
 /* Returns the shell command that runs `tool` on the data directory `path`.  For the path /data/n1,
  * that is `holdfast TOOL --data-dir /data --id n1`.  The caller frees the command. */

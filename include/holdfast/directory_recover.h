@@ -27,8 +27,8 @@ struct recovery {
     uint64_t lost;
     /* The wall-clock time of the newest data that is kept, or 0 if it is unknown. */
     uint64_t last_ms;
-    /* Why the log or the state cannot be used in full, such as "is missing".  The recovery moves
-     * such a file aside.  The text is empty for an intact file. */
+    /* What is wrong with the log's file and with the state's file, as a phrase such as "is
+     * missing".  The text is empty for an intact file.  The recovery moves a faulty file aside. */
     char log_fault[STORAGE_MESSAGE_MAX], state_fault[STORAGE_MESSAGE_MAX];
     /* True if the state is marked as differing from the states of the other members. */
     bool diverged;
@@ -51,9 +51,9 @@ struct recovery_request {
     bool (*confirm)(void *arg, const struct recovery *found);
     void *arg;
 };
-/* Makes the node in `path` the only member of a new cluster.  The node keeps its state, and the log
- * entries that follow the state's last applied entry.  Returns ERR_CORRUPT if neither the state nor
- * the log is usable.  After a crash, the call can be repeated. */
+/* Makes the node in `path` the only member of a new cluster.  The node keeps both its state and the
+ * log entries that it has not applied yet, committed or not.  Returns ERR_CORRUPT if neither the
+ * state nor the log is usable.  After a crash, the call can be repeated. */
 MUST_CHECK enum err data_directory_recover(const char *path, const struct recovery_request *request,
                                            struct recovery *out, char *message);
 

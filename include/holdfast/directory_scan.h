@@ -15,8 +15,8 @@ struct directory_scan {
     /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
     bool creating, old_state, incoming;
     bool restoring; /* True if the marker file of an unfinished restore exists. */
-    /* True if the folder `set-aside.log` exists.  It keeps a copy of log entries that the node
-     * discarded when it installed a snapshot. */
+    /* True if there is a subdirectory named `set-aside.log`.  In that subdirectory, the node saves
+     * log entries that it discards when it installs a snapshot. */
     bool entries_set_aside;
     /* The name of a file in the directory that does not belong to Holdfast, or "" if there is no
      * such file. */
@@ -46,9 +46,9 @@ MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out,
  * is safe on a damaged file.  It skips rows with a wrong checksum, and rows that a damaged page
  * makes unreachable.  The slices are valid only during the callback. */
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
-/* Returns ERR_FOREIGN, with advice in `message`, if the log or the state has a format or a cluster
- * version that this program does not support.  It is safe on a damaged file, and ignores damaged
- * rows. */
+/* Checks that this release supports the directory `path`: the file formats of its log and its
+ * state, and its cluster version (cluster_version.h).  If not, returns ERR_FOREIGN, with advice in
+ * `message`.  The function is safe on a damaged file, and ignores damaged rows. */
 MUST_CHECK enum err directory_scan_versions(const char *path, char *message);
 
 #endif

@@ -28,11 +28,11 @@ struct log_place {
      * clusters that were created separately but have the same `cluster` id. */
     uint64_t timeline;
     raft_index index;
-    /* The checksum of the entry `index` (entry_fingerprint).  0 means unknown, because the entry
-     * was already compacted out of the log.
+    /* The entry_fingerprint of the log entry at `index`.  0 means unknown, because the entry was
+     * already compacted out of the log.
      *
-     * Restoring one backup twice can give two logs with the same `cluster` and `timeline`, but
-     * with different entries.  The checksum tells these logs apart. */
+     * Two clusters that were restored from one backup can have the same `cluster` and `timeline`,
+     * and then log different entries.  The fingerprint tells their logs apart. */
     uint64_t fingerprint;
 };
 
@@ -75,8 +75,8 @@ bool entry_block_next(struct entry_block *rest, struct record *out);
 
 /* Returns true if `block` begins exactly at `place`, in the same log. */
 bool entry_block_continues(const struct entry_block *block, struct log_place place);
-/* Returns true if the block ends with the last entry that the node had applied.  The block's
- * `latest` and `digest` then describe the state after that entry. */
+/* Returns true if the block ends with the last entry that the node had applied when it made the
+ * block.  The block's revision (`latest`) and `digest` then describe the state after that entry. */
 static inline bool entry_block_is_complete(const struct entry_block *block)
 {
     return block->end.index == block->applied;

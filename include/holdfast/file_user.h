@@ -12,10 +12,12 @@
 
 /* Returns true if this thread runs as root and may still bypass file permissions. */
 bool file_user_is_root(void);
-/* Makes this thread, and the threads that it starts later, access files as `user` and `group`.  If
- * `user` may not search one of the directories that lead to `path`, the thread keeps root's right
- * to read all files and search all directories.  Returns false if the process may not change its
- * user. */
+/* Makes this thread, and the threads that it starts later, access files as `user` and `group`.
+ * Returns false if the process may not change its user.
+ *
+ * The function also tests whether `user` has the x permission on the directories that lead to
+ * `path`.  If not, the thread keeps root's right to read all files and search all directories, so
+ * that it can still reach `path`. */
 bool file_user_set(uid_t user, gid_t group, const char *path);
 /* Returns the group that will own the files that this thread creates. */
 gid_t file_user_group(void);

@@ -57,9 +57,10 @@ flag_read_fn flag_choice; /* Finds the value in flag->words, and stores its inde
 
 enum flags_end { FLAGS_INVALID, FLAGS_READ, FLAGS_HELP, FLAGS_HELP_ALL };
 
-/* Parses the flags in argv into the struct at `out`.  argv[0] is the subcommand's name.  Only flags
- * that share a bit with `groups` are accepted; if `groups` is 0, all flags of the table are.  A
- * flag may have one dash or two, and may be abbreviated.  The word "--" ends the flags.
+/* Parses the flags in argv into the struct at `out`.  argv[0] is the subcommand's name.  An entry
+ * of the table `flags` is accepted if its own `groups` mask shares a bit with `groups`, or if
+ * `groups` is 0.  A flag may have one dash or two, and may be abbreviated.  The word "--" ends the
+ * flags.
  *
  * The arguments that are not flags move to the front of argv, and *argc becomes their number.
  * After a mistake, returns FLAGS_INVALID and writes a message to `why`. */

@@ -2,11 +2,11 @@
  * can read.
  *
  * Each format has its own range of versions, so that one format can change without the others.  A
- * version stays readable for at least one more release.
+ * version that one release writes stays readable at least in the next release.
  *
- * The cluster version, which all members share, determines the format in which a node writes files
- * and backups.  So after an upgrade, the previous release can still read them until `holdfast
- * upgrade finalize` raises the cluster version.
+ * A node does not always write the newest version of a file or backup.  It writes the one that
+ * belongs to the cluster version, a number that all members share.  So after an upgrade, the
+ * previous release can still read the files until `holdfast upgrade finalize` raises that number.
  *
  * A node sends frames only in a version that the receiver has announced.  HACKING.md, "Change a
  * format", has the rules. */

@@ -36,10 +36,11 @@ enum frame_type {
     FRAME_CHANGE = 13, /* A follower forwards a change of the membership to the leader. */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
-    /* Detects a follower's disk that has lost acknowledged writes.  The follower signs a receipt
-     * such as "I have stored the log up to index 90", and sends it to the leader.  The leader later
-     * sends the receipt back, for example when the follower restarts.  If the follower's log now
-     * ends at 80, its disk has lost writes. */
+    /* Lets a follower detect that its disk has lost acknowledged writes.  The follower sends the
+     * leader a receipt such as "I have stored the log up to index 90", signed with the follower's
+     * secret key against forgery.  The leader later sends the receipt back in a frame of the same
+     * type, for example when the follower restarts.  If the follower's log now ends at 80, its disk
+     * has lost writes. */
     FRAME_ACKNOWLEDGED = 16,
     /* Each member regularly reports its health and its free space to the others. */
     FRAME_REPORT = 17,
@@ -187,8 +188,8 @@ struct frame {
         struct member_report report;
         struct {
             uint64_t wall_ms;
-            /* An encoded struct roster (the list of members) if the receiver is a witness whose
-             * list is out of date.  Otherwise empty. */
+            /* The list of members, as an encoded struct roster.  Empty unless the receiver is a
+             * witness (a member without data) whose own list is out of date. */
             struct slice roster;
         } report_reply;
     };

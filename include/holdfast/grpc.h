@@ -1,10 +1,12 @@
 /* grpc.h - serves gRPC calls on the port of an HTTP server.  The grpc_ fields of struct http_config
  * turn this on.
  *
- * A call reaches the server's handler as a struct http_request once its first message is complete,
- * and that message is the request's body.  (`grpc_starts_early` in the configuration can let a call
- * start without a message.)  The handler answers with the functions below instead of http_reply.
- * The handler's callbacks never run from inside one of these functions. */
+ * A call normally reaches the server's handler once its first message is complete.  The handler
+ * gets a struct http_request with that message as its body, and answers with the functions below
+ * instead of http_reply.
+ *
+ * These functions never run a callback of the caller's, such as one set with grpc_listen, before
+ * they return. */
 #ifndef HOLDFAST_GRPC_H
 #define HOLDFAST_GRPC_H
 

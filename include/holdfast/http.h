@@ -95,8 +95,8 @@ struct http_config {
     /* Set this for connections between nodes, to read and write up to 1 MiB at a time instead of 64
      * KiB. */
     bool large_io;
-    /* The error text for a gRPC message that exceeds `grpc_message_max`.  If the text is NULL, the
-     * server serves neither gRPC (grpc.h) nor HTTP/2. */
+    /* The error text for a gRPC message that exceeds `grpc_message_max`.  The field is also a
+     * switch: if it is NULL, gRPC (grpc.h) and HTTP/2 are turned off. */
     const char *grpc_too_large;
     size_t grpc_message_max;
     /* Normally a gRPC call reaches the handler when its first message is complete.  If this
@@ -104,13 +104,15 @@ struct http_config {
      * have arrived. */
     bool (*grpc_starts_early)(const struct h2_stream *stream);
     /* Maps the IP address of a new connection to a number that identifies the client (budget.h).
-     * The callback gets the same `arg` as the request handler.  Leave it NULL on the raft port.
+     * The callback gets the same `arg` as the request handler.  Leave it NULL on the raft port,
+     * which serves no clients.
      *
-     * If it is set, the server shares connections and buffer memory fairly between clients, and
-     * records when it reaches a limit (overload.h). */
+     * With this callback, the server shares connections and buffer memory fairly between clients,
+     * and records each time that one of its limits is reached (overload.h). */
     uint64_t (*client_of)(void *arg, const char *address);
-    /* This optional callback asks the handler to give up a request that it has not answered yet.
-     * If it is NULL, the server always waits for the handler's response. */
+    /* Asks the handler to give up an unanswered request, because the client has disconnected or the
+     * server is at its connection limit.  If the callback is NULL, the server always waits for the
+     * handler's response. */
     http_cancel_fn *cancel;
     /* An optional callback that supplies extra headers for the error responses that the server
      * sends by itself, without calling the handler.  It fills at most `max` elements of `out` and
@@ -219,8 +221,8 @@ void http_reply(struct http_request *request, int status, const char *content_ty
                 const struct http_header *headers, size_t n_headers, struct slice body);
 
 /* A stream is a response with status 200 whose body is sent in parts, so that only a little of the
- * body is in memory.  The sender calls http_stream_send until it returns false, and continues when
- * the `ready` callback runs. */
+ * body is in memory.  http_stream_send returns false when the client has fallen behind.  The sender
+ * then pauses until the `ready` callback runs. */
 struct http_stream;
 struct http_stream_events {
     /* Called when a slow client has caught up, so that the sender may continue. */
@@ -273,8 +275,9 @@ struct http_tunnel_events {
     /* This optional callback runs when all queued output has been written to the socket. */
     void (*on_written)(struct bufferevent *bev, void *arg);
 };
-/* Answers a request with status 101, followed by the bytes of `first`, and turns its connection
- * into a tunnel.  Returns NULL, without calling `on_close`, if the connection has already ended. */
+/* Answers a request with status 101, and turns its connection into a tunnel.  `first` holds the
+ * first bytes to send through the tunnel.  Returns NULL, without calling `events->on_close`, if the
+ * connection has already ended. */
 struct http_tunnel *http_reply_tunnel(struct http_request *request,
                                       const struct http_header *headers, size_t n_headers,
                                       struct slice first, const struct http_tunnel_events *events);
@@ -286,36 +289,37 @@ void http_tunnel_close(struct http_tunnel *tunnel);
 
 /* Returns true if a response body of `size` bytes fits into the memory limit `buffered_max`.  To
  * free memory, this function may close idle connections that hold large buffers.  If it returns
- * false, the request's connection will be closed after the response.  Call this before sending a
- * large response, because http_reply does not check the limit. */
+ * false, the caller should send an error instead, after which the server closes the connection.
+ * Call this before sending a large response, because http_reply does not check the limit. */
 bool http_reply_fits(struct http_request *request, size_t size);
-/* Returns the number that the server's `client_of` callback has computed from the request's IP
- * address.  Until a client has authenticated, this number identifies it in the per-client limits
- * (budget.h). */
+/* Returns the client id of the request's IP address, as computed by the server's `client_of`
+ * callback.  The per-client limits (budget.h) use this id until the client has authenticated. */
 uint64_t http_request_address_client(const struct http_request *request);
 /* Makes the request's connection count against the authenticated `client` from now on, instead of
  * against its IP address.  This affects the per-client limits on connections and buffer memory
  * (budget.h).  Does nothing if `client` is anonymous. */
 void http_request_set_client(struct http_request *request, uint64_t client);
-/* Makes the server report HTTP_HUNG_UP (see http_cancel_fn) as soon as the client closes the
- * connection or its sending side, instead of after `evict_after_ms`.  Use this for a request that
- * waits before it takes effect.  For example, a waiting pop must not take a job from a queue for a
- * client that has gone. */
+/* Makes the server report HTTP_HUNG_UP (see http_cancel_fn) as soon as the client closes or
+ * half-closes the connection.  By default, an HTTP/1 request gets no such report until it has
+ * waited for `evict_after_ms`.
+ *
+ * Use this for a write that may wait a long time before it runs.  For example, a request that waits
+ * for a job in a queue must not take the job after its client has gone. */
 void http_request_notice_hang_up(struct http_request *request);
 /* Marks the request's connection as belonging to a cluster member.  From now on the connection is
- * read at normal priority and is exempt from the memory limit.  When the server reaches its
- * connection limit, it closes idle untrusted connections before this one. */
+ * read at normal priority instead of the lowest, and is exempt from the memory limit.  When the
+ * server reaches its connection limit, it closes idle untrusted connections before this one. */
 void http_request_trust(struct http_request *request);
 
 /* Stores a pointer for the handler's own use until the request is answered. */
 void http_request_set_user(struct http_request *request, void *user);
 void *http_request_user(const struct http_request *request);
 
-/* http_event_new works like event_new, but also sets the event's priority, and ends the process if
- * memory runs out.  0 is the highest priority.  PRIORITY_LOWEST stands for the lowest priority that
- * `base` has.  An event with PRIORITY_LOWEST runs after the socket events of the same loop
- * iteration. */
+/* A special value that http_event_new replaces by the event base's lowest priority.  Such an event
+ * runs after the socket events of the same loop iteration. */
 enum { PRIORITY_LOWEST = -1 };
+/* Works like event_new, but also sets the event's priority, of which 0 is the highest.  Ends the
+ * process if memory runs out. */
 struct event *http_event_new(struct event_base *base, int priority, int fd, short what,
                              void (*callback)(int, short, void *), void *arg);
 

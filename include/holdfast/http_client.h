@@ -16,10 +16,10 @@ struct socket_address {
     socklen_t size; /* A size of 0 means that the struct holds no address. */
 };
 
-/* Tells the client which IP address the previous connection to the same host used, and whether that
- * connection was useful.  An address that worked is tried first, before the name is resolved.  An
- * address that accepted the connection but did not work is tried last.  Leave the struct zeroed if
- * there was no previous connection. */
+/* The IP address of the previous connection to the same host, and whether the caller got the answer
+ * that it expected there.  If `worked` is true, the address is tried first, before the host name is
+ * resolved.  If `worked` is false, the address is tried last.  Leave the struct zeroed if there was
+ * no previous connection. */
 struct http_client_hint {
     struct socket_address remote;
     bool worked;

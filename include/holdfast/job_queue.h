@@ -39,8 +39,8 @@ struct job_queue {
     /* The events that job_queue_raise has set: QUEUE_WOKEN, QUEUE_CLOSED, both or neither.  This
      * field and `record_bytes` change only under the mutex, but may be read without it. */
     atomic_uint raised;
-    /* The current size of all jobs from job_queue_add_record that are not released yet, in bytes.
-     * It includes jobs that the receiver has already taken from the queue. */
+    /* The total size of the buffers that job_queue_add_record has queued and job_queue_release has
+     * not freed yet.  A buffer still counts while the consumer thread is processing it. */
     atomic_size_t record_bytes;
 };
 

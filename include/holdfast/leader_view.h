@@ -16,9 +16,9 @@ struct info_member {
     enum health health;
     bool is_needed; /* True if the failure of this one member could stop the cluster. */
     bool is_weak;   /* True for a voter whose health is too bad to count it towards a majority. */
-    /* A bit mask of the healthy voters that this member cannot reach.  Bit i refers to
-     * leader_view.members[i], and "healthy" means that `is_weak` is false.  The mask is 0 if this
-     * member is not a healthy voter itself. */
+    /* The voters from which this member is cut off: bit i is set if it cannot reach
+     * leader_view.members[i].  The bit of a weak voter (`is_weak`) stays clear.  The mask is 0 if
+     * this member is itself weak, or is not a voter. */
     uint16_t cut;
     /* The highest cluster version that the member's Holdfast release supports, or 0 if the leader
      * has not heard from the member. */

@@ -35,14 +35,16 @@ enum {
 
     /* The maximum number of operations in one batch or transaction, including its comparisons. */
     BATCH_OPS_MAX = 10 * 1024,
-    /* The most operations in a batch of the cost class NOT_EXPENSIVE (enum write_cost).  The leader
-     * queues and paces larger batches, so that they do not hold up other writes. */
+    /* The most operations in an ordinary batch, one whose `enum write_cost` is NOT_EXPENSIVE.  The
+     * leader queues larger batches and pauses between them, so that they do not hold up other
+     * writes. */
     BATCH_OPS_ORDINARY = 1024,
     /* The most operations in a batch of the next higher cost class, MODERATELY_EXPENSIVE. */
     BATCH_OPS_MODERATE = 4 * 1024,
-    /* The most writes of the cost class MODERATELY_EXPENSIVE that the leader proposes together.
-     * Each such write may read PROGRAM_READ_MAX / MODERATE_GROUP_MAX more than a NOT_EXPENSIVE
-     * write may. */
+    /* The most transactions of the cost class MODERATELY_EXPENSIVE that the leader proposes
+     * together.  The group shares one extra allowance for reading, of PROGRAM_READ_MAX units of
+     * work.  So each transaction gets 1/MODERATE_GROUP_MAX of that on top of its ordinary allowance
+     * (docs/internals/WORK.md). */
     MODERATE_GROUP_MAX = 32,
     /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
@@ -85,9 +87,9 @@ enum {
     /* The maximum number of idempotency keys that the cluster stores, each with the result of its
      * write. */
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,
-    /* The limit on the total size of the stored idempotency keys and their results.  Small results
-     * and large results are counted separately, each against this limit.  A total may exceed the
-     * limit by one result. */
+    /* The limit on the bytes of stored idempotency keys and their results.  It applies separately
+     * to two totals: one for results of up to IDEMPOTENCY_SMALL_DATA_MAX bytes of data, and one for
+     * larger results.  Each total may exceed the limit by one result. */
     IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024,
     /* A stored result counts as small if its keys and values have at most this many bytes. */
     IDEMPOTENCY_SMALL_DATA_MAX = 1024,
@@ -191,8 +193,10 @@ enum {
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,
     /* A snapshot is sent in pieces of at most this size, one in each message. */
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,
-    /* A node that cannot provide a snapshot at the moment replies with this delay.  A follower that
-     * gets a delay this long or longer sends its next request to another node, if there is one. */
+    /* A node that cannot provide a snapshot at the moment tells the follower to wait this long.
+     *
+     * The follower also compares each wait that it is told with this value.  If the wait is not
+     * shorter, the follower sends its next request to another node, if there is one. */
     SNAPSHOT_RETRY_MS = 500,
     /* A node that is still creating the requested snapshot tells the follower to wait this long.
      * This must be less than SNAPSHOT_RETRY_MS, so that the follower asks the same node again. */

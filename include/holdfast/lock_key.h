@@ -15,9 +15,9 @@ enum { LOCK_KEY_SUFFIX_MAX = sizeof "/-0123456789abcdef" - 1 };
 size_t lock_key_suffix(uint64_t lease, char out[LOCK_KEY_SUFFIX_MAX + 1]);
 /* Returns the lease id at the end of `key`, or 0 if the key does not have the form NAME/LEASE. */
 uint64_t lock_key_lease(struct slice key);
-/* Returns true if the name `key` alone shows that it is a lock's key: it has the form NAME/LEASE,
- * and LEASE has more than 32 bits, like the lease ids that the server generates.  A name with a
- * short number, such as "users/1", may just as well be ordinary data. */
+/* Returns true if `key` is clearly a lock's key: it has the form NAME/LEASE, and LEASE is at least
+ * 2^32, like the lease ids that the server generates.  A key with a small number, such as
+ * "users/1", may just as well be ordinary data. */
 bool lock_key_is_unambiguous(struct slice key);
 
 #endif

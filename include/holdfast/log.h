@@ -38,8 +38,8 @@ void log_detect_journal(void);
  * Returns "" if standard error does not go to the journal. */
 const char *log_priority_prefix(enum log_level level);
 
-/* Starts the thread that writes the log.  From then on, a blocked standard error cannot hang the
- * threads that log: lines are queued, and dropped when the queue is full. */
+/* Starts a thread that writes the log messages to standard error.  From then on, a blocked standard
+ * error cannot hang other threads.  Their messages are queued, or dropped if the queue is full. */
 void log_start_thread(void);
 /* log_stop_thread and log_flush both wait up to a second for the queued lines to be written. */
 void log_stop_thread(void);

@@ -31,8 +31,9 @@ enum write_cost {
     EXPENSIVE_READS, /* The entry may read as much as any transaction is allowed to. */
     /* The entry may return a large result, but has the read limit of MODERATELY_EXPENSIVE. */
     EXPENSIVE_RESULTS,
-    /* The entry may read and return somewhat more than an ordinary entry.  That is still cheap
-     * enough for the leader to propose several such entries together. */
+    /* The entry has higher limits than NOT_EXPENSIVE on what it may read and return.  It is still
+     * cheap enough for the leader to propose up to MODERATE_GROUP_MAX such entries at once, without
+     * a pause between them. */
     MODERATELY_EXPENSIVE,
     NOT_EXPENSIVE,
 };

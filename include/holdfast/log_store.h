@@ -47,8 +47,9 @@ struct log_job {
     struct log_entry *entries; /* The job owns this array of `n` entries. */
     uint32_t n_meta;
     struct meta_put *meta; /* The job owns this array of `n_meta` rows. */
-    /* A job that installs a snapshot may ask for a copy of the entries that it erases.  The store
-     * makes that copy durable before it writes the job. */
+    /* For a job that installs a snapshot: the options for keeping a copy of the erased entries in a
+     * folder, for the operator (set_aside.h).  The store makes the copy durable before it erases
+     * the entries. */
     struct set_aside set_aside;
     /* The submitter may store the time of submission here, for its own statistics.  The store
      * ignores this field. */
@@ -82,8 +83,9 @@ struct log_stats {
     /* `map_bytes` is the size of LMDB's map.  `used_bytes` counts only the pages in use, so the
      * file may be larger. */
     uint64_t map_bytes, used_bytes;
-    /* The disk space of the log's file.  `space.allocated_bytes` excludes a reserve for LMDB's
-     * free list, so in a tiny file it can be less than `used_bytes`. */
+    /* The disk space of the log's file.  `space.allocated_bytes` does not include a small reserve
+     * that the store keeps for LMDB's list of free pages.  So for a tiny file, do not assume that
+     * it is at least `used_bytes`. */
     struct store_space space;
 };
 
@@ -94,8 +96,8 @@ typedef void log_done_fn(void *arg, struct log_job *job);
 /* Receives the log's entries one by one, and returns false to stop.  `record` stays valid until the
  * store's `read` returns. */
 typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
-/* Receives the result of the log store's `rewrite` operation.  If `err` is ERR_NO_SPACE, `shortage`
- * says which resource ran out. */
+/* Called when a defragmentation of the log (log_store_ops.rewrite) has ended.  If `err` is
+ * ERR_NO_SPACE, `shortage` says which resource ran out. */
 typedef void log_rewritten_fn(void *arg, enum err err, enum shortage shortage);
 
 struct log_store_ops {

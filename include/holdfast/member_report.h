@@ -19,8 +19,9 @@ struct space_report {
     uint64_t free_bytes;
     /* The size of the largest entry that the member's log could take, or 0 if it can take none. */
     uint64_t entry_bytes;
-    /* The bytes that a write waiting for disk space may need, or 0 if no write is waiting.  When a
-     * follower finds this value in the leader's report, it allocates that much space. */
+    /* The disk space that the sender is trying to allocate for a client's write that is waiting for
+     * space, or 0 if there is no such write.  In a report from the leader, the field asks the
+     * follower to allocate the same amount on its own disk. */
     uint64_t wanted_bytes;
 };
 
@@ -82,9 +83,9 @@ struct member_report {
     uint32_t pause_ms;
     struct measurements measured;
     uint8_t priority; /* The value of the sender's flag --leader-priority. */
-    /* Set by a leader that hands over to the receiver at an operator's request, and otherwise 0.
-     * The value is the term in which the receiver will lead.  During that term, the receiver does
-     * not pass the leadership on to a member with a higher priority. */
+    /* Normally 0.  If an operator has made the sender transfer its leadership to the receiver, this
+     * is the term in which the receiver will lead.  During that term, the receiver does not pass
+     * the leadership on to a member with a higher priority, as a leader otherwise would. */
     raft_term chosen_leader_term;
     /* True if the sender has a leader, and has had one for longer than an election takes. */
     bool has_lasting_leader;
@@ -93,8 +94,9 @@ struct member_report {
     bool witness;
     /* The index and term of the last log entry that the witness has acknowledged. */
     struct raft_position mark;
-    /* The checksum of the witness's roster, its list of the cluster's members.  If the leader's
-     * roster differs, the leader sends it to the witness in a FRAME_REPORT_REPLY. */
+    /* The checksum of the witness's roster, its list of the cluster's members.  If the checksum
+     * shows that the two rosters differ, the leader sends its own roster to the witness in a
+     * FRAME_REPORT_REPLY. */
     uint64_t roster_checksum;
     /* The wall-clock time up to which a continuous backup has all writes, as far as the sender
      * knows, or 0 if the sender knows of no such backup. */

@@ -9,8 +9,8 @@
 
 enum {
     MEMORY_AMPLE = 1024 * 1024 * 1024,
-    /* If the detected memory limit is below this value, this value is used instead, so that buffers
-     * do not become too small. */
+    /* A detected memory limit below MEMORY_MIN is raised to MEMORY_MIN, so that buffers do not
+     * become too small. */
     MEMORY_MIN = 64 * 1024 * 1024,
     /* By default, a node accepts at most (memory limit / MEMORY_PER_CONNECTION) client
      * connections. */

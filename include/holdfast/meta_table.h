@@ -16,9 +16,9 @@ struct meta_put {
 /* This row of the state's `meta` table holds the cluster version of the last applied
  * configuration. */
 #define META_CLUSTER_VERSION "cluster_version"
-/* The checksum of the whole state (the digest) has two summands: a checksum of the tables, and a
- * checksum of the replicated settings, such as the quota (meta_digest_of).  This row of the state's
- * `meta` table holds the checksum of the settings.  A missing row counts as 0. */
+/* The row of the state's `meta` table that holds the checksum of the replicated settings such as
+ * the quota, as computed by meta_digest_of().  The checksum of the whole state is this value plus
+ * the checksum of the data in the tables.  A missing row counts as 0. */
 #define META_DIGEST "meta_digest"
 /* These two rows of `meta` exist only if the state was flushed to disk in the middle of applying
  * a large log entry.  They hold the key count and the checksum (digest) of that intermediate

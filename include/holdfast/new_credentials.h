@@ -31,9 +31,9 @@ void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1]);
  * password gives a digest that no login can match. */
 enum err password_set(struct auth_token *user, struct slice password);
 enum { LOGIN_TOKEN_SIZE = 159 };
-/* Verifies the user's password, and writes a new login token to `text`.  The client then sends that
- * token instead of the password.  Returns ERR_UNAUTHENTICATED if the password is wrong, or if the
- * user has no password. */
+/* Verifies `password` against `user`, the user's stored record.  Writes a new login token, issued
+ * at the time `wall_ms`, to `text`.  The client then sends that token instead of the password.
+ * Returns ERR_UNAUTHENTICATED if the password is wrong, or if the user has no password. */
 enum err password_check(const struct auth_token *user, struct slice password, uint64_t wall_ms,
                         char text[LOGIN_TOKEN_SIZE + 1]);
 

@@ -50,8 +50,9 @@ struct node_config {
     bool bootstraps;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries; /* The most entries in one append message. */
-    /* The longest time for which the leader may hold back new entries from a follower.  The
-     * followers that it needs for a majority get the entries without delay. */
+    /* The longest time for which the leader may delay new entries to a follower, in order to send
+     * several in one message.  There is no delay for the followers that the leader needs for a
+     * majority. */
     uint32_t linger_ms;
     /* The node counts as degraded once its disk, network or clock has performed badly for this
      * long.  "Badly" means much worse than on a majority of the voters.  0 turns the check off. */
@@ -115,9 +116,10 @@ struct node_host {
      * if the root token with which `credential` was authenticated is still valid.  If this callback
      * is NULL, root tokens never become invalid. */
     bool (*is_root)(void *arg, const struct credential *credential);
-    /* Decrypts `credential->sealed`, the encrypted token from a browser's cookie.  `stored` is the
-     * cluster's record of that token, from which the decryption key is derived.  The server
-     * implements this callback with admission_unseal.  May be NULL. */
+    /* Decrypts `credential->sealed`, a token from a browser's cookie.  The decryption key is
+     * derived from `stored`, the cluster's record for the token id in `credential->id`.  On
+     * success, the decrypted token replaces *credential.  On failure, *credential is unchanged.
+     * The server implements this callback with admission_unseal.  May be NULL. */
     void (*unseal)(void *arg, struct credential *credential, const struct auth_token *stored);
     /* Called on the leader when it has completed a forwarded write that carries a trace context.
      * The program that embeds the node can then record a tracing span.  May be NULL. */
@@ -182,18 +184,19 @@ bool node_stopped(const struct node *node);
 
 /* ---- client requests, each of which is a `struct op` (op.h) */
 
-/* Returns true if authentication has been enabled in the cluster's replicated state.  May be
- * called from any thread.
+/* Returns true if authentication has been enabled in the cluster's replicated state.  In that case,
+ * even a node that was started without --auth requires credentials.  A request whose credential was
+ * not read (CREDENTIAL_UNCHECKED) then counts as anonymous.
  *
- * That setting also binds a node that was started without --auth.  The node then treats requests
- * as anonymous, instead of giving them full access (CREDENTIAL_UNCHECKED). */
+ * May be called from any thread. */
 bool node_auth_enabled(const struct node *node);
-/* Returns true if the node's data comes from `holdfast restore` or `recover`, and the new cluster
- * has not begun to serve yet. */
+/* Returns true if the node belongs to a cluster that `holdfast restore` or `recover` has created
+ * from existing data, and that cluster has not begun to serve yet. */
 bool node_has_adopted_state(const struct node *node);
 
-/* Returns how long a request can be expected to take at most, given the measured latencies of the
- * cluster's disks and links.  May be called from any thread. */
+/* Returns a timeout that should be long enough for a request, given the measured latencies of the
+ * cluster's disks and links.  The caller uses it to choose a request's deadline.  May be called
+ * from any thread. */
 uint32_t node_request_timeout_ms(const struct node *node);
 
 /* Starts a request, after clearing the op's previous result.  The node owns the op until it calls
@@ -249,8 +252,9 @@ struct node_status {
     bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
     uint64_t wall_ms;
-    /* The time from which a new token's expiry is counted: `wall_ms`, or the time stamp of the last
-     * applied entry if that is later. */
+    /* The time from which a new token's expiry is counted.  It is the wall-clock time `wall_ms`, or
+     * the time stamp of the last applied entry if that is later.  (Expiry is checked against those
+     * time stamps.) */
     uint64_t clock_ms;
     uint32_t heartbeat_ms;
     /* The time since the leader's last message.  It is 0 on the leader, and UINT64_MAX if no leader
@@ -302,26 +306,27 @@ struct node_status {
     uint16_t cluster_version; /* The feature level that all members use (cluster_version.h). */
     bool bootstrapping;       /* True while a new cluster waits for all its initial members. */
     bool voter, learner;      /* Both are false if the current configuration lacks this node. */
-    /* True if this node is a witness, which votes but stores no data.  A witness has no log, so the
-     * field `last` is the newest entry that a leader has reported to it. */
+    /* True if this node is a witness, which votes but stores no data.  A witness has no log.  So
+     * node_status.last, normally the log's last index, is then the newest index that a leader has
+     * reported to the witness. */
     bool witness;
     /* For how long the cluster has been storing new entries on fewer nodes than usual, or 0 if
      * it is not doing so.  That happens while a witness, which stores no data, stands in for a
      * missing voter.  The field is set on the leader and on followers. */
     uint64_t fewer_copies_ms;
-    /* True if the leader no longer waits for this node's acknowledgements, and commits entries with
-     * those of the witness (a voter without data) instead.  This node then reports itself as not
-     * ready. */
+    /* True if the leader has stopped waiting for this node's acknowledgements, and forms its
+     * majority with the witness (a voter without data).  This node's log may then lack committed
+     * entries, so the node fails readiness checks. */
     bool bypassed;
-    /* The index of a log entry that this node needs before the witness will vote for it.  The
-     * witness remembers that log position as its "mark".  The field is 0 unless all of these
-     * hold:
+    /* The log index that this node must reach to get the witness's vote.  The witness stores no
+     * log, only this position (its "mark").  The field is 0 unless the mark is blocking an
+     * election, meaning that all of these hold:
      *   - This node has no leader.
      *   - This node's log is behind the mark.
      *   - Another voter, which may have the missing entry, is unavailable. */
     raft_index refused_by_mark;
-    /* If this node cannot be elected because it lacks the log entry `refused_by_mark`, these are
-     * the names of the unavailable voters that may have that entry, separated by commas. */
+    /* A comma-separated list of the names of unavailable voters.  They may have log entries without
+     * which this node cannot be elected.  Empty if `refused_by_mark` is 0. */
     char waits_for[128];
     raft_index leader_commit; /* The commit index that the leader has last reported, or 0. */
     char leader_http[ADDRESS_MAX + 1]; /* The leader's client address, or "" if it is unknown. */
@@ -402,14 +407,15 @@ struct node_member {
     uint64_t silence_ms;
     /* On the leader, the average time until the member acknowledges entries, or 0 if unknown. */
     uint64_t acknowledge_us;
-    /* True if the member answers status reports, or is this node.  If false, `round_trip_us`,
-     * `clock_ahead_ms` and `measured` are 0. */
+    /* True if this node has a measurement of the round trip to the member, or if the member is this
+     * node.  If false, `round_trip_us`, `clock_ahead_ms` and `measured` are 0. */
     bool is_measured;
     uint32_t round_trip_us; /* The round-trip time between this node and the member. */
     int64_t clock_ahead_ms; /* How far the member's wall clock is ahead of this node's. */
     struct measurements measured;
-    /* The total number of round-trip probes that the member has not answered.  Probes that are
-     * missed within a few seconds of the member's last answer are normally not counted. */
+    /* A running total of this node's round-trip probes that the member has not answered.  A probe
+     * counts only if the member already seems unreachable, for example because it has not answered
+     * for a few seconds. */
     uint64_t probes_unanswered;
     bool receiving;           /* True while a large message from the member is arriving. */
     bool blocked;             /* True if small messages reach the member, but large ones do not. */
@@ -444,8 +450,8 @@ struct other_cluster {
 
 /* Suppose that most members of a cluster lose their disks.  When they restart, they may form a new,
  * empty cluster at the same addresses.  A member that still has the old data, and finds the new
- * cluster at a voter's address, is called a *survivor*.  The new cluster is called the *rival*.
- * See src/node/membership/survivors.h. */
+ * cluster at the address of one of its former peers, is called a *survivor*.  The new cluster is
+ * called the *rival*.  See src/node/membership/survivors.h. */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
@@ -453,12 +459,12 @@ struct survivor {
     char data_dir[SURVIVOR_PATH_MAX + 1];
     struct raft_position last; /* The last entry in the survivor's log. */
     bool witness, has_leader;
-    /* The raft address at which the survivor expected a voter of its own cluster, but found a
-     * member of the new cluster (the rival). */
+    /* The raft address at which this member (the survivor) expected a voter of its own cluster, but
+     * found a node of another cluster (the rival). */
     char rival_addr[ADDRESS_MAX + 1];
-    /* True if the new cluster at `rival_addr` has a leader.  A cluster without a leader counts
-     * as a rival only if it was restored or recovered, and is still waiting for its members to
-     * join. */
+    /* True if the cluster at `rival_addr` has a leader.  False only if that cluster comes from a
+     * restore or a recovery, and is still waiting for its members to join.  Any other cluster
+     * without a leader does not count as a rival. */
     bool rival_has_leader;
 };
 
@@ -473,12 +479,12 @@ struct occupant {
      * `holdfast restore`. */
     bool has_lineage;
 };
-/* Returns true if `node` has been left behind by a new cluster: `occupant`, the process that now
- * answers at the address of one of `node`'s voters, belongs to that new cluster.  This happens
- * when the peers of `node` lose their disks and form a new, empty cluster.
+/* Returns true if a new cluster has taken the place of `node`'s cluster.  This happens when the
+ * peers of `node` lose their disks and form a new, empty cluster.  `occupant` is the process that
+ * now answers at the address of a voter in `node`'s configuration.
  *
- * `node` is then a survivor of the old cluster, and the function describes it in *out, except
- * for out->data_dir. */
+ * If the result is true, `node` has surviving data of the old cluster.  The function then describes
+ * `node` in *out, except for out->data_dir. */
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out);
 /* Adds a warning to the status of `node`: a new, empty cluster has replaced an old one, whose
@@ -486,8 +492,9 @@ bool node_is_displaced(const struct node *node, const struct occupant *occupant,
  * itself.  The warning expires within ten seconds, unless the call is repeated. */
 void node_note_survivor(struct node *node, const struct survivor *survivor);
 
-/* What this node knows about the cluster.  To get it, point op->cluster of any request at this
- * struct.  The node fills it in when the request completes. */
+/* What this node knows about the cluster.  Any request can fetch this information: point
+ * op->cluster at a struct node_cluster, and the node fills the struct in when the request
+ * completes. */
 struct node_cluster {
     uint32_t n;
     struct node_member at[MEMBERS_MAX];

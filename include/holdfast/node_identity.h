@@ -8,15 +8,17 @@
 
 /* The size in bytes of an incarnation, the random id that each new data directory gets. */
 enum { INCARNATION_SIZE = 16 };
-/* The size of a data directory's secret key.  The node signs some messages with this key, so that
- * it can trust them when a peer sends them back.  For example, the node signs "I have stored the
- * log up to index 90".  If that message comes back when the log ends at 80, the disk has lost
- * writes (lost_writes.c).  Signed messages also reveal a second process that runs on a copy of the
- * directory (claim.h). */
+/* The size of a data directory's secret key.  The node signs messages with this key for two
+ * purposes:
+ *   - To detect that its disk has lost writes (lost_writes.c).  For example, a peer sends back the
+ *     node's own signed statement "I have stored the log up to index 90", but the log now ends at
+ *     80.
+ *   - To detect a second process on a copy of the directory (claim.h).  Only such a process can
+ *     sign with the same key. */
 enum { DIRECTORY_KEY_SIZE = 16 };
 
-/* An incarnation is the random id of a data directory.  Returns the 64-bit form of that id that the
- * Raft core uses.  The result is never 0. */
+/* Truncates `incarnation`, the random id of a data directory, to 64 bits for the Raft core.  The
+ * result is never 0. */
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);
 
 /* Returns the Raft id of a founding member: a hash of its raft address, never 0.  So all nodes that
@@ -45,8 +47,8 @@ enum { LINEAGE_TEXT_MAX = 40 };
  * the new cluster counts as newer even if the clock is behind. */
 struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms);
 bool lineage_supersedes(struct lineage newer, struct lineage older);
-/* Formats a lineage (the id of the original cluster, and the time of the restore or recovery) as it
- * appears in files and messages: "57d3a6d5f0c0a1b2/1798430400000". */
+/* Formats a lineage as it appears in files and messages: "<origin>/<founded_ms>", for example
+ * "57d3a6d5f0c0a1b2/1798430400000". */
 void lineage_text(struct lineage lineage, char out[LINEAGE_TEXT_MAX]);
 bool lineage_parse(const char *text, struct lineage *out);
 

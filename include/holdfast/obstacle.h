@@ -33,9 +33,9 @@ struct obstacle {
     /* The name of the etcd alarm that corresponds to this problem, or NULL.  A client can pass the
      * name in /health?exclude=NAME to have the problem ignored. */
     const char *etcd_alarm;
-    /* True if the node is merely waiting for other members, so a restart would not help.
-     * /health?serializable ignores such a problem, because etcd's users restart a node whenever
-     * that health check fails. */
+    /* True if the node is merely waiting for other members, so a restart would not help.  The
+     * health check /health?serializable ignores such a problem, because etcd's users take it as a
+     * liveness probe, and restart a node that fails it. */
     bool is_waiting;
     /* True if the node is configured never to serve clients, as with a witness.  This condition is
      * not a fault. */
@@ -54,9 +54,9 @@ static inline bool obstacles_allow_serving(const struct obstacles *obstacles)
     return obstacles->n == 0;
 }
 
-/* Returns the first obstacle (a reason why the node cannot serve clients) that is a real fault, or
- * NULL if there is none.  A permanent obstacle, such as the node being a witness without data, is
- * not a fault. */
+/* Returns the first obstacle (a reason why the node cannot serve clients) that is a fault, or NULL
+ * if there is none.  An obstacle with `is_permanent` is no fault, because it is intended: a
+ * witness, for example, is configured never to serve clients. */
 static inline const struct obstacle *obstacles_first_fault(const struct obstacles *obstacles)
 {
     for (uint32_t i = 0; i < obstacles->n; i++)

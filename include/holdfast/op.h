@@ -78,8 +78,8 @@ enum op_type {
     /* Tells the node that some watches have had their `cancelled` flag set.  The node then finds
      * and ends those watches within milliseconds.  This request itself completes immediately. */
     OP_SCAN_WATCHES,
-    /* Does no work, and completes immediately.  Submit it just to have the node fill in the
-     * request's `status`, `cluster` and `stats`. */
+    /* Does no work, and completes immediately.  Like any request, it fills in the structs that
+     * op->status, op->cluster and op->stats point to, unless those are NULL. */
     OP_STATUS,
     /* Gets the members' health and progress from the leader.  The result is in `op->info`. */
     OP_INFO,
@@ -101,9 +101,9 @@ enum op_type {
 struct write_op {
     /* The submitter sets the following fields. */
 
-    /* The encoded command.  The node adds the client's identity to the command's header.  The
-     * encoders return NULL for input that is too large, so a NULL `command` makes the write fail
-     * with ERR_TOO_LARGE. */
+    /* The encoded command.  The node adds the client's identity to the command's header.  NULL
+     * makes the write fail with ERR_TOO_LARGE, because the command_encode functions return NULL for
+     * input that is too large. */
     struct blob *command;
     /* The tracing context that a follower passes to the leader with the command. It is empty, or
      * has FORWARD_TRACE_SIZE bytes. */
@@ -112,16 +112,20 @@ struct write_op {
     /* If true, a follower does not forward the write to the leader, but fails it with
      * ERR_NO_LEADER. */
     bool local_only;
-    /* True if the write releases something, such as a lock, that a failed request had acquired.  A
-     * node accepts cleanup writes even while it is shutting down. */
+    /* True if the write cleans up after a request that failed halfway, for example by releasing a
+     * lock that the request had already taken.  A node accepts such a write even while it is
+     * shutting down. */
     bool is_cleanup;
-    /* If not 0, the write waits for a condition, such as a non-empty queue, at most until this
-     * time on the monotonic clock.  At that time the write runs even if the condition is still
-     * false, so a pop may find no item.  The op's `deadline_ms` does not apply during the wait.
+    /* If not 0, the write waits until it can succeed, but at most until this time on the monotonic
+     * clock.  For example, a pop waits until its queue has an item.  When the time is up, the write
+     * runs anyway, so the pop may find nothing.  The op's `deadline_ms` does not apply during the
+     * wait.
      *
-     * The caller must mark the command as one that waits, with command_encode_must_be_ready.
-     * The command may have at most WAITING_OPS_MAX operations, not counting the KV_SKIP that
-     * jumps over an "else" branch. */
+     * The node may try the write several times while it waits.  The caller must mark the command
+     * with command_encode_must_be_ready, so that a premature try changes nothing.
+     *
+     * A transaction that waits may have at most WAITING_OPS_MAX operations, not counting the jump
+     * over its "else" branch. */
     uint64_t wait_until_ms;
     uint32_t attempt_ms; /* For a write that waits, the timeout of each attempt to apply it. */
 
@@ -159,32 +163,36 @@ struct write_op {
     /* On the leader, the bytes of disk space that the write is expected to need. */
     uint64_t charge;
     bool is_admitted; /* True while the leader has reserved `charge` bytes for this write. */
-    /* The error that the leader returns if it finds no disk space for the write.  It is normally
-     * ERR_NO_SPACE.  It is ERR_IDEMPOTENCY_FULL if the write itself would fit, but the result that
-     * must be stored under its idempotency key would not. */
+    /* The error with which the write will fail if it waits for disk space in vain.  It is normally
+     * ERR_NO_SPACE.  It is ERR_IDEMPOTENCY_FULL if the write itself would fit, but not the copy of
+     * its result that is kept for retries with the same idempotency key. */
     enum err space_err;
     bool is_revert;
     /* The cost class, which limits how much data a transaction may read and how much it may return.
-     * A write starts as NOT_EXPENSIVE, unless it is a revert or has very many operations.  A write
-     * that exceeds a limit changes nothing, and is proposed again in a higher class. */
+     * A write starts as NOT_EXPENSIVE, unless it reverts keys to an earlier revision or has very
+     * many operations.  A write that exceeds a limit changes nothing, and is proposed again in a
+     * class with higher limits. */
     enum write_cost cost;
-    /* The budget that limits how many bytes of writes each client may queue in this cost class.
-     * NULL unless the write's size is currently counted in that budget. */
+    /* The budget in which the write's size is currently counted, or NULL.  The leader has one queue
+     * for each cost class above NOT_EXPENSIVE.  Each queue has a budget (budget.h), which limits
+     * how many bytes a client may have queued. */
     struct budget *budget;
-    /* A transaction that only reads is also an OP_WRITE, but bypasses the log.  It may take several
-     * iterations of the event loop, and keeps its progress here.  NULL for other writes. */
+    /* The progress of a read-only transaction, which may take several iterations of the event loop.
+     * Such a transaction is submitted as an OP_WRITE, but bypasses the log.  NULL for any other
+     * OP_WRITE. */
     struct program_run *run;
     /* True if the write was forwarded again after a change of leader. The old leader may have
      * applied the first copy. */
     bool resent;
     struct command_result stored;
-    /* Inline storage for `stored.results`.  It saves an allocation in the common case of one
-     * operation that returns no data. */
+    /* Inline storage for `stored.results`, which saves an allocation in the common case: a single
+     * result, without a value.  Otherwise the results and the bytes of their values share one heap
+     * allocation. */
     struct kv_result stored_one;
 };
 
-/* A request to renew a lease.  A follower forwards the request to the leader as a write, and keeps
- * that write in the field `write` of the enclosing struct op. */
+/* A request to renew a lease.  Such a request uses both the `keepalive` and the `write` member of
+ * struct op, because a follower forwards it to the leader in the form of a write. */
 struct keepalive_op {
     /* The id of the lease.  Set by the submitter. */
     uint64_t lease;
@@ -209,7 +217,7 @@ enum consistency {
     CONSISTENCY_STALE,
     /* Like CONSISTENCY_STALE, but the result is never older than an earlier result from this node.
      * A restart can set the node's state back.  So after a restart, the read is done as a
-     * linearizable read until the node has caught up. */
+     * linearizable read until the node has caught up with the cluster. */
     CONSISTENCY_SERIALIZABLE,
     /* The read is linearizable while a leader is known. Without a leader, it is treated as
      * CONSISTENCY_SERIALIZABLE instead of failing. */
@@ -226,9 +234,9 @@ enum read_stage {
     /* The request comes from a follower, which has asked this node, the leader, for a read index.
      * It reads no data, and completes as soon as the index is confirmed. */
     READ_INDEX_ONLY,
-    /* The request, which may be a write, passes a read barrier: it waits like a linearizable
-     * read until this node has applied all committed entries.  reads.c then hands the request to
-     * node->on_barrier_passed.  There are two uses:
+    /* The request, which may be a write, waits like a linearizable read until this node has applied
+     * all committed entries.  The request then goes to node->on_barrier_passed.  There are two
+     * uses:
      *   - To check the request's permissions against the latest roles and tokens.
      *   - To confirm that the leader still leads, before it answers a lease keepalive. */
     READ_BARRIER,
@@ -237,9 +245,9 @@ enum read_stage {
     READ_AUTH_RECHECK,
 };
 
-/* Says which revision of the store a request reads, and how up to date it must be.  Writes and
- * other requests have this struct too, because they may also have to wait until this node has
- * caught up. */
+/* Says which revision of the store a read sees, and how up to date this node must be first.
+ * Requests other than reads have this struct too, because they may also have to wait until this
+ * node has caught up. */
 struct read_point {
     /* The submitter sets the following fields. */
     enum consistency consistency;
@@ -254,17 +262,18 @@ struct read_point {
     /* OP_GET and OP_LIST wait until this revision exists, and read the keys as of that revision.  0
      * selects the latest revision. */
     uint64_t revision;
-    /* A point in the past, such as a date or an age ("15m" ago by this node's clock).
-     * OP_RESOLVE converts `at` to a revision.  OP_GET and OP_LIST read the keys as of `at`,
-     * unless `revision` is set. */
+    /* A point in the past, such as a date or an age.  An age is measured by this node's clock.
+     * OP_RESOLVE converts this point to a revision.  OP_GET and OP_LIST read the keys as of this
+     * point, unless `revision` is set. */
     struct when at;
-    /* If not 0, OP_GET and OP_LIST read the state in the middle of a transaction.  They see
-     * everything up to `revision`, plus the first `sub` changes of the next revision. */
+    /* A transaction makes several changes under one revision.  If `sub` is not 0, OP_GET and
+     * OP_LIST see everything up to `revision`, plus the first `sub` changes of the next
+     * revision. */
     uint32_t sub;
     /* True if this OP_GET or OP_LIST continues an earlier read, for example to get the next page.
-     * A compaction since the earlier read does not make the request fail, as long as this node has
-     * not yet deleted the revision's data.  Each such request also asks the node to postpone that
-     * deletion (retention_hold). */
+     * The request then succeeds even if `revision` has been compacted meanwhile, as long as this
+     * node has not yet erased the compacted data from its disk.  The request also asks the node to
+     * delay that erasure a little. */
     bool resumed;
 
     /* The node returns the result of a read in the following fields.  Other requests leave them
@@ -272,9 +281,10 @@ struct read_point {
 
     /* An upper bound on how stale the returned data is.  It is 0 for a linearizable read. */
     uint64_t staleness_ms;
-    /* The revision that OP_GET or OP_LIST has read. After ERR_COMPACTED, this is the oldest
-     * revision that can still be read. After ERR_OUT_OF_RANGE, which means that `at` named a future
-     * revision, it is the latest revision. */
+    /* The revision that OP_GET or OP_LIST has read, with two exceptions:
+     *   - After ERR_COMPACTED, it is the oldest revision that can still be read.
+     *   - After ERR_OUT_OF_RANGE, it is the latest revision.  That error means that the request's
+     *     field `at` named a future revision. */
     uint64_t seen_revision;
     /* The time stamp of `seen_revision`. It is set for OP_RESOLVE, and after ERR_COMPACTED or
      * ERR_OUT_OF_RANGE. */
@@ -286,9 +296,9 @@ struct read_point {
     /* OP_GET and OP_LIST read the state as it was at this position in the history.  The position is
      * chosen when the read begins.  Until then, `view.revision` is 0. */
     struct kv_position view;
-    /* The request's original deadline, saved during the stage READ_AUTH_RECHECK, which has a
-     * shorter one.  In that stage, a denied request waits for this node to catch up, in case an
-     * unapplied log entry grants the permission. */
+    /* The request's original deadline, saved while `stage` is READ_AUTH_RECHECK.  In that stage, a
+     * request that failed the permission check waits, with a shorter deadline, for this node to
+     * catch up, because an unapplied log entry might grant the permission. */
     uint64_t saved_deadline_ms;
     /* If not 0, an OP_GET needs disk pages that are being read in the background. It tries again
      * when the state store's counter `pages_fetched` has reached this value. */
@@ -304,8 +314,9 @@ struct get_op {
     struct blob *buffer;    /* Owns the bytes of item.value. Private to the node. */
 };
 
-/* The node always returns a full page, unless the range of keys ends first.  Filling the page may
- * take several iterations of the event loop. */
+/* A request for one page of keys.  The node fills the page up to the query's `limit` or
+ * `bytes_max`, unless the range of keys ends first.  That may take several iterations of the event
+ * loop. */
 struct list_op {
     struct list_query query; /* The submitter sets only this field and the next. */
     bool with_leases;        /* If true, the node also fills in `leases`. */
@@ -324,17 +335,22 @@ struct list_op {
     struct blob *after;
 };
 
-/* A request for one page of the history of changes.  For the first page, set the op's
- * `read.revision` to 0.  For each later page, set it to the revision that the first page
- * reported. */
+/* A request for one page of the history of changes.
+ *
+ * Like other reads, it also uses the `read` member of struct op.  For the first page, set
+ * read.revision to 0.  The node then returns the store's current revision in read.seen_revision.
+ * For each later page, pass that number in read.revision, and the node returns it unchanged. */
 struct history_op {
     struct history_query query;
     struct history_result page;
 };
 
 struct resolve_op {
-    /* The oldest revision that can still be read, and its time. The node sets this even if the
-     * request fails with ERR_COMPACTED. */
+    /* The oldest revision that can still be read, and its time stamp.  The node sets `oldest` even
+     * if the request fails with ERR_COMPACTED.
+     *
+     * The main result of OP_RESOLVE, the revision for a given time or age, is in
+     * op->read.seen_revision. */
     struct moment oldest;
 };
 
@@ -343,9 +359,8 @@ struct auth_list_op {
     /* If true, the result lists only the token that the caller used, if any, and that token's
      * roles. */
     bool own;
-    /* A user name, or empty.  If `own` is true, a name here replaces the caller: the result
-     * describes the named user and that user's roles.  A login uses this to look up the user
-     * whose password it must check. */
+    /* The name of a user whose token and roles to list in place of the caller's, or empty.  Ignored
+     * unless `own` is true.  A login uses this to look up the user whose password it must check. */
     struct slice user;
 
     struct auth_list *list; /* The node returns the roles and tokens here. */
@@ -407,9 +422,9 @@ struct watch_cursor {
     /* The position in the history at which the next request starts reading.  Between two requests,
      * the caller may rewind `next` in order to receive changes again.
      *
-     * The first request with this cursor fails with ERR_COMPACTED if `next` has been compacted.
-     * Later requests can still read compacted changes, until the node's background cleanup deletes
-     * those changes from disk. */
+     * A new watch fails with ERR_COMPACTED if `next` has been compacted.  But compacted changes
+     * stay on disk for a while, and a running watch may go on reading them.  It gets ERR_COMPACTED
+     * once the node may have deleted them. */
     struct kv_position next;
     bool previous;  /* If true, each change includes the key's previous value and metadata. */
     bool keys_only; /* If true, the changes come without values. */
@@ -420,10 +435,10 @@ struct watch_cursor {
      * seconds. */
     bool needs_leader;
 
-    /* The first revision for which the flag `previous` takes effect.  Earlier changes come without
-     * the version that they replaced, because a compaction may have discarded that version before
-     * the watch began.  The submitter leaves this field at 0, and the node sets it during the
-     * watch's first request. */
+    /* Changes from this revision on can be reported together with the value that they replaced.
+     * For a change before this revision, compaction may have deleted that value before the watch
+     * began.  The submitter leaves this field at 0, and the node sets it in the first OP_WATCH with
+     * this cursor. */
     uint64_t previous_from;
 };
 
@@ -439,13 +454,14 @@ struct watch_op {
     bool is_internal;
 
     /* The node returns the changes to the watched keys here, oldest first.  Read them with
-     * kv_page_next_change.  The bytes belong to `page`, so do not change or free them.
+     * kv_page_next_change.  The bytes belong to the shared change_page in the next field, so do not
+     * change or free them.
      *
      * All changes of one revision are returned together, unless they exceed WATCH_REVISION_BYTES.
      * The next OP_WATCH then continues with the rest. */
     struct kv_page changes;
-    /* The op's reference to those changes, which other watches may share (change_page.h).  It is
-     * NULL if there are no changes. */
+    /* A counted reference to the memory that holds `changes`, which other watches may share
+     * (change_page.h).  NULL if there are no changes. */
     struct change_page *page;
     uint64_t oldest; /* After ERR_COMPACTED, the oldest revision at which a watch can begin. */
     raft_term term;  /* The node's current Raft term, which etcd's watch responses include. */
@@ -461,16 +477,17 @@ struct watch_op {
 
 struct info_op {
     struct leader_view *view; /* The node returns the leader's description of the cluster here. */
-    /* A follower must ask the leader for this information, and this is the id of its request.  The
-     * field is private to the node. */
+    /* On a follower, the id of the message that asks the leader for `view`.  The submitter must not
+     * touch this field. */
     uint64_t request;
 };
 
 enum change_stage {
     /* The request waits to be started by the leader, or to be forwarded to the leader. */
     CHANGE_WAITING,
-    /* The leader is checking that enough members are alive, by waiting for them to store the log
-     * entry `index`.  The wait began at `asked_ms`. */
+    /* The leader is checking that enough members are alive, by waiting for them to store a new log
+     * entry.  The wait began at change_op.asked_ms, and change_op.index is the log's last index at
+     * that time, plus 1. */
     CHANGE_CHECKING_QUORUM,
     /* The leader waits until the configuration in the log entry `index` is applied. */
     CHANGE_PROPOSED,
@@ -533,12 +550,12 @@ struct backup_close_op {
 struct entries_op {
     /* The submitter sets the following fields. */
 
-    /* True to get the entries that follow the index `after`.  False to learn only where the applied
-     * log ends: the result is then an empty block at that position. */
+    /* True if `after` is set: the result then has the entries that follow that index.  If false,
+     * the result has no entries, and tells only where the applied log ends. */
     bool has_after;
     raft_index after;
-    /* True if the client has a backup of everything up to `after`.  The node then uses `after` to
-     * measure how far that backup lags behind. */
+    /* Set by a client that makes a continuous backup, if it has stored everything up to `after`.
+     * The node then uses `after` to measure how far that backup lags behind. */
     bool is_stored;
 
     struct entry_block block; /* The node returns the result here. */
@@ -600,7 +617,7 @@ struct op {
     /* Says whether a write, a keepalive or a membership change took effect. */
     enum outcome outcome;
     /* True if the request failed with ERR_NO_LEADER because the submitter set `at_leader` and
-     * another node is the leader.  The leader's address is then in `status`. */
+     * another node is the leader.  The leader's address is then in op->status->leader_http. */
     bool elsewhere;
     /* After ERR_FORBIDDEN, this names the missing permission. After other errors, it is a message
      * for the client, or NULL. */
@@ -636,20 +653,21 @@ struct op {
 /* Authorization
  *
  * The kind of a request's credential (auth.h) decides how the request is checked:
- *   - CREDENTIAL_UNCHECKED is used on a node that runs without --auth.  It needs no permissions,
- *     but is refused if auth was enabled through etcd's API.
+ *   - CREDENTIAL_UNCHECKED (the node runs without --auth) may do everything.  But such a request is
+ *     refused once a client has enabled authentication through etcd's API.
  *   - CREDENTIAL_ROOT may do everything while its token is valid.
  *   - Any other request fails with ERR_UNAUTHENTICATED if its token is unknown, expired or wrong.
  *     It fails with ERR_FORBIDDEN unless the client has the permission in this table.
+ *     The AREA_* constants (auth.h) are permissions for administrative tasks.
  *
  *   request type            required permission
  *   OP_GET                  read on the key
  *   OP_LIST                 read on the query's whole range
  *   OP_HISTORY              read on the key or the prefix
- *   OP_LEASE_GET            read on each key of the page
- *   OP_KEEPALIVE            write on all keys of the lease, unless it only queries the lease
- *   OP_WATCH                read on its range, checked on completion and when roles change
- *   OP_AUTH_LIST            AREA_AUTH, unless a valid client lists only its own token
+ *   OP_LEASE_GET            read on each of the lease's keys that it returns
+ *   OP_KEEPALIVE            write on all keys of the lease, unless `query_only` is set
+ *   OP_WATCH                read on its range, rechecked on completion and when roles change
+ *   OP_AUTH_LIST            AREA_AUTH, unless it lists only the client's own token and roles
  *   OP_WRITE                see below
  *   OP_CHANGE (of members)  AREA_MEMBERS
  *   OP_BACKUP_OPEN, _READ   AREA_BACKUP
@@ -663,9 +681,9 @@ struct op {
  * or binding a key to it, needs write on all keys of the lease.  Changing roles or tokens needs
  * AREA_AUTH.
  *
- * The node checks a request when it is submitted, and again against the state that the request
- * reads.  The local state may be outdated.  So before the node reports a denial, it catches up with
- * the leader and checks once more.  Catching up takes at most a few election timeouts, and at most
+ * A request is checked at submission, and again when the node reads the state for it.  The local
+ * state may be outdated.  So before the node reports a denial, it catches up with the leader and
+ * checks once more.  Catching up takes at most a few election timeouts, and at most
  * AUTH_RECHECKS_MAX requests can wait for it at a time.
  *
  * A linearizable read, a write and an OP_CHANGE see every change to roles and tokens that was
@@ -686,8 +704,8 @@ void op_clear_result(struct op *op);
  * current page. Call only if the page has `more` set. An OP_LIST continues at the same revision. */
 void op_next_page(struct op *op);
 /* Makes an OP_GET or OP_LIST see exactly the changes before the position `view` (kv.h).  For
- * example, the view {8, 3} shows revision 7, plus the first three changes of revision 8.  Use this
- * to continue an earlier read on the same state. */
+ * example, { .revision = 8, .sub = 3 } shows everything up to revision 7, plus the first three
+ * changes of revision 8.  Use this to let a further read see the same data as an earlier one. */
 static inline void op_read_at(struct op *op, struct kv_position view)
 {
     op->read.revision = view.revision - 1;

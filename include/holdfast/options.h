@@ -83,8 +83,9 @@ struct options {
     uint64_t auth_token_ttl_ms;
     bool open_discovery;
     bool redirect;
-    /* Host names that the node accepts in a request's Host header, separated by commas.  The node's
-     * own name, IP addresses and local names are accepted even if they are not listed. */
+    /* Host names that the node accepts in a request's Host header, separated by commas.  The node
+     * also accepts its own name, any IP address, and names outside public DNS, such as "localhost"
+     * or "db.internal". */
     char allow_hosts[OPTION_LIST_MAX];
     /* The origins of web pages that may send requests to this node, separated by commas. */
     char allow_origins[OPTION_LIST_MAX];

@@ -23,9 +23,9 @@ struct pattern {
      *   stays[0]   the states that loop on any byte but a slash (`*` or `**`)
      *   stays[1]   the states that loop on a slash (`**` only) */
     uint64_t stays[2][PATTERN_WORDS_MAX];
-    /* The automaton's forward transitions: one bitmap for each of the 256 byte values.  Bit N is
-     * set if that byte leads from state N - 1 to state N, because it is the pattern's Nth literal
-     * byte. */
+    /* The automaton's forward transitions: one bitmap for each of the 256 byte values.  If the
+     * pattern's Nth literal byte is 'x', then the bitmap for 'x' has bit N set: an 'x' leads from
+     * state N - 1 to state N. */
     uint64_t enters[256 * PATTERN_WORDS_MAX];
 };
 
@@ -39,8 +39,8 @@ void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], s
                     struct slice *upper);
 void pattern_compile(struct pattern *pattern, struct slice text);
 /* Returns true if the pattern matches the whole key.  Adds the work done to *steps, so that the
- * caller can limit its CPU time.  Each examined byte of the key costs about one step per 64 bytes
- * of the pattern. */
+ * caller can limit its CPU time.  The work is about (examined bytes of the key) *
+ * pattern->words. */
 bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *steps);
 
 #endif

@@ -92,8 +92,10 @@ enum verdict {
     VERDICT_REFUSED,
 };
 
-/* If two processes run on copies of one data directory, they compare these facts to decide which of
- * them must stop (src/peer/claim.h). */
+/* If two processes run on copies of one data directory, one of them must stop.  This struct has the
+ * facts by which they are ranked.  A process that has known a leader since it started wins against
+ * one that has not.  Otherwise the higher Raft term wins, and then the higher commit index.
+ * src/peer/claim.h has the details. */
 struct standing {
     /* The secret stored in the data directory.  A signature with it proves that the signer has a
      * copy of the directory. */
@@ -106,11 +108,11 @@ struct standing {
 
 /* The callbacks from the network to its node.  All of them run on the event loop's thread. */
 struct network_events {
-    /* Delivers the encoded `frames` that the peer `envelope->from` has sent.  Only the envelope's
-     * format has been checked.
+    /* Delivers the encoded `frames` that the peer `envelope->from` has sent.  The network has
+     * checked only that the envelope is well-formed, and has not checked the frames.
      *
-     * `frames` points into `body`.  To use the frames after it returns, the callback must take a
-     * reference to `body`.
+     * `frames` points into `body`.  The callback must take a reference to `body` if it keeps the
+     * frames for later.
      *
      * If the callback returns VERDICT_REFUSED, it must write the reason to `why`, a buffer of
      * REFUSAL_MAX bytes. */
@@ -125,9 +127,10 @@ struct network_events {
     /* Reports that `peer` refused this node's connection, for the reason `why`.  The frames queued
      * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const char *why);
-    /* If two processes run on copies of this node's data directory, they exchange signed statements
-     * of their term and commit index, to decide which one must stop.  This callback fills *out with
-     * those values and the signing key.  Returns false if the key is not on disk yet. */
+    /* If a second process runs on a copy of this node's data directory, the two are ranked to
+     * decide which must stop.  This callback fills *out with the facts for that ranking, such as
+     * the Raft term, and with the directory's secret key, which signs them.  Returns false if the
+     * key is not on disk yet. */
     bool (*get_standing)(void *arg, struct standing *out);
     /* Reports that a second process is running on a copy of this node's data directory, and that
      * only the second process may continue (src/peer/claim.h).  This node must stop taking part in

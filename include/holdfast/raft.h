@@ -12,13 +12,15 @@
  * sent.
  *
  * In this example, the leader of three servers has 4 entries and adds a fifth.  "match 5" is a
- * reply that says that its sender has stored the entries up to 5.
+ * reply that says that its sender has stored the entries up to 5.  The leader reports its own disk
+ * write with the same reply.
  *
  *   event                          update
- *   RAFT_PROPOSE, 1 entry          save entry 5 with ticket 9; send appends now;
- *                                  send itself "match 5" once ticket 9 is durable
+ *   RAFT_PROPOSE, 1 entry          save entry 5, as the write with ticket 9
+ *                                  send entry 5 to the followers, without waiting for write 9
+ *                                  send "match 5" to itself once write 9 is durable
  *   RAFT_RECV, its own "match 5"   nothing: one of three is no majority
- *   RAFT_RECV, server 2 "match 5"  RAFT_COMMITTED, commit 5: apply entry 5
+ *   RAFT_RECV, server 2 "match 5"  RAFT_COMMITTED: two of three have entry 5, so apply it
  *
  * "The paper", with its sections (§) and figures, is Ongaro and Ousterhout, "In Search of an
  * Understandable Consensus Algorithm (Extended Version)".  "The thesis" is Ongaro, "Consensus:
@@ -57,11 +59,15 @@ enum {
     /* The most messages that one call of raft_step can produce. */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
     RAFT_VOTERS_MAX = 7, /* This limit must equal VOTERS_MAX in limits.h. */
-    /* A witness (a voter without a log) stores just one log position, its "mark".  When heartbeats
-     * advance the mark, the witness saves it to disk at most once in this interval. */
+    /* The interval at which a witness (a voter without a log) saves the commit index that
+     * heartbeats report.  The witness refuses to vote for a candidate whose log ends before the
+     * saved position (the "mark").
+     *
+     * If the leader needs the witness for its majority, it asks the witness to acknowledge an
+     * entry.  The witness then saves that entry's position as its mark at once. */
     RAFT_MARK_SAVE_MS = 60 * 1000,
-    /* The most configuration entries that the core keeps until it learns that they are
-     * committed.  A lagging server can receive many before its commit index catches up.
+    /* The limit on configuration entries that the Raft core keeps beyond its commit index.  A
+     * lagging server can receive many before its commit index catches up.
      *
      * Beyond this limit, the core drops the oldest.  That is safe, because the cluster has
      * already committed all but the newest: a leader appends a configuration only after it has
@@ -107,12 +113,13 @@ struct raft_members {
     /* True if these are the initial members of a new cluster.  While the log is still empty, a
      * candidate needs the votes of all members, not just of a majority.
      *
-     * The reason is that no log entry records the members' data directories yet, so a member that
-     * has lost its disk cannot be recognized.  It could vote twice in one term, and give two
-     * candidates a majority each. */
+     * The reason is that a member that loses its disk could vote twice in one term, and so give two
+     * candidates a majority.  Later such a member is recognized by the new id of its data
+     * directory.  But the ids are recorded only by the first leader's configuration entry, which
+     * also clears this flag. */
     bool bootstrapping;
     /* The cluster version, which selects the features that members may use (cluster_version.h).
-     * The core only ensures that the version never decreases. */
+     * Raft itself only ensures that the version never decreases. */
     uint16_t version;
     struct raft_member {
         raft_id id;
@@ -263,20 +270,21 @@ struct raft_msg {
             /* The number of this round of heartbeats, which the reply echoes.  The number grows
              * with each round, and starts over only when the server restarts. */
             uint64_t round;
-            /* A follower puts a number, `ping`, into each heartbeat reply.  `pong` is the newest
-             * `ping` that the leader has received from this follower, or 0.  The follower uses it
-             * to measure how stale its own data is. */
+            /* The newest heartbeat_reply.ping that the leader has received from this follower, or
+             * 0.  The follower knows when it sent that ping, and so can tell how stale its own data
+             * is (see `behind_ms`). */
             uint64_t pong;
-            /* Tells the follower how fresh `commit` is.  If the follower sent the ping numbered
-             * `pong` at time T on its own clock, then `commit` covers every entry that was
-             * committed before T - `behind_ms`. */
+            /* How long before the arrival of the ping `pong` a majority last confirmed the leader,
+             * or 0 if one has confirmed it since.  The leader vouches for `commit` only as of that
+             * confirmation.  For example, if the follower sent the ping at 1000 and `behind_ms` is
+             * 30, then `commit` covers every entry committed by 970.  Unused if `pong` is 0. */
             uint32_t behind_ms;
             /* True while a witness (a voter without a log) stands in for a missing voter.  New
              * entries are then stored on fewer servers than usual. */
             bool fewer_copies;
-            /* True if the leader commits entries by counting the witness's acknowledgements in
-             * place of this follower's.  The commit index can then run ahead of this follower's
-             * log. */
+            /* True if the leader counts the witness (a voter without a log) toward its majority in
+             * place of this follower.  The follower must then assume that some committed entries
+             * are missing from its log. */
             bool bypassed;
         } heartbeat;
         struct {
@@ -288,15 +296,18 @@ struct raft_msg {
              * 6.4.1). */
             uint32_t promise_ms;
         } heartbeat_reply;
-        /* For RAFT_SNAPSHOT: the index and term of the last entry that the leader has compacted out
-         * of its log.  A follower that lacks this entry must fetch a snapshot. */
+        /* A RAFT_SNAPSHOT message carries no data, only the index and term of the last entry that
+         * the leader has compacted out of its log.  A follower that lacks this entry must fetch a
+         * snapshot. */
         struct {
             raft_index base;
             raft_term base_term;
         } snapshot;
         struct {
-            /* The leader asks the witness (a voter without a log) to acknowledge the log up to this
-             * index.  The term of the entry at this index is the message's `term`. */
+            /* The leader asks a witness (a voter without a log) to acknowledge the log up to this
+             * index, which must belong to an entry of the leader's current term.  The witness
+             * stores only the index and the term (its "mark"), but replies as if it had stored the
+             * entries. */
             raft_index index;
         } mark;
     };
@@ -319,7 +330,8 @@ enum raft_event_type {
      * RAFT_OK. */
     RAFT_UNREACHABLE,
     /* Reports that the caller sent only the first entries of an append, because the append was too
-     * large.  The core sends the remaining entries in a later append. */
+     * large or the connection was congested.  The core sends the remaining entries in a later
+     * append. */
     RAFT_SENT,
     /* The local disk has stalled, or has recovered.  While the disk is stalled, this server neither
      * leads nor campaigns. */
@@ -327,8 +339,8 @@ enum raft_event_type {
     /* Changes the configuration (paper §6, thesis 4.3).
      *
      * The core fills in each member's incarnation (the id of its data directory), which it knows
-     * from the current configuration or from the member's replies.  A learner whose incarnation is
-     * unknown keeps the value that the caller has supplied.
+     * from the current configuration or from the member's replies.  If the core does not know a
+     * learner's incarnation, it leaves that field as the caller set it.
      *
      * The result is RAFT_BUSY if:
      *   - another change is under way,
@@ -338,13 +350,14 @@ enum raft_event_type {
      * The result is RAFT_INVALID if the new configuration has no voter, lists an id twice or
      * changes nothing, or if the old and new members together are too many. */
     RAFT_CHANGE,
-    /* The caller is about to delete the log up to `last`, so the core must not ask for those
-     * entries any more.  The result is RAFT_INVALID if the entry `last` is not committed.  If that
-     * entry was already deleted earlier, the result is RAFT_OK. */
+    /* The caller is about to delete the start of the log, through the entry event.compacted.last.
+     * After this event, the core no longer asks for those entries.  raft_step returns RAFT_INVALID
+     * if the entry `last` is not committed.  It is not an error if an earlier compaction has
+     * already deleted that entry. */
     RAFT_COMPACTED,
-    /* The caller has a verified, durable snapshot, and wants to replace its state and log with it.
-     * The result is RAFT_INVALID if the snapshot has nothing new (last <= commit) or this server is
-     * the leader.  The caller must then discard the snapshot. */
+    /* Send this before replacing the state and the log with a verified, durable snapshot.  The
+     * result is RAFT_INVALID if the snapshot ends at or before this server's commit index, or if
+     * this server is the leader.  After RAFT_INVALID, the caller must discard the snapshot. */
     RAFT_INSTALLED,
     /* Reports newly measured latencies.  The core lengthens its timeouts to fit them, including
      * timeouts that are already running. */
@@ -352,27 +365,30 @@ enum raft_event_type {
     RAFT_EVENT_TYPES
 };
 
-/* Measured latencies, from which the core derives its timeouts.  `round_trip_ms` and `write_ms` are
- * those of the fastest majority, so one slow member does not raise them.  For example, if three
- * voters take 1, 2 and 50 ms, the value is 2. */
+/* Measured latencies, from which the core derives its timeouts.  `round_trip_ms` and `write_ms`
+ * each give the time until a majority is done, so one slow member does not raise them.  For
+ * example, if three voters take 1, 2 and 50 ms to write, `write_ms` is 2. */
 struct raft_latency {
     /* The network round trip from this server to a majority of the voters. */
     uint32_t round_trip_ms;
-    /* The time within which a majority of the voters can make a write durable.  An unfinished write
-     * counts with the time that it has taken so far. */
+    /* The time within which a majority of the voters can make a write durable, judging by their
+     * recent writes.  For a write that is still in progress, use the time that it has taken so
+     * far. */
     uint32_t write_ms;
-    /* The longest silence to expect from a healthy member.  A member sends nothing while it waits
-     * to read a page from its disk, so the core adds this time to its timeouts.  On a follower, set
-     * this field to the pause expected of the leader.  On the leader, set it to the longest pause
-     * expected of any member. */
+    /* The longest silence to expect from a healthy member, which the core adds to its timeouts.  A
+     * member falls silent when a page fault blocks its event loop.  Each member announces an
+     * estimate of its longest such pause.  On a follower, pass the leader's estimate.  On the
+     * leader, pass the largest estimate of any member. */
     uint32_t pause_ms;
 };
 
 struct raft_event {
     enum raft_event_type type;
     raft_msec now; /* The current time.  It must not be earlier than that of the previous event. */
-    /* Used only if this event makes the server the first leader of a new cluster.  The server then
-     * raises the cluster version (raft_members.version) to at least this value. */
+    /* The feature level (cluster_version.h) at which a new cluster starts.  It is used only if this
+     * event makes the server the cluster's first leader: raft_members.version then becomes at least
+     * this value.  The caller cannot foresee which event will do so, and therefore sets the field
+     * in every event. */
     uint16_t first_version;
     union {
         struct {
@@ -399,8 +415,9 @@ struct raft_event {
         } unreachable;
         struct {
             raft_id peer;
-            /* The caller sent only part of an append that was too large, and this is the last entry
-             * that it sent.  The Raft core sends the remaining entries in a later append. */
+            /* For RAFT_SENT: the last entry that really went out to `peer`, when an AppendEntries
+             * message could not be sent whole.  The core sends the remaining entries in a later
+             * message. */
             raft_index last;
         } sent;
         struct {
@@ -438,14 +455,15 @@ enum {
      * those entries. */
     RAFT_COMMITTED = 1 << 3,
     RAFT_NEW_ROLE = 1 << 4, /* The role, the leader or the term has changed. */
-    /* The core has created a configuration entry.  The caller must store raft_members() as one
-     * entry of the current term.  RAFT_SAVE_ENTRIES is set along with this bit.  The core creates
-     * such an entry for a RAFT_CHANGE event, and again for the final configuration (C_new) once a
-     * joint configuration is committed. */
+    /* The caller must append one configuration entry to the log.  The entry has the current term,
+     * and its content is the result of raft_members().  RAFT_SAVE_ENTRIES is set along with this
+     * bit.  The core asks for such an entry when a membership change begins (RAFT_CHANGE), and
+     * again for the final configuration (C_new) once a joint configuration is committed. */
     RAFT_SAVE_MEMBERS = 1 << 5,
-    /* The core has accepted a snapshot (RAFT_INSTALLED).  The caller must erase the log up to and
-     * including `save.base`, and the later entries too unless `save.keep` is set.  The snapshot
-     * itself is already durable, so this update's disk write (`ticket`) only changes the log. */
+    /* The caller must erase the log up to and including `save.base`, and the later entries too
+     * unless `save.keep` is set.  The core sets this bit when it accepts the snapshot of a
+     * RAFT_INSTALLED event.  The snapshot is already durable, so the caller need not save it
+     * again. */
     RAFT_SAVE_BASE = 1 << 6,
     /* The configuration in use has changed.  raft_members() returns the new one. */
     RAFT_NEW_MEMBERS = 1 << 7,
@@ -470,11 +488,11 @@ struct raft_update {
     raft_id vote, leader;
     enum raft_role role;
     raft_index commit;
-    /* True if the leader commits entries with the help of a witness (a voter without a log), so
-     * that new entries are on fewer disks than usual.  A follower learns this from heartbeats. */
+    /* True while the leader needs a witness (a voter without a log) to commit entries.  New entries
+     * are then on fewer disks than usual.  A follower learns this from heartbeats. */
     bool fewer_copies;
-    /* True if this follower may lack committed entries, because the leader does not wait for it.
-     * The leader counts the witness toward its majority instead. */
+    /* True if the leader counts a witness (a voter without a log) toward its majority in place of
+     * this follower.  The caller should then treat this server's state as out of date. */
     bool bypassed;
     raft_msec deadline; /* The caller must deliver RAFT_TICK no later than this time. */
 
@@ -488,7 +506,8 @@ struct raft_update {
         raft_index first; /* With RAFT_SAVE_ENTRIES, the log index of the first entry to store. */
         /* The caller skips the first `skip` of the entries that it passed to raft_step, and
          * stores the next `n`.
-         *   - For entries from the leader's append, `skip` may be above 0.
+         *   - For a received AppendEntries message, `skip` counts the entries that this server
+         *     already has.
          *   - For entries that the caller has proposed, `skip` is 0.  The caller must store them
          *     with the current term. */
         uint32_t skip, n;
@@ -525,19 +544,22 @@ struct raft_boot {
     /* The index of the last entry that was applied to the stored state.  The entries up to it are
      * therefore known to be committed.  It must be at least `base_index`. */
     raft_index commit;
-    /* True if the server has lost its applied state, and so does not know the members.  The server
-     * then ignores all messages and never campaigns, until it installs a snapshot
-     * (RAFT_INSTALLED). */
+    /* True if the server has lost its applied state, and so does not know the members.  The core
+     * then ignores all Raft messages and never campaigns, until the caller has fetched a snapshot
+     * and reported it with RAFT_INSTALLED. */
     bool stateless;
-    /* Used only by a witness, a voter that stores a single log position instead of a log.  `mark`
-     * is that position, as the caller last saved it to disk for the action RAFT_SAVE_MARK. */
+    /* Used only by a witness, a voter without a log.  The witness votes only for candidates whose
+     * log reaches this position.  Pass the position that you last saved when an update had the flag
+     * RAFT_SAVE_MARK. */
     struct raft_position mark;
-    /* Before the restart, the server may have promised a leader not to vote for others for up to
-     * this long.  It waits that long before it votes again. */
+    /* The duration of the longest promise not to vote for others that the server may have given a
+     * leader before the restart.  The caller keeps this value on disk.  After raft_init, the server
+     * does not vote for at least this long. */
     raft_msec promised_ms;
-    /* The cluster configuration from which the server starts.  Pass the configuration that was
-     * in force at the log index `base_index`, or the one at the log index `commit`: either will
-     * do.  Pass all later configurations in `configs`.  This server need not be a member. */
+    /* The committed configuration from which the server starts.  The caller is free to pass the one
+     * in force at `base_index` (the last compacted entry), or the one in force at `commit` (the
+     * last applied entry).  Later configurations go into `configs`.  This server need not be a
+     * member. */
     struct raft_members members;
     /* The configuration entries in the log that are newer than `members`, oldest first. */
     const struct raft_config_at {
@@ -603,9 +625,9 @@ enum raft_trace {
     RAFT_TRACE_PROBE,
     /* A leadership transfer has progressed: v = { target, enum raft_transfer_stage }. */
     RAFT_TRACE_TRANSFER,
-    /* The log has more than RAFT_RUNS_MAX distinct terms, so the core now treats the entries of the
-     * oldest term as compacted, although they are still on disk: v = { index of the last such entry
-     * }. */
+    /* The core can remember only RAFT_RUNS_MAX distinct terms, and the log now has more.  So the
+     * core treats the oldest term's entries as compacted, although they are still on disk: v = {
+     * that term's last index }. */
     RAFT_TRACE_TERMS_DROPPED,
     /* The core has switched to a different configuration: v = { its log index, number of members,
      * number of voters, 1 if joint }. */
@@ -644,7 +666,7 @@ struct raft;
 size_t raft_size(void);
 
 /* Starts the server as a follower (paper §5.2).  Asserts that `config` and `boot` are consistent.
- * The caller must deliver a RAFT_TICK right away, to learn the first deadline from its update. */
+ * The caller must call raft_step with a RAFT_TICK right away, to learn the first deadline. */
 void raft_init(struct raft *r, const struct raft_config *config, const struct raft_boot *boot,
                raft_msec now);
 
@@ -690,12 +712,13 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
  * result is valid until the next raft_step. */
 raft_msec raft_lease(const struct raft *r);
 
-/* Tells how fresh this server's knowledge of the commit index is.  Returns a time T and sets
- * `*commit`, such that every entry that the cluster committed before T has an index of at most
- * `*commit`.  Returns 0 if the server cannot promise that for any T.
+/* Tells how fresh this server's commit index is.  Returns a time T, and sets `*commit` to an index
+ * that covers every entry that the cluster committed before T.  Returns 0 if the server knows no
+ * such time.
  *
- * The promise holds even if the process was paused, because T is derived from when messages were
- * sent, not from when their answers were read. */
+ * T comes from an exchange of heartbeat messages.  It is based on when this server sent its
+ * message, not on when it read the peer's next one.  So a pause of the process cannot make T too
+ * recent. */
 raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit);
 
 /* These functions return how long to wait for a peer's answer.  Use the first if the answer needs

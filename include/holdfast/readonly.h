@@ -95,7 +95,10 @@ struct readonly_stats {
     uint64_t transaction; /* The id of LMDB's last committed transaction. */
     /* The number of LMDB rows in each database.  For the state's file, the array is indexed by enum
      * state_table.  For the log's file, element 0 is the database `meta` and element 1 is the
-     * database `log`.  Long keys that share their first 448 bytes count as one row. */
+     * database `log`.
+     *
+     * There may be more keys than rows: keys that are too long for LMDB share one row if their
+     * first 448 bytes (KEY_SEGMENT_SIZE) are equal. */
     uint64_t entries[STATE_TABLES];
 };
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);

@@ -36,9 +36,10 @@ bool auth_edit_has_user(enum auth_edit_kind kind);
 bool auth_edit_has_role(enum auth_edit_kind kind);
 bool auth_edit_has_permission(enum auth_edit_kind kind);
 bool auth_edit_valid(const struct auth_edit *edit);
-/* These two functions apply an edit to a role or to a token, which afterwards may point into the
- * edit's memory.  They return ERR_TOO_LARGE if there would be too many permissions or roles.  They
- * return ERR_CONDITION_FAILED if the permission or role to revoke was not granted. */
+/* These two functions apply an edit to a role or to a token.  The result may point into the edit's
+ * memory, so keep that memory valid while the result is in use.  The functions return ERR_TOO_LARGE
+ * if there would be too many permissions or roles.  They return ERR_CONDITION_FAILED if the
+ * permission or role to revoke was not granted. */
 enum err auth_edit_role(struct auth_role *role, const struct auth_edit *edit);
 enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit);
 bool auth_has_role(const struct auth_token *token, struct slice role);

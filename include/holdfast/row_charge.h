@@ -13,8 +13,9 @@
  * tables are inserted in the middle, where page splits leave pages half empty. */
 uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_size);
 
-/* The number of pages to set aside for LMDB's copy-on-write when one LMDB row in the middle of a
- * table changes.  docs/internals/STORAGE_FORMATS.md ("The charge of a row") derives the number. */
+/* LMDB copies the pages that it changes.  So the node reserves this many free pages for each LMDB
+ * key that a write changes.  A key that is appended at the end of its table is exempt.
+ * docs/internals/STORAGE_FORMATS.md ("The charge of a row") derives the number. */
 enum { STATE_ROW_REWRITE_PAGES = 8 };
 /* The state's file keeps this many spare pages allocated.  LMDB copies each page that it changes,
  * so even a write that adds no data needs free pages. */

@@ -61,8 +61,9 @@ bool row_stream_next(struct slice *rows, struct stream_row *row);
 /* To start an encoder, zero it, set `emit` and `arg`, and call row_encoder_begin.  The bytes that
  * `emit` receives stay valid until the next row is added.
  *
- * An encoder can also reproduce one block of a stream that was encoded earlier.  For that, skip
- * row_encoder_begin, and set `stream.seed` to the checksum seed of that block. */
+ * A stream groups its rows into blocks.  To get the bytes of one block a second time, skip
+ * row_encoder_begin, set `stream.seed` to the value that it had at the start of that block, and add
+ * the same rows again. */
 struct row_encoder {
     stream_piece_fn *emit;
     void *arg;

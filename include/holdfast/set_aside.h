@@ -21,14 +21,13 @@ struct set_aside {
     struct raft_position after;
 };
 
-/* The subfolder of the data directory that holds the log entries saved by SET_ASIDE_ENTRIES.  Like
- * the folders for old states below, it is laid out like a data directory, so that the offline tools
- * can read it. */
+/* The subfolder of the data directory that holds the log entries saved by SET_ASIDE_ENTRIES.  The
+ * subfolder is laid out like a data directory, so that the offline tools can read it. */
 #define SET_ASIDE_ENTRIES_DIRECTORY "set-aside.log"
 enum { SET_ASIDE_STATES_MAX = 8 };
 /* Returns the name of a folder in which an old state is kept after a snapshot has replaced it:
  * "set-aside" for slot 0, "set-aside.2" for slot 1, and so on.  `slot` must be below
- * SET_ASIDE_STATES_MAX. */
+ * SET_ASIDE_STATES_MAX.  Each of these folders is laid out like a data directory. */
 const char *set_aside_folder(unsigned slot);
 /* Returns how many old states are kept in the data directory `path`.  Each is a state that the node
  * set aside instead of deleting it when it installed a snapshot. */

@@ -1,5 +1,5 @@
 /* snapshot_store.h - turns the state into a stream of rows (a snapshot), and a received snapshot
- * into a new state.
+ * into a new state.  The caller submits each step to the store as a job.
  *
  * To send a snapshot, submit SNAPSHOT_COPY.  It captures the current state as a stream, which can
  * be read at any offset until it is dropped.  At most SNAPSHOT_FILES_MAX outgoing snapshots exist
@@ -10,9 +10,10 @@
  * time, in the folder `snapshot.incoming`.  Beginning the same snapshot again resumes its transfer,
  * even after a restart.
  *
- * A pending installation is recorded in the row `install` of the log's `meta` table.  After
- * submitting the log job that writes this row, do not submit SNAPSHOT_BEGIN or SNAPSHOT_ABORT until
- * the installation is complete. */
+ * Before installing, the caller writes a row named "install" to the log's `meta` table, so that it
+ * can finish the installation after a crash.  From the start of that write until the installation
+ * is complete, do not submit SNAPSHOT_BEGIN or SNAPSHOT_ABORT.  Either could delete the incoming
+ * snapshot. */
 #ifndef HOLDFAST_SNAPSHOT_STORE_H
 #define HOLDFAST_SNAPSHOT_STORE_H
 
@@ -36,10 +37,11 @@ enum snapshot_job_type {
     SNAPSHOT_COPY,
     /* Reads up to `size` bytes at `offset` of the outgoing snapshot `file` into `bytes`. */
     SNAPSHOT_READ,
-    /* Moves the outgoing snapshot `file` to a temporary file, if the disk has space.  Until then,
-     * the snapshot is read from the state's file, in a read transaction that keeps LMDB from
-     * reusing freed pages.  Submit this job only if SNAPSHOT_COPY has set `streamed`, and not again
-     * after it has succeeded. */
+    /* Moves the outgoing snapshot numbered `file` to a temporary file, if the disk has space.
+     *
+     * Submit this job only if SNAPSHOT_COPY has set job->streamed, which means that the snapshot is
+     * read straight from the state's file.  LMDB cannot reuse freed pages meanwhile, so the state's
+     * file may grow.  Do not submit the job again after it has succeeded. */
     SNAPSHOT_SPOOL,
     SNAPSHOT_DROP, /* Frees the outgoing snapshot `file`. */
     /* Begins to receive the snapshot that `info` describes, and drops any other incoming snapshot.
@@ -62,11 +64,12 @@ enum snapshot_job_type {
      * scrub, as a side effect.) */
     SNAPSHOT_END_SCRUB,
     /* Defragments the state by making a compact copy of it, and describes the copy in job->info.
-     * The copy's file gets job->size bytes of preallocated free space for later writes.  Drops
-     * any snapshot that was being received.
+     * Set job->size to the bytes of free space to preallocate in the copy for later writes.  The
+     * copy takes the place of the incoming snapshot, so any snapshot that was being received is
+     * dropped.
      *
-     * The caller must install the copy like a received and verified snapshot.  The state must
-     * not be written between this job and the installation. */
+     * The caller must install the copy with state_store_ops.install, like a verified snapshot.  The
+     * state must not be written between this job and the installation. */
     SNAPSHOT_REWRITE,
 };
 
@@ -94,9 +97,9 @@ struct snapshot_job {
      * `set-aside` folder instead of deleting it.  The job fails with ERR_LOCKED if
      * SET_ASIDE_STATES_MAX such folders exist already. */
     bool sets_state_aside;
-    /* SNAPSHOT_COPY sets this if the snapshot is read directly from the state's file.  LMDB then
-     * cannot reuse freed pages of that file until a SNAPSHOT_SPOOL job moves the snapshot to a
-     * temporary file, or SNAPSHOT_DROP frees it. */
+    /* An output of SNAPSHOT_COPY.  True if the snapshot is read directly from the state's file.
+     * LMDB then cannot reuse freed pages of that file until the snapshot is dropped (SNAPSHOT_DROP)
+     * or moved to a temporary file (SNAPSHOT_SPOOL). */
     bool streamed;
     /* The state machine's functions that validate rows.  SNAPSHOT_COPY, _BEGIN, _VERIFY and
      * _REWRITE use them.  If NULL, rows may have any contents. */

@@ -1,5 +1,5 @@
-/* space_reserves.h - checks that a node will have enough disk space to run with a state that a tool
- * has built for it.  The check uses the same calculation as a running node
+/* space_reserves.h - checks that a node will have enough disk space to run with the state file that
+ * `holdfast restore` has built for it.  The check uses the same calculation as a running node
  * (src/node/space/space_budget.c). */
 #ifndef HOLDFAST_SPACE_RESERVES_H
 #define HOLDFAST_SPACE_RESERVES_H
@@ -10,12 +10,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns true if both the disk and LMDB's map have room for the state file's data plus a reserve.
- * Even a delete needs new pages, so the reserve must suffice to delete all keys.  The reserve is
- * computed from `flushed`, the state machine's counters of space usage as of the last flush.
+/* Returns true if both the disk and LMDB's map have room for the state's data, plus a reserve with
+ * which a client can delete all keys (even a delete needs new pages).  Disk space that is kept free
+ * for the log does not count as room.
  *
- * Whatever the result, sets *needed_disk_bytes to the total disk space needed, including the
- * space that is kept free for the log. */
+ * `flushed` is the state's space usage as of the last flush, and determines the reserve.
+ *
+ * Whatever the result, sets *needed_disk_bytes to the sum of the data, the reserve and the space
+ * for the log. */
 bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
                         uint64_t *needed_disk_bytes);
 

@@ -32,7 +32,8 @@ enum state_table {
      * was deleted. */
     TABLE_DELETED,
     /* A sparse index of each key's history: every 32nd version (VERSION_STRIDE), and every put that
-     * recreates the key.  A read of an old revision uses it to skip most of a long history. */
+     * recreates the key after a delete.  It is sorted by key and then by revision.  A read of an
+     * old revision uses it to skip most of a long history. */
     TABLE_VERSIONS,
     /* Maps a position (a revision, and a number within it) to the change made there, with its
      * value.  New rows go to the end of this table. */
@@ -122,25 +123,26 @@ struct state_store_ops {
     /* Skips rows in order to count them, which is faster than calling `step` for each.  Moves the
      * cursor forward by at most *steps rows, and only over keys below `bound`.  An empty `bound`
      * means no limit.  The function may stop early, and sets *steps to the number of rows actually
-     * skipped.  It verifies only the row where it stops, because damage in the skipped rows would
-     * not change the count.  A store may leave this function pointer NULL. */
+     * skipped.  It verifies the checksum only of the row where it stops, because the contents of
+     * the skipped rows do not affect the count.  A store may leave this function pointer NULL. */
     enum err (*skip)(struct state_cursor *, struct slice bound, uint64_t *steps,
                      struct slice *found_key);
 
     /* Replaces the whole state with the incoming snapshot, which a SNAPSHOT_VERIFY job must have
-     * accepted.  The caller must first store the snapshot's "<index> <term>" durably in the row
-     * `install` of the log's `meta` table, so that the node can finish the installation after a
+     * accepted.  The caller must first store the snapshot's "<index> <term>" durably in the log's
+     * `meta` table, under the key "install", so that the node can finish the installation after a
      * crash.
      *
-     * When the installation has finished, `drain` calls `done`.  Until then, reads see the old
-     * state, and the caller must not submit write jobs.
+     * When the installation has finished, the store's next `drain` calls `done`.  Until then, reads
+     * see the old state, and the caller must not submit write jobs.
      *
      * A write job that is already queued is written before the installation.  But if that job would
-     * have to wait for disk space, it is dropped, and `drain` never returns it. */
+     * have to wait for disk space, it is dropped, and is never reported as finished. */
     void (*install)(struct state_store *, state_installed_fn *done, void *arg);
 
-    /* Allocates disk blocks in the background, until the store's `allocated_bytes` is at least
-     * `bytes`.  The details are the same as for log_store_ops.allocate. */
+    /* Allocates disk blocks in the background until the store has at least `bytes` in total, and
+     * then wakes the event loop.  `stats` reports the outcome, in `space.allocated_bytes` and
+     * `space.was_refused`.  The call is ignored while the data file is being replaced. */
     void (*allocate)(struct state_store *, uint64_t bytes);
     void (*stats)(struct state_store *, struct state_stats *out);
     void (*close)(struct state_store *);
@@ -162,9 +164,9 @@ struct state_store {
     bool exceeds_memory;
     /* The total time that reads have waited for pages that were not in the page cache. */
     uint64_t waited_us;
-    /* Counts the extra key segments whose checksums reads have verified, as a measure of the work
-     * that long keys cause.  A long key is stored in several segments (long_keys.h).  Reading a key
-     * of N segments adds N - 1, so an ordinary short key adds nothing. */
+    /* Measures the extra work of reading long keys.  A long key is stored in several segments, each
+     * with a checksum to verify (long_keys.h).  Reading a key of N segments adds N - 1 to this
+     * counter. */
     uint64_t verified_segments;
 
     /* While `no_wait` is true, a get that needs a page from the disk may return ERR_OVERLOADED

@@ -30,13 +30,14 @@
 
 struct statemachine;
 
-/* Processor time is budgeted in units of work.  One unit is about 50 ns, the time it takes to count
- * one key in a range.  Time spent waiting for the disk is measured, and costs WORK_PER_US units per
- * microsecond.  WORK_SLICE (about 1.6 ms) is a typical budget for one call into the state
+/* The time that a call may take is budgeted in units of work.  One unit is about 50 ns, the time
+ * that it takes to count one key in a range.  Waiting for the disk costs WORK_PER_US units per
+ * measured microsecond.  WORK_SLICE (about 1.6 ms) is a typical budget for one call into the state
  * machine. */
 enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
-/* One unit of work adds at most about this many bytes to the write buffer, whether the work is
- * applying entries or deleting compacted versions. */
+/* Changes wait in a write buffer until they are flushed to the store.  WORK_BUFFER_BYTES is a rough
+ * upper bound on how much that buffer grows per unit of work.  The bound also holds while old
+ * history is being deleted, because deletes are buffered too. */
 enum { WORK_BUFFER_BYTES = 32 };
 /* Changing one table row costs at least this many units of work (about 50 ns each). */
 enum { WORK_ROW_MIN = 8 };
@@ -58,12 +59,12 @@ void statemachine_free(struct statemachine *sm);
  * valid until the next call.
  *
  * The state may be flushed while an entry is partly applied, but reads do not see the entry's
- * partial changes.  If the state was loaded from such a flush, this function first rolls those
- * changes back.
+ * partial changes.  If the node restarts from such a flush, this function first rolls those changes
+ * back.
  *
  * Returns ERR_FOREIGN, without applying the entry, if this release does not know the entry's format
- * (see record_unknown_part).  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop, and
- * statemachine_seal returns no further batch to flush.
+ * (see record_unknown_part).  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop, and no
+ * further flush can begin (statemachine_seal).
  *
  * A refused command still counts as applied.  Its error is in `result->err`. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
@@ -95,9 +96,9 @@ struct moment statemachine_applied_moment(const struct statemachine *sm);
 uint64_t statemachine_keys(const struct statemachine *sm);
 /* Returns how many results are stored for retries of writes with an idempotency key. */
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm);
-/* Returns true if a result is stored for the idempotency key `key`.  Each client has its own
- * idempotency keys, and `token` is the id of the client's token.  An expired result counts too,
- * until it is dropped. */
+/* Returns true if the state holds a saved result for a retry of the write with the idempotency key
+ * `key`.  A result that has expired but is not yet removed counts too.  Each client has its own
+ * idempotency keys, and `token` is the id of the client's access token. */
 bool statemachine_has_result(const struct statemachine *sm, uint64_t token, struct slice key);
 
 /* Returns a checksum of the whole replicated state, which is equal on all nodes at the same applied
@@ -111,8 +112,8 @@ uint64_t statemachine_digest(const struct statemachine *sm);
  *   - A change does not link to the previous change of its key. */
 MUST_CHECK enum err statemachine_verify(struct statemachine *sm);
 /* Returns false if `table` is TABLE_KEYS, TABLE_DELETED or TABLE_REVISIONS, and the row is
- * malformed.  Rows of other tables are not checked here, and give true.  statemachine_new checks
- * the tables that it loads into memory. */
+ * malformed.  Returns true for any other table, without checking.  Tables that are kept in memory
+ * are checked when statemachine_new loads them. */
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row);
 
 /* The outcome of comparing this node's state digest (a checksum of its data) with those of the
@@ -142,9 +143,10 @@ struct buffer_usage {
     uint64_t appended_bytes; /* The part of `bytes` that holds new rows of TABLE_REVISIONS. */
     /* The most that the buffer's rows can add to the state's file, in bytes (state_row_charge). */
     uint64_t charge;
-    /* The number of key segments in the buffer, which bounds how many pages a flush can rewrite.  A
-     * segment is up to KEY_SEGMENT_SIZE bytes of a key, and takes one LMDB row.  Rows that are
-     * appended to TABLE_REVISIONS are not counted. */
+    /* The total number of segments in the buffer's keys, except for rows that are appended to
+     * TABLE_REVISIONS.  LMDB stores a key in segments of up to KEY_SEGMENT_SIZE bytes.  Writing one
+     * segment changes a limited number of pages, so this total bounds the pages that a flush
+     * rewrites. */
     uint64_t segments;
     /* The estimated number of pages that flushing this buffer rewrites, in all tables except
      * TABLE_REVISIONS. */

@@ -18,8 +18,9 @@
 
 struct statemachine;
 
-/* Returns the time against which token expiry is checked, in milliseconds since 1970.  This time is
- * part of the replicated state.  Returns 0 if no role or token was ever created. */
+/* Returns the time against which token expiry is checked, in milliseconds since 1970.  This is the
+ * latest time stamp of any applied log entry, so all nodes agree on it.  The clock starts when the
+ * first role or token is created, and is 0 until then. */
 uint64_t statemachine_token_clock(const struct statemachine *sm);
 /* Returns the time at which the next token expires, or 0 if no token will expire. */
 uint64_t statemachine_next_token_expiry(const struct statemachine *sm);
@@ -45,23 +46,24 @@ const struct auth_token *statemachine_token(const struct statemachine *sm, uint6
 bool statemachine_has_identities(const struct statemachine *sm);
 /* Returns true if a client has switched authentication on, as with `etcdctl auth enable`. */
 bool statemachine_auth_enabled(const struct statemachine *sm);
-/* Returns true if the access token with which `command` was sent is still valid: the token exists
- * and has not expired, and its user's password has not changed since the command was accepted.  For
- * a command without a token, returns true only if the command needs none.  Does not check
- * permissions. */
+/* Returns true if the command's access token is still valid: the token exists and has not expired,
+ * and its user's password has not changed since a node authenticated the request.  For a command
+ * without a token, returns true only if the command needs none.  Does not check permissions. */
 bool statemachine_token_is_valid(const struct statemachine *sm, const struct command *command);
 /* Returns true if the command's token is valid (statemachine_token_is_valid), and its roles allow
  * every operation of the command.  Reads no keys. */
 bool statemachine_permits(const struct statemachine *sm, const struct command *command);
 
-/* A list of encoded roles and tokens.  Decode them with role_decode and token_decode
- * (command_auth.h).  Their encoding is that of the commands that create them. */
+/* A list of encoded roles and tokens.  Each item is a whole encoded command, of type
+ * COMMAND_SET_ROLE or COMMAND_SET_TOKEN.  Decode it with role_decode or token_decode
+ * (command_auth.h). */
 struct auth_list {
     /* Set this to list only the requesting client's token and that token's roles.  The list is then
      * empty for a client without a token. */
     bool own;
-    /* A user name, or empty.  Ignored unless `own` is set.  If this user exists, the list has that
-     * user's token and roles instead of the requesting client's.
+    /* A user's name, or empty.  If `own` is set and this user exists, the list has the user's token
+     * and roles instead of the requesting client's.  (A user is stored as a token with the user's
+     * name.)
      *
      * A client must not read another user's token, so only the node's internal requests
      * (CREDENTIAL_NODE) may set this field. */
@@ -70,9 +72,10 @@ struct auth_list {
     /* The roles are sorted by name, and the tokens by id. */
     struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX];
 };
-/* Fills `list` with roles and tokens.  Set list->own and list->user beforehand to choose which
- * ones.  `token` is the id of the requesting client's token, or 0 if that client has none.  The
- * caller must release the list with auth_list_clear. */
+/* Fills `list` with all roles and tokens.  If the caller has set list->own, lists just one token
+ * and its roles: that of the user list->user if there is one, and otherwise the token with the id
+ * `token` (the requesting client's, or 0 for none).  The caller must release the list with
+ * auth_list_clear. */
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
 /* Releases the roles and tokens in `list`, but does not free `list` itself. */
 void auth_list_clear(struct auth_list *list);

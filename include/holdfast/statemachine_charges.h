@@ -1,11 +1,12 @@
-/* statemachine_charges.h - keeps count of the disk space that writes may take in the state's file
- * (src/statemachine/charges.c).
+/* statemachine_charges.h - keeps count of the disk space that writes may take in the state
+ * machine's LMDB file (src/statemachine/charges.c).
  *
  * The *charge* of a change is the most that it can add to the file, in bytes.  The leader sets a
  * limit on the total of all charges, so that no committed write can overfill a disk.
  *
  * A delete grows the file too, because the key's history records the delete.  But a full cluster
- * must still accept deletes.  So the put that creates a key pays in advance for deleting it. */
+ * must still accept deletes.  So the charge of a put that creates a key includes the bytes of the
+ * key's future delete. */
 #ifndef HOLDFAST_STATEMACHINE_CHARGES_H
 #define HOLDFAST_STATEMACHINE_CHARGES_H
 
@@ -25,11 +26,11 @@ struct charges {
     uint64_t charged;
     /* Even deleting a key adds bytes to the file, because the delete is recorded in the history.
      * Those bytes are charged in advance, when the key is created.  `prepaid` is the part of
-     * `charged` that is for deleting the keys that exist now. */
+     * `charged` that covers the future deletes of all existing keys. */
     uint64_t prepaid;
-    /* Disk space that every node keeps free, in addition to `charged`, so that clients can still
-     * delete keys when the cluster is full.  A delete with an idempotency key needs space, because
-     * its response is stored for retries. */
+    /* Disk space that every node keeps free for the responses to deletes.  It is not part of
+     * `charged`.  The response to a delete with an idempotency key is stored for retries, and such
+     * a delete must work even when the cluster is full. */
     uint64_t result_reserve;
 };
 /* How much space the writes have used, and the limits at which further writes are refused. */

@@ -26,10 +26,12 @@ struct statemachine;
  * statemachine_bootstrap. */
 bool statemachine_configuration(const struct statemachine *sm, struct configuration *out,
                                 raft_index *index);
-/* Sets the configuration with which the cluster was first started.  It must be the same on every
- * node, including a node that joins later and replays the whole log.  It applies until a log entry
- * replaces it, and remains available for joining nodes (statemachine_first_configuration).  The
- * next flush stores it.  Call this only if no configuration is known yet. */
+/* Sets the configuration with which the cluster was first started.  Every node must set the same
+ * one, even a node that joins later and replays the whole log.  The configuration is in force until
+ * a log entry replaces it, and is kept afterwards for joining nodes
+ * (statemachine_first_configuration).  It becomes durable with the next flush.
+ *
+ * Call this only if no configuration is known yet. */
 void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
 /* Encodes the cluster configuration, with the members' names and addresses, as a `struct roster`
  * (configuration.h).  The result is sent to a witness (a voter without data), which cannot learn

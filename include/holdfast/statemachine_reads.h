@@ -6,10 +6,12 @@
  *
  * The caller must check the view of a new read:
  *   - It must not be later than kv_view_at(statemachine_revision).
- *   - It must not be before the revision statemachine_compacted.  Do not rely on ERR_COMPACTED for
- *     this: each node deletes old versions at its own pace, so the nodes would answer differently.
- *   - It may lie inside a partly applied transaction only if it comes from that transaction's
- *     results (kv_result.view).
+ *   - It must not be earlier than kv_view_at(statemachine_compacted).  Do not rely on ERR_COMPACTED
+ *     for this: each node deletes old versions at its own pace, so the nodes would answer
+ *     differently.
+ *   - It must not lie between two changes of a large transaction that is still being applied.  The
+ *     exception is a view that the state machine has itself chosen for one of the transaction's
+ *     gets (kv_result.view).
  *
  * The rules in statemachine.h about time budgets, errors and threads apply here too. */
 #ifndef HOLDFAST_STATEMACHINE_READS_H
@@ -28,7 +30,7 @@ struct statemachine;
 
 /* These two calls enclose a batch of reads.  All reads in a batch share one read transaction of the
  * state store, so LMDB need not look up its tables again for each read.  Batches may be nested.
- * During a batch, do not collect the store's finished writes with its `drain` function. */
+ * During a batch, do not call state_store_ops.drain, which completes flushes. */
 void statemachine_begin_batch(struct statemachine *sm);
 void statemachine_end_batch(struct statemachine *sm);
 
@@ -37,16 +39,16 @@ void statemachine_end_batch(struct statemachine *sm);
  * processor time, and the function stops when it is spent. */
 void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work);
 
-/* Looks up `key` as it was at the point `view` in the history.  Returns ERR_KEY_NOT_FOUND if the
- * key did not exist then.  out->key points to the caller's `key`.  out->value points into *buffer,
- * which the caller must release.  A value larger than `value_max` is left out, and *buffer is then
- * NULL. */
+/* Looks up `key` as it was just before the position `view` in the history.  Returns
+ * ERR_KEY_NOT_FOUND if the key did not exist then.  out->key points to the caller's `key`.
+ * out->value points into *buffer, which the caller must release.  If the value is larger than
+ * `value_max`, the call succeeds with an empty out->value and a NULL *buffer. */
 MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
                                      struct slice key, size_t value_max, struct kv_item *out,
                                      struct blob **buffer);
-/* Returns the total processor time that reading rows has cost so far, in units of work (about 50 ns
- * each).  statemachine_get and statemachine_resolve cannot pause, and so take no budget.  To learn
- * the cost of such a call, compare this total before and after it. */
+/* Returns the total cost of reading rows so far, in units of about 50 ns of processor time.
+ * statemachine_get and statemachine_resolve do not report their cost.  To learn it, compare this
+ * total before and after the call. */
 uint64_t statemachine_rows_work(const struct statemachine *sm);
 
 /* What the `filter` callback of a list_query decides for one key. */
@@ -73,8 +75,9 @@ struct list_query {
     /* If not empty, only keys that match this pattern are listed.  It must be valid (pattern.h). */
     struct slice match;
     /* If not empty, groups keys into folders, as in a directory listing.  With the prefix "a/" and
-     * the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single item "a/b/", whose revision
-     * is 0.  If `after` is "a/b/1", the list skips the rest of the folder "a/b/". */
+     * the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single item "a/b/".  A folder is
+     * not a key, so its revision is 0.  If `after` lies in a folder, the list continues after that
+     * whole folder. */
     struct slice delimiter;
     /* If not NULL, the list visits only the keys that these permissions allow to be read. */
     const struct auth_rights *reader;
@@ -115,9 +118,10 @@ struct list_query list_query_of(const struct kv_op *op);
 struct list_result {
     struct kv_page items;
     uint64_t n; /* The number of items, or for a `count_only` query the number of keys. */
-    /* The number of unchanged keys that a query for changed keys (`changed_only`) has skipped.  It
-     * can differ between nodes: it includes the tombstones of deleted keys, which each node removes
-     * at its own pace. */
+    /* A `changed_only` query lists the keys that were put or deleted since a given past revision.
+     * `unchanged` counts the other keys that the query has examined.  The count can differ between
+     * nodes: it includes keys that were already deleted at that revision, until the node removes
+     * their tombstones. */
     uint64_t unchanged;
     /* True if the page is finished.  False if the work budget ran out first: then call
      * statemachine_list again with the same arguments. */
@@ -125,9 +129,9 @@ struct list_result {
     bool more; /* True if the page is complete and the range has further keys. */
     /* The key after which the list continues.  If `more` is set, this is the page's last key. */
     struct blob *last;
-    /* Private to statemachine_list.  A list can jump over a whole range of keys, such as all keys
-     * that a delimiter groups under one prefix.  This is the key at which the list resumes after
-     * the latest jump, or NULL if there was none. */
+    /* Private to statemachine_list.  A listing can jump over a range of keys, for example over all
+     * of "a/..." after it has listed the folder "a/".  `bound` is the far end of the latest such
+     * range, or NULL if there is none.  The listing continues beyond both `last` and this range. */
     struct blob *bound;
     /* Private to statemachine_list.  Holds the progress of a `count_only` query whose time budget
      * has run out, so that the next call can continue.  NULL otherwise. */
@@ -147,9 +151,10 @@ struct changes_query {
     /* Only changes of keys from `lower` up to, but not including, `upper` are returned.  An empty
      * slice means no bound. */
     struct slice lower, upper;
-    /* From this revision on, each change is returned together with the key's previous version.  0
-     * turns that off.  The previous version is left out if this node may already have deleted it
-     * after a compaction. */
+    /* Changes at revision `previous_from` or later are returned together with the key's previous
+     * version.  0 turns that off.  The previous version is left out for changes at or below
+     * statemachine_horizon (the oldest readable revision), because compaction may have deleted
+     * it. */
     uint64_t previous_from;
     bool keys_only;
     /* Once the output has this many bytes, the call stops at the end of the current revision. */
@@ -158,8 +163,10 @@ struct changes_query {
      * within a single revision, it stops without finishing that revision. */
     size_t revision_bytes_max;
     struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
-    /* Once statemachine_changes has done this many units of work, it stops at the end of the
-     * current revision.  0 means no limit other than the function's `*work` argument. */
+    /* The most that this call should spend out of `*work`, the budget passed to
+     * statemachine_changes, or 0 for no limit.  It lets the caller keep the rest of that budget for
+     * other tasks.  Once the call has spent this much, it stops at the end of the current
+     * revision. */
     uint64_t work_max;
 };
 /* Appends to `out` the changes that `query` selects, oldest first.
@@ -175,9 +182,9 @@ MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct c
                                          struct kv_position *at, struct kv_page *out,
                                          uint64_t *work);
 
-/* Selects the changes that statemachine_history returns.  All changes after the compaction revision
- * are available.  Compaction also keeps one older change for each key that existed at the
- * compaction revision: the put that wrote the value it had then. */
+/* Selects the changes that statemachine_history returns.  It can return any change after the
+ * compaction revision.  It can also return one older change per key: the put whose value was
+ * current at the compaction revision. */
 struct history_query {
     struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
     struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
@@ -240,9 +247,11 @@ void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL
  * at the last applied entry. */
 void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms);
 /* Runs the read-only transaction `command` until it finishes or the time budget `*work` is spent
- * (in units of about 50 ns).  Until *done is set, call it again with a new budget and otherwise the
- * same arguments.  `result` is then the same as if the command had been applied from the log, and
- * it points into `run`.
+ * (in units of about 50 ns).  Until *done is set, call the function again with a new budget and
+ * otherwise the same arguments.
+ *
+ * Once *done is set, `result` holds what applying `command` from the log would have produced.
+ * `result` points into `run`.
  *
  * Returns ERR_COMPACTED if this node has meanwhile begun to delete old key versions that the
  * transaction needs (see program_run_oldest). */

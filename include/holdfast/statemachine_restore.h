@@ -31,9 +31,10 @@ struct restored_ttl {
     uint64_t lease, ttl_ms;
 };
 
-/* The arguments of statemachine_restore, which rolls the state back to `revision`.  The restored
- * cluster later continues at a much higher revision, which jump_target computes from `latest` and
- * `min_revision`. */
+/* The arguments of statemachine_restore, which rolls the state back to `revision`.
+ *
+ * Revision numbers that were already used must not be reused.  So the first log entry after the
+ * restore raises the revision far above `latest`, and at least to `min_revision`. */
 struct restore_point {
     uint64_t revision;
     struct moment latest; /* The state's last revision and its time, from before any rollback. */
@@ -50,7 +51,7 @@ struct restore_point {
  * point->revision.
  *
  * The restored cluster must not reuse the old cluster's revision numbers.  So the function also
- * records in the state that the revision must jump above them, when the next log entry is applied.
+ * records in the state that the next log entry must raise the revision far ahead (see jump_target).
  *
  * Call this function repeatedly until it sets *done.  The state may be flushed between calls.
  * Returns ERR_OUT_OF_RANGE if point->revision is compacted or does not exist yet. */

@@ -71,8 +71,9 @@ static inline uint64_t store_usable_disk_bytes(const struct store_space *space)
  * log can still grow. */
 enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
 
-/* Wakes the event loop, so that it calls the stores' `drain`.  A writer thread calls this function
- * when a job has finished. */
+/* Wakes the event loop, so that it collects the finished jobs from the log store and the state
+ * store (with their `drain` functions).  A writer thread calls this function when a job has
+ * finished. */
 typedef void storage_wake_fn(void *arg);
 
 /* In the header files of the storage layer, each `message` parameter points to a buffer of this
@@ -88,8 +89,8 @@ struct storage_options {
 };
 
 /* Returns true if the calling thread's last storage error may be temporary: a lock was held, or a
- * disk was full, read-only or unreachable.  This covers only errors from the storage functions that
- * describe their error in a `message` argument. */
+ * disk was full, read-only or unreachable.  Call this after a storage function has failed and has
+ * written its `message` argument.  Functions without that argument do not update the answer. */
 bool storage_failure_is_temporary(void);
 
 #endif

@@ -76,7 +76,8 @@ bool tls_is_optional(const struct tls *tls);
 /* ---- Creating connections.  tls_accept and tls_connect never return NULL. */
 
 /* Creates the server's side of a TLS connection.  The caller must then set the socket on the
- * bufferevent, keep EV_READ disabled, and read with tls_read, which also performs the handshake. */
+ * bufferevent.  All reading, including the handshake, is done with tls_read, so leave the
+ * bufferevent's EV_READ disabled. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
 /* Creates the client's side of a TLS connection.  `tls` must be set up for links between nodes:
  * either with tls_files.is_peer_link, or with cluster keys (secrets that all nodes share).
@@ -95,8 +96,8 @@ unsigned tls_key_count(struct tls *tls);
  * shared by all nodes (a cluster key) instead of certificates. */
 bool tls_own_matches_host(struct tls *tls, const char *host);
 
-/* Returns true if the bufferevent uses TLS.  All functions from here to tls_explain_error also
- * accept a bufferevent without TLS. */
+/* Returns true if the bufferevent uses TLS.  This function and the following ones, up to and
+ * including tls_explain_error, also accept a bufferevent without TLS. */
 bool tls_is_secure(struct bufferevent *bev);
 /* Returns true if the TLS handshake has finished, or if the connection is plain. */
 bool tls_is_open(struct bufferevent *bev);
@@ -142,8 +143,9 @@ struct tls_input {
  * readable whenever there is more to read. */
 struct tls_input tls_read(struct bufferevent *bev, void *buffer);
 
-/* Tries to write a TLS connection's whole output now, with a single SSL_write.  If the output is
- * large or the socket is full, the bytes stay in the output buffer. */
+/* Tries to send a TLS connection's whole output buffer now, with a single SSL_write.  If the buffer
+ * holds more than 64 KiB, or the socket is full, the whole buffer is left for libevent to send
+ * later. */
 void tls_write_now(struct bufferevent *bev);
 /* Returns the total number of encrypted bytes that the connection has written to its socket. */
 uint64_t tls_written(struct bufferevent *bev);

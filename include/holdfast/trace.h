@@ -54,7 +54,8 @@ struct tracer;
 
 /* Starts a tracer that posts spans to `url`, such as http://localhost:4318/v1/traces.  `node` is
  * this node's name.  `per_million` is the sampling rate for requests that arrive without a trace
- * context: 10000 traces 1 % of them.  Returns NULL if the tracer's thread could not be created. */
+ * context: a value of 10000 means 1 %.  Returns NULL if the tracer's thread could not be
+ * created. */
 struct tracer *tracer_new(const char *url, const char *node, uint32_t per_million);
 /* Tries for up to two seconds to send the remaining spans, and frees the tracer.  Does nothing if
  * `tracer` is NULL. */
@@ -71,8 +72,8 @@ void tracer_begin(struct tracer *tracer, const char *header, struct trace_contex
 /* Queues a finished span for export, or drops it if the queue is full.  Any thread may call
  * this. */
 void tracer_add(struct tracer *tracer, struct trace_span span);
-/* Queues a finished span as a child of the span in `of`.  `began_us` and `ended_us` say how many
- * microseconds ago the span began and ended. */
+/* Queues a finished child span.  `of` is the context of its parent.  `began_us` and `ended_us` are
+ * ages: how many microseconds ago the child began and ended. */
 void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
                       uint64_t began_us, uint64_t ended_us);
 

@@ -15,7 +15,7 @@
 #include <holdfast/storage.h>
 
 /* The checks that need the state machine.  src/storage cannot call the state machine, so the caller
- * passes them in, usually as node_state_checks. */
+ * passes them in, usually by pointing to the global node_state_checks (node.h). */
 struct state_checks {
     bool (*row_decodes)(enum state_table table, struct slice key, struct slice content);
     /* Checks that a state machine can be loaded from the read-only `store`.  It is called after all
@@ -69,8 +69,9 @@ struct verifier {
  * rows' contents are skipped. */
 void verifier_init(struct verifier *verifier, const struct state_checks *checks);
 
-/* Compares a successfully verified snapshot with what its sender announced.  Returns ERR_CORRUPT if
- * they differ, and ERR_FOREIGN if the snapshot is not from `cluster`. */
+/* Call this after `verifier` has accepted a snapshot.  Compares `verifier->info` with what the
+ * sender has `announced`.  Returns ERR_CORRUPT if they differ, and ERR_FOREIGN if the snapshot is
+ * not from `cluster`. */
 MUST_CHECK enum err verifier_match(struct verifier *verifier, const struct snapshot_info *announced,
                                    uint64_t cluster);
 

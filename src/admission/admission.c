@@ -254,8 +254,9 @@ bool admission_login_expired(const struct admission *admission, const struct cre
     return wall_ms > used_ms && wall_ms - used_ms >= admission->login_ttl_ms;
 }
 
-/* Extends the life of a login token, unless the token has already expired.  A stream may stay open
- * after its token has expired, and the stream's activity must not make the token valid again. */
+/* Extends the life of a login token, unless the token has already expired.  A long request, such as
+ * a watch, may still call this function after the expiry, and must not make the token valid
+ * again. */
 void admission_renew_login(struct admission *admission, const struct credential *credential,
                            uint64_t wall_ms)
 {
@@ -322,8 +323,9 @@ static bool unseal_root_token(struct admission *admission, struct slice sealed, 
     bool is_open = false;
     if (admission->root_tokens != NULL)
         root_tokens_copy(admission->root_tokens, now_ms, &digests);
-    /* `sealed` holds an encrypted root token, but does not say which one.  The encryption key is
-     * derived from the token's digest, so try the digest of every root token. */
+    /* `sealed` is a root token from a cookie, encrypted with a key derived from that token's own
+     * digest (sealed_token.c).  The cookie does not say which root token it contains.  So try the
+     * digest of each one. */
     for (unsigned i = 0; !is_open && i < digests.n; i++)
         is_open = sealed_token_open(sealed, (struct seal){ digests.at[i], no_salt }, &parsed);
     if (is_open)
@@ -494,9 +496,9 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    /* An upper bound on how long an address with too many failed authentications stays locked
-     * out.  A lockout normally lasts at most AUTH_FAILURES_PERIOD_MS.  The factor 2 is a margin
-     * for requests that were already running, whose failures prolong the lockout. */
+    /* An upper bound on how long an address with too many failed authentications stays locked out.
+     * A lockout normally lasts at most AUTH_FAILURES_PERIOD_MS.  The factor 2 is a margin: requests
+     * that began before the lockout may still fail, and prolong it. */
     uint64_t lockout_max_ms = 2 * AUTH_FAILURES_PERIOD_MS;
     /* Requests are checked for a lockout only until `lockouts_end_ms`, so extend that time. */
     atomic_store_explicit(&admission->lockouts_end_ms, now_ms + lockout_max_ms,

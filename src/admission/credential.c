@@ -48,8 +48,8 @@ void credential_digest(struct slice secret, unsigned char out[AUTH_DIGEST_SIZE])
     SHA256_Final(out, &sha256);
 }
 
-/* Parses the "hf_ID_" with which both ordinary tokens and login tokens begin.  Returns false if
- * `text` begins otherwise. */
+/* Parses the prefix "hf_<id>_" of an ordinary token or a login token, and stores the id in *id.
+ * Returns false if `text` has no such prefix. */
 static bool read_id(const char *text, uint64_t *id)
 {
     return memcmp(text, "hf_", PREFIX_SIZE) == 0 && text[SECRET_AT - 1] == '_' &&
@@ -128,12 +128,12 @@ static void write_message(uint64_t user, const struct login_fields *fields,
     memcpy(out + 8, fields->issued_ms, sizeof fields->issued_ms);
 }
 
-/* Computes the digest that the cluster stores for a user with a password: the SHA-256 of the public
- * key that verifies the user's login tokens.
+/* Computes the digest that the cluster stores for a user with a password.  A key pair is derived
+ * from the password, and the digest is the SHA-256 of the public key.
  *
- * For an ordinary token, the cluster stores the SHA-256 of the token's secret instead.  An attacker
- * might therefore try to present a user's public key as a token's secret.  That fails, because a
- * secret must have 43 bytes and the key has 32. */
+ * For a token without a password, the same field stores the SHA-256 of the token's secret.  An
+ * attacker still cannot pass off a public key as such a secret, because a secret must have 43 bytes
+ * and the key has 32. */
 static void digest_key(const struct login_fields *fields, unsigned char out[AUTH_DIGEST_SIZE])
 {
     credential_digest(slice_of(fields->public_key, sizeof fields->public_key), out);
@@ -218,10 +218,11 @@ bool login_token_is_signed(struct slice text)
 
 /* ---- passwords */
 
-/* Derives the user's key pair from `password`.  Writes to `text` a login token that is signed with
- * the private key, and writes to `digest` the digest of the public key.  The password is correct if
- * `digest` equals the user's stored digest.  For an empty password the key pair is random, so the
- * digest never matches. */
+/* Derives a key pair from `password` and the user's salt.  Writes to `text` a login token that is
+ * signed with the private key, and writes to `digest` the digest of the public key.
+ *
+ * The function does not check the password.  For that, the caller compares `digest` with
+ * user->digest.  For an empty password the key pair is random, so the digests never match. */
 static enum err derive(const struct auth_token *user, struct slice password, uint64_t wall_ms,
                        char text[LOGIN_TOKEN_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
 {

@@ -19,8 +19,8 @@ struct authorization {
     char secret[CREDENTIAL_SECRET_MAX + 1];
 };
 
-/* Parses the value of an Authorization header, which is "Bearer SECRET", or "Basic" followed by
- * NAME:SECRET in base64.  For anything else, returns false with a message in `why`. */
+/* Parses the value of an Authorization header: "Bearer SECRET" or "Basic base64(NAME:SECRET)".  For
+ * anything else, returns false with a message in `why`, a buffer of WHY_MAX bytes. */
 bool credential_read(const char *authorization, struct authorization *out, char *why);
 
 /* Returns true if `token` has the form "hf_<id>_<random secret>", and then fills in out->id and

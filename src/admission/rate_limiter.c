@@ -30,10 +30,10 @@ struct bucket {
 struct rate_limiter {
     pthread_mutex_t mutex; /* Protects `buckets` and `limit`. */
     atomic_bool limited;
-    /* Each client may use `limit` units in `period_ms`.
+    /* Each client may use `limit` units, such as requests or bytes, in `period_ms`.
      *
-     * Switching the limiter off clears `limited`, but does not set `limit` to 0.  Another thread
-     * may have just seen `limited` as true, and may be about to divide by `limit`. */
+     * Switching the limiter off does not set `limit` to 0, because another thread may have just
+     * seen the limiter as on, and may be about to divide by `limit`. */
     uint64_t limit, period_ms;
     uint32_t sets;
     struct bucket buckets[];

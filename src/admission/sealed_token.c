@@ -6,8 +6,8 @@
  * node and across restarts, for exactly as long as the token does.
  *
  * Someone who steals the cookie lacks the key, and cannot decrypt the token.  Someone who steals a
- * backup has the key, but cannot forge a cookie, because the node still verifies the token inside
- * it.
+ * backup has the key, but not the token.  That is not enough to forge a cookie, because the node
+ * verifies the token after decrypting it.
  *
  * The layout of an encrypted token, with sizes in bytes, is:
  *
@@ -39,9 +39,10 @@ static void derive_key(struct seal seal, unsigned char key[AUTH_DIGEST_SIZE])
     SHA256_Init(&sha256);
     SHA256_Update(&sha256, purpose, sizeof purpose);
     SHA256_Update(&sha256, seal.digest, AUTH_DIGEST_SIZE);
-    /* For a user with a password, `seal.digest` is not secret: it can be computed from any of
-     * the user's login tokens, even an expired one.  So also mix in the salt of the user's
-     * password, which no token reveals. */
+    /* For a token from a password login, `seal.digest` is the hash of a public key that every token
+     * for that password contains.  Anyone with an expired token could compute that hash, and use it
+     * to decrypt the valid token in a stolen cookie.  So also mix in the password's salt, which no
+     * token reveals. */
     SHA256_Update(&sha256, seal.salt, AUTH_SALT_SIZE);
     SHA256_Final(key, &sha256);
 }

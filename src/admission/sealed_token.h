@@ -10,17 +10,18 @@
 #include <holdfast/blob.h>
 #include <holdfast/slice.h>
 
-/* The inputs for the key that encrypts a token in a cookie.  Every node stores both values for each
- * token, so any node can derive the key and decrypt the cookie. */
+/* A browser keeps its token in a cookie, in encrypted form.  The encryption key is derived from
+ * these two values.  Every node stores them for each token, so any node can decrypt the cookie. */
 struct seal {
     const unsigned char *digest; /* Points to the token's digest, of AUTH_DIGEST_SIZE bytes. */
-    /* Points to the salt of the user's password, of AUTH_SALT_SIZE bytes.  The salt is all zeros if
-     * the token does not come from a login with a password. */
+    /* Points to AUTH_SALT_SIZE bytes.  If a user got the token by logging in with a password, they
+     * are the salt of that password.  For any other token they are zeros. */
     const unsigned char *salt;
 };
 
-/* Returns a new blob with `id` in the clear and `token` encrypted, or NULL if OpenSSL fails.  Pass
- * 0 as `id` for a root token (an administrator's token from the node's token file). */
+/* Encrypts `token` with the key derived from `seal`.  Returns a new blob that also has the token's
+ * `id` in the clear, or NULL if OpenSSL fails.  Pass 0 as `id` for a root token (an administrator's
+ * token from the node's token file). */
 struct blob *sealed_token_new(uint64_t id, struct seal seal, struct slice token);
 /* Reads the token id from an encrypted token.  The id is not encrypted, so no key is needed.
  * Returns false if `sealed` is too short or too long to be an encrypted token. */

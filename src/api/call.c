@@ -175,9 +175,9 @@ static void mark_ready(struct api *api, struct call *call)
     api->copying.ready = call;
 }
 
-/* Call when a write that copies stored values, such as a revert, has ended.  Counts the copied
- * bytes against the client's rate limit.  Each client runs only one such write at a time, so this
- * also marks the client's next queued write as ready to be submitted. */
+/* Finishes a copying write: a revert, or a put that keeps the key's stored value.  Counts the bytes
+ * that the write copied against the client's rate limit.  A client's copying writes run one at a
+ * time, so this function also marks the client's next one as ready to be submitted. */
 static void copying_end(struct call *call, uint64_t now_ms)
 {
     struct api *api = call->worker->api;
@@ -215,32 +215,35 @@ static bool saw_latest_state(const struct op *completed)
 {
     if (!op_is_read(completed) && !op_is_write(completed))
         return false;
-    /* If a CONSISTENCY_AVAILABLE request falls back to a stale read, the node overwrites
-     * `read.consistency` with CONSISTENCY_STALE.  So a request that still has
-     * CONSISTENCY_AVAILABLE was served linearizably. */
+    /* CONSISTENCY_AVAILABLE asks for a linearizable read, with a stale read as the fallback.  On a
+     * fallback, the node changes the field to CONSISTENCY_STALE.  So if the field is unchanged, the
+     * read was linearizable. */
     return completed->read.consistency == CONSISTENCY_LINEARIZABLE ||
            completed->read.consistency == CONSISTENCY_AVAILABLE;
 }
 
-/* Runs after `op` has completed.  May set `is_confirmed`, so that the remaining ops of this API
- * call do not verify the client's secret again.  The purpose is that a long stream is not cut
- * off when its login token expires, or when the user's password changes. */
+/* An API call, such as a stream, may submit many ops with one token.  After `op` has completed,
+ * decides whether the call's later ops may skip verifying the token's secret.  Skipping lets a long
+ * stream continue after a token from a password login expires, or after the user changes the
+ * password. */
 static void confirm_token(struct op *op)
 {
     bool token_was_accepted = op->err == OK && op->need.identity;
     if (!token_was_accepted)
         return;
-    /* A call that manages roles or tokens is verified again at every step.  If an attacker has
-     * logged in with a stolen password, changing the password must stop such a call at once. */
+    /* Leave `is_confirmed` unset for a call that manages roles or tokens, so that each of its ops
+     * verifies the token again.  If an attacker has logged in with a stolen password, changing the
+     * password must stop such a call at once. */
     if ((op->need.areas & AREA_AUTH) != 0)
         return;
-    /* A node with stale state may accept a token that is no longer valid.  So confirm the token
-     * only if `op` saw the latest state. */
+    /* `is_confirmed` lets the call's later ops skip verifying the token's secret.  Set it if `op`
+     * saw the latest state.  A node with stale state might have accepted a token that is no longer
+     * valid. */
     if (saw_latest_state(op))
         op->credential.is_confirmed = true;
-    /* Confirm a watch's token even on stale state.  A watch must be able to start during an
-     * election, so it never waits for the latest state.  Left unconfirmed, every watch would be
-     * cut off by the routine expiry of its login token. */
+    /* A watch never waits for the latest state, because it must be able to start during an
+     * election.  Set `is_confirmed` anyway, or a change of the user's password would cut the watch
+     * off.  The node still checks that the client's user or token exists and has permission. */
     if (op->type == OP_WATCH)
         op->credential.is_confirmed = true;
 }
@@ -313,9 +316,9 @@ static void on_rate_exceeded(struct call *call)
 
 static void return_to_worker(struct call *call, void (*next)(struct call *))
 {
-    /* `abandoned` means that the HTTP call ended while the node was still working on its request.
-     * The call's HTTP worker may have been freed since then.  So free the call here, instead of
-     * passing it back to the worker. */
+    /* `abandoned` means that call_end has already run, but could not free the call because the node
+     * was still working on call->op.  The worker that served the call may no longer exist.  So free
+     * the call here, by running call_end again. */
     if (call->abandoned) {
         call->submitted = false;
         call_end(call);
@@ -325,8 +328,11 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
     call_from_main(call, call->worker, next);
 }
 
-/* Submits the writes in api->copying.ready.  These are writes that copy stored values, such as
- * reverts, and each has waited for its client's previous one to finish. */
+/* Submits the writes in the list api->copying.ready.
+ *
+ * A "copying" write copies stored values: it is a revert, or a put that keeps the key's value.
+ * Only its result tells how many bytes to count against the client's rate limit.  So each client's
+ * copying writes run one at a time, and the list has those whose turn has come. */
 static void submit_ready_copying_writes(struct api *api)
 {
     /* Avoid recursion: node_submit may complete a write at once, and the completion callback runs
@@ -342,9 +348,9 @@ static void submit_ready_copying_writes(struct api *api)
                                                    call->metered_bytes, now_ms);
         bool is_within_rate_limit = wait_ms == 0;
         if (is_within_rate_limit && now_ms < call->op.deadline_ms && !api->detached) {
-            /* Only the write's result says how many bytes were copied, and the rate limiter
-             * needs that number.  A write that times out has no result, but may still be
-             * applied.  So use the longest timeout instead of the client's. */
+            /* Replace the call's timeout with the maximum, to make a timeout unlikely.  Only the
+             * result tells how many stored bytes this write has copied.  After a timeout there is
+             * no result, but the write may still be applied, and would escape the rate limit. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {

@@ -101,10 +101,11 @@ struct call {
     struct parameters parameters;
     /* The key that a single-key REST request names.  Points into the HTTP request. */
     struct slice key;
-    /* The request's Idempotency-Key and Idempotency-Done headers.  The values point into the HTTP
-     * request.  One request may cause several writes, such as a lease grant and then a put.
-     * call_write attaches the headers only to the first write, and then sets `idempotency_sent`. */
+    /* The request's headers Idempotency-Key and Idempotency-Done.  The latter lists earlier
+     * idempotency keys that the cluster may forget.  The values point into the HTTP request. */
     struct idempotency idempotency;
+    /* True once call_write has attached `idempotency` to a write.  Only the request's first write
+     * gets it, because the cluster stores one result per idempotency key. */
     bool idempotency_sent;
     bool is_write; /* True once the call has submitted a command that may change the state. */
     /* True if the write was a retry, and got the stored result of an earlier request with the same
@@ -118,8 +119,8 @@ struct call {
     uint32_t n_if, n_then;
 
     struct op op;
-    /* call_prepare saves the command of a write here before it reuses `op`, because the audit log
-     * still needs the command.  NULL if no command was saved. */
+    /* The encoded command of the call's previous write, kept for the audit log, or NULL.  A call
+     * reuses `op` for each of its operations, so call_prepare first saves the command here. */
     struct blob *earlier_command;
     bool from_node; /* True if the request came from another node, through the raft port. */
     /* True from the moment `op` is submitted to the node until the call's thread learns that the
@@ -178,13 +179,14 @@ struct call {
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
-    /* Used for a write that copies stored values, such as a revert.  The rate limit can count
-     * the copied bytes only after the write.  Parallel writes would all pass the limit before
-     * any was counted, so each client's writes of this kind are queued and run one at a time. */
+    /* State for a write that copies values within the store, such as a revert of keys to an old
+     * revision.  The number of bytes copied is known only afterwards, so parallel writes of this
+     * kind could all evade the client's rate limit.  They are therefore queued, and run one at a
+     * time per client. */
     struct {
         bool must_queue;
         TAILQ_ENTRY(call) link;
-        struct call *next_ready;
+        struct call *next_ready; /* The link in the list of writes whose turn has come. */
     } copying;
     /* True if the call was written to the audit log before its response, so that it must not be
      * logged again. */
@@ -193,8 +195,10 @@ struct call {
     /* A copy of the client's address for the audit log.  It is made when the response begins,
      * because the HTTP request is not available after that. */
     char address[HTTP_PEER_MAX];
-    /* The encrypted token from the cookie with which a browser authenticates its watch, or NULL.
-     * op.credential points to these bytes, which are still encrypted. */
+    /* The sealed (encrypted) token from the request's cookie, or NULL.  A browser sends that cookie
+     * to authenticate a watch.  op.credential points to this blob, and the node decrypts the token
+     * when it checks the op's permissions.  Only a root token is decrypted at once, by
+     * admission_identify_sealed. */
     struct blob *sealed_token;
     /* The request's span for distributed tracing on this node.  All zeros if the request is not
      * traced. */
@@ -205,8 +209,8 @@ struct call {
 
     /* A handler sets the remaining fields to add headers to the response. */
     uint64_t etag; /* The revision to send as ETag, or 0 for no ETag. */
-    /* True if the call has read data.  Unless the read was linearizable, the response
-     * then has the header Holdfast-Consistency. */
+    /* True if the call has read from the store.  Unless the read was linearizable, the response
+     * then names the read's consistency level in the header Holdfast-Consistency. */
     bool is_read;
     /* True if the request's Accept header decides whether the response is JSON or the raw value.
      * The JSON response and the raw response then get different ETags. */
@@ -264,15 +268,16 @@ void call_submit_again(struct call *call);
  * types that take no arguments, such as OP_STATUS.  The functions below submit the types that take
  * arguments. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
-/* Waits until this node has applied all committed writes, like a linearizable read.  If there is no
- * leader, succeeds with the local state instead, as a member of etcd does. */
+/* Waits until this node has applied all committed writes, like a linearizable read.  But if there
+ * is no leader, does not fail: the call continues with this node's local state. */
 void call_catch_up_if_possible(struct call *call, void (*finish)(struct call *));
 /* Submits an encoded command as a write, and takes over the caller's reference to `command`.  One
  * call may submit several writes in turn. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
-/* Like call_write, but waits until the transaction `program` is ready: its comparisons are true, or
- * the queues that it pops from are not empty (command_program.h).  After call->parameters.wait_ms,
- * the node applies the transaction even if it is not ready.  `program` must not be NULL. */
+/* Like call_write, but the node delays the transaction `program` until it is ready: its comparisons
+ * are true, or the queues that it pops from are not empty (command_program.h).  The delay lasts at
+ * most call->parameters.wait_ms.  Then the transaction runs as an ordinary one.  `program` must not
+ * be NULL. */
 void call_write_when_ready(struct call *call, struct blob *program, void (*finish)(struct call *));
 void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *));
 void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *));
@@ -286,9 +291,9 @@ void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(s
 /* Reads all roles and tokens.  If `only_own` is set, reads only the client's own token and its
  * roles. */
 void call_read_auth(struct call *call, bool only_own, void (*finish)(struct call *));
-/* Like call_submit, but also gets the node's list of members, in *call->op.cluster.  That struct is
- * allocated here and stored in call->ctx, so it is freed with the call.  The handler must not set
- * call->ctx. */
+/* Like call_submit, but the node also writes the list of members to *call->op.cluster.  This
+ * function allocates that memory and stores it in call->ctx, which is freed with the call.  So the
+ * handler must not set call->ctx. */
 void call_read_members(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* call_member_change returns the membership change for the handler to fill in, and
  * call_submit_member_change submits the change.  Both need an earlier call_read_members, which
@@ -298,8 +303,8 @@ void call_submit_member_change(struct call *call, void (*finish)(struct call *))
 /* Asks the node to release the backup `id`.  Does not wait for the result. */
 void call_close_backup(struct worker *worker, uint64_t id);
 
-/* Returns the command of the call's last write, even if reads have followed that write.  Returns
- * NULL if the call has not written. */
+/* Returns the encoded command of the latest write that the call has submitted, even if the call has
+ * submitted reads since.  Returns NULL if the call has not written.  The blob is borrowed. */
 struct blob *call_command(const struct call *call);
 /* Submits call->op again with a new deadline and the same `finish` callback, to read the next page
  * of a result. */
@@ -312,9 +317,9 @@ uint64_t call_wall_ms(const struct call *call);
 struct slice call_path_rest(const struct call *call);
 /* Removes `suffix` from the end of *rest.  Returns false if *rest does not end with `suffix`. */
 bool path_strip_suffix(struct slice *rest, const char *suffix);
-/* Call call_to_main on the worker's thread to run `next` on the node's thread.  Call call_from_main
- * on the node's thread to run `next` on the worker's thread.  If the worker has no thread of its
- * own, both functions call `next` directly. */
+/* call_to_main passes `call` from the worker's thread to the main (node's) thread, and runs `next`
+ * there.  call_from_main does the reverse.  If the worker itself runs on the main thread, both
+ * functions run `next` directly. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 /* Returns the copy of the node's status that came with the result of call->op.  If call->op is in

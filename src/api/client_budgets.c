@@ -1,9 +1,10 @@
 /* client_budgets.c - sets the limits (budgets) on the resources that clients share, and counts how
- * much of each resource a call holds.  All HTTP workers use the same budgets.
+ * much of each resource a call holds.  A budget limits the total for all clients, across all HTTP
+ * workers.
  *
  * One greedy client must not be able to fill the node's request queues.  So the budgets for reads,
- * writes and watches are smaller than those queues.  When a budget is used up, heavy users are
- * refused, and light users get the remaining room in the queue (budget.h). */
+ * writes and watches are smaller than those queues.  The spare room is for clients that hold much
+ * less than the greediest one: they may overdraw the budget by a margin (budget.h). */
 #include "client_budgets.h"
 
 #include <holdfast/admission.h>

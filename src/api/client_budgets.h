@@ -7,9 +7,9 @@
 #include "call.h"
 #include "http_worker.h"
 
-/* The time between two rounds of eviction, and before the first (evict_calls.c).  An evicted call
- * takes a moment to release what it holds.  Without the delay, the next round would evict more
- * calls than necessary. */
+/* While a budget is exceeded, calls are evicted in rounds (evict_calls.c).  Each round starts after
+ * this delay, because the calls evicted in the previous round take a moment to release what they
+ * hold.  Without the delay, more calls than necessary would be evicted. */
 enum { EVICTION_DELAY_MS = 250 };
 
 void budgets_init(struct api *api);
@@ -23,9 +23,9 @@ void call_set_client(struct call *call);
  * reserved until call_release or the end of the call. */
 bool call_reserve(struct call *call, enum api_budget which, uint64_t amount);
 void call_release(struct call *call, enum api_budget which, uint64_t amount);
-/* Counts `call->op` against the client's limit on pending reads, writes or watches, until
- * call_release_op.  Returns false if the client is over its share.  The caller must then not submit
- * `call->op`. */
+/* Counts `call->op` against the client's share of pending reads, writes or watches.  Returns false
+ * if the client is over its share; the caller must then not submit `call->op`.  In both cases,
+ * call_release_op undoes the count. */
 bool call_reserve_op(struct call *call);
 void call_release_op(struct call *call);
 

@@ -32,8 +32,8 @@ static bool can_free(const struct call *call, enum api_budget which, uint64_t cl
 {
     if (call->client_key != client || call->is_evicted)
         return false;
-    /* Each watch of an etcd stream runs in a child call, so the stream's own count for
-     * BUDGET_WATCHES does not include its watches. */
+    /* Each watch of an etcd stream runs in a child call, so call->reserved does not count the
+     * stream's watches.  stream_has_watches checks the child calls instead. */
     if (is_etcd_stream(call))
         return which == BUDGET_WATCHES ? stream_has_watches(call) : call->reserved[which] > 0;
     const struct op *op = &call->op;

@@ -263,9 +263,8 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     TAILQ_INIT(&worker->calls);
     TAILQ_INIT(&worker->streams);
     worker->ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *worker->ops);
-    /* Fill the worker's cached copy of the node's status.  Do this before the worker gets its own
-     * thread: after that, worker_node_status only requests a refresh, and returns without waiting
-     * for it. */
+    /* Called for its side effect: it refreshes the worker's cached copy of the node's status.  The
+     * refresh is synchronous here, because the worker has no thread of its own yet. */
     worker_node_status(worker);
     if (base == NULL && !init_own_loop(worker))
         return false;

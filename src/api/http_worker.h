@@ -71,9 +71,9 @@ enum api_budget {
      * results. */
     BUDGET_MEMORY,
     BUDGET_WATCHES,
-    /* When the two budgets above are exceeded, running requests are ended to free resources.  The
-     * next three budgets only refuse new requests.  That is enough, because every read, write and
-     * login ends by its deadline. */
+    /* When one of the next three budgets is exceeded, new requests are refused, but requests in
+     * progress are not aborted, as they are for memory and watches.  Reads, writes and logins have
+     * deadlines, so they soon end by themselves. */
     BUDGET_READS,
     BUDGET_WRITES,
     BUDGET_LOGINS,
@@ -132,9 +132,8 @@ struct worker {
     uint64_t watch_encodings;
     unsigned slow_requests; /* The number of slow requests since the last log line about them. */
     uint64_t slow_logged_ms;
-    /* Some kinds of request are refused by default for security (enum default_refusal), and the
-     * node logs a warning when it refuses one.  For each kind, this is the earliest time at which
-     * the warning may be logged again. */
+    /* The earliest time at which to log the next warning about a refused request, for each kind of
+     * request that is refused unless a command-line flag allows it. */
     uint64_t next_refusal_log_ms[DEFAULT_REFUSALS];
 };
 
@@ -154,12 +153,13 @@ struct api {
     struct budget budgets[API_BUDGETS];
     /* The budget for the request and response buffers of all workers' connections. */
     struct budget buffers;
-    /* The queue of writes that copy stored values, such as reverts (call.c).  The bytes that such a
-     * write copies can be charged to the client only once it has run.  So if a client has a limit
-     * on bytes per second, the server runs that client's copying writes one at a time. */
+    /* The queue of writes that copy values within the store, such as a revert to old versions
+     * (call.c).  Their size is known only after they have run, so many parallel ones could all slip
+     * past a limit on bytes per second.  Under such a limit, each client's copying writes run one
+     * at a time. */
     struct {
-        /* All queued writes, in order of arrival.  A write may run only if no earlier write of the
-         * same client is in this list. */
+        /* All waiting and running writes, in order of arrival.  A write may run only if no earlier
+         * write of the same client is in this list. */
         struct call_list calls;
         /* A linked list of the queued writes that may now run, but have not been submitted to the
          * node yet. */

@@ -33,9 +33,10 @@ static uint64_t fingerprint(const struct call *call)
     sum = checksum(sum, header(call, "If-Match"));
     sum = checksum(sum, header(call, "If-None-Match"));
     sum = checksum(sum, http_request_body(call->http));
-    /* The checksum is not cryptographic, so an attacker can make two requests collide.  Reserve
-     * some bits for the route alone, so that a handler never gets a result that was stored for
-     * another route. */
+    /* A request whose idempotency key and fingerprint match an earlier request's gets that
+     * request's stored result.  An attacker can forge a match, because the checksum is not
+     * cryptographic.  A handler must not get another route's result, whose format it does not
+     * expect.  So the fingerprint's top bits depend on the route alone. */
     enum { ROUTE_BITS = 16 };
     uint64_t route_sum = checksum(call->route->methods, slice_text(call->route->path));
     return route_sum << (64 - ROUTE_BITS) | sum >> ROUTE_BITS;

@@ -4,8 +4,9 @@
  * keys to find its predecessor, the key directly ahead of its own.  It watches the predecessor, and
  * lists the keys again when the predecessor changes.
  *
- * The watch starts right after the revision of the list, so no change is missed.  It times out
- * regularly, so that the waiter can renew its lease and check its deadline. */
+ * The watch starts right after the store revision at which the keys were listed, so no change is
+ * missed.  It times out regularly, so that the waiter can renew its lease and check its
+ * deadline. */
 #include "lock_queue.h"
 
 #include <holdfast/arithmetic.h>
@@ -88,8 +89,8 @@ static bool finish_if_interrupted(struct call *call)
 /* ---- Reading the queue */
 
 /* Returns true if `item` is an entry in the queue of the waiter's lock.  An entry's key has the
- * form NAME/LEASE: the lock's name and a lease id.  `item` must come from a listing with the
- * option `locks_only`, which has already checked that the lease LEASE exists. */
+ * form NAME/LEASE: the lock's name and a lease id.  The lease must also still exist.  The list
+ * option `locks_only` checks that, so `item` must come from such a listing. */
 static bool is_queue_entry(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
@@ -101,9 +102,9 @@ static bool is_queue_entry(const struct lock_waiter *waiter, const struct kv_ite
     uint64_t lease_in_name = lock_key_lease(item->key);
     if (item->lease == lease_in_name)
         return true;
-    /* The key is not attached to the lease in its name.  It is either a queue entry that someone
-     * has overwritten, or ordinary data such as "users/1".  Count it as a queue entry only if the
-     * number in its name is large, like a lease id that the server generates. */
+    /* The key is named NAME/LEASE, but is not attached to that lease.  If LEASE is at least 2^32,
+     * like the ids that the server generates, the key is clearly a queue entry that someone has
+     * overwritten.  A key with a smaller number, such as "users/1", counts as ordinary data. */
     return lock_key_is_unambiguous(item->key);
 }
 
@@ -156,9 +157,9 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
 
 /* Encodes a transaction that applies `op` only if the waiter has not got the semaphore yet.
  *
- * The semaphore admits `limit` clients, and `waiter->ahead` has the keys of `limit` clients that
- * are ahead of the waiter in the queue.  While all those keys remain, the waiter cannot be
- * admitted.  So the transaction checks that each still has its create revision and its lease. */
+ * The semaphore admits `limit` holders, and `waiter->ahead` lists `limit` keys that are ahead of
+ * the waiter in the queue.  So the waiter is still waiting if all of those keys are still
+ * queued. */
 static struct blob *encode_if_all_ahead(const struct lock_waiter *waiter, struct kv_op op)
 {
     size_t key_size_max = waiter->name.size + LOCK_KEY_SUFFIX_MAX + 1;
@@ -170,7 +171,9 @@ static struct blob *encode_if_all_ahead(const struct lock_waiter *waiter, struct
         char *text = keys + i * key_size_max;
         size_t suffix_size = lock_key_suffix(ahead->named_lease, slice_copy(text, waiter->name));
         struct slice key = slice_of(text, waiter->name.size + suffix_size);
+        /* The key must not have been deleted, so its create revision must be the same. */
         ops[n++] = guard(key, ASPECT_CREATE_REVISION, RELATION_EQ, ahead->position);
+        /* A key whose lease was changed can leave the queue without being deleted. */
         ops[n++] = guard(key, ASPECT_LEASE, RELATION_EQ, ahead->attached_lease);
     }
     ops[n] = op;
@@ -249,10 +252,10 @@ void lock_queue_abandon(struct call *call)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
         return;
     }
-    /* The client's key already existed, so this request is a retry.  An earlier attempt may have
-     * given the client the lock, and deleting the key would then release the lock without the
-     * client's knowledge.  So all the cases below delete the key only if another client is still
-     * ahead in the queue. */
+    /* This request is giving up its wait.  But it is a retry, because its key already existed, and
+     * an earlier attempt may have got the lock.  Deleting the key would then release the lock
+     * without the client's knowledge.  So delete the key only if enough keys are ahead of it to
+     * prove that the client is still waiting. */
     if (waiter->uses_etcd_api) {
         lock_queue_clean_up(call, encode_if_any_older_key(waiter, dequeue));
         return;
@@ -260,9 +263,9 @@ void lock_queue_abandon(struct call *call)
     /* The client may hold the lock, so leave its key in place until its lease expires. */
     if (!knows_keys_ahead(waiter))
         return;
-    /* encode_if_waiting takes the existence of the keys ahead as proof that our client does not
-     * hold the lock.  That proof fails if a put has detached one of those keys from its lease:
-     * the key can then still exist after its owner has left the queue.  So delete nothing. */
+    /* A key ahead of ours is no longer attached to the lease in its name.  When that lease ends,
+     * the key stops counting as queued, but still exists.  encode_if_waiting would see the key and
+     * delete ours, although our client may hold the lock by then.  So keep our key. */
     if (waiter->has_detached_key_ahead)
         return;
     lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
@@ -278,8 +281,8 @@ static bool may_be_next(struct lock_waiter *waiter, const struct kv_page *change
     if (waiter->limit == 1)
         return changes->size > 0;
     for (size_t at = 0; kv_page_next_change(changes, &at, &change);) {
-        /* Whether a key counts as a queue entry depends on its lease (is_queue_entry).  An
-         * overwrite may change the lease, so list the queue again. */
+        /* An overwrite may detach a key from its lease, which can change whether the key counts as
+         * a queue entry (is_queue_entry).  So list the queue again. */
         bool is_overwrite = !change.deleted && change.item.version > 1;
         if (is_overwrite)
             return true;
@@ -313,9 +316,9 @@ static void on_watched(struct call *call)
     } else if (!finish_if_interrupted(call)) {
         uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = saturating_sub(waiter->deadline_ms, now_ms);
-        /* Give the renewal a long timeout, so that it can outlast an election: all the time that
-         * the client is still willing to wait for the lock.  Add `op_timeout_ms`, so that a
-         * renewal at the very end of that time can finish too. */
+        /* Let the renewal take as long as the client is still willing to wait for the lock, so that
+         * it can outlast an election.  Add `op_timeout_ms`, so that a renewal at the very end of
+         * that time can finish too.  The lease's TTL caps the timeout. */
         uint64_t timeout_ms = left_ms + waiter->op_timeout_ms;
         call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, timeout_ms);
         waiter->renewed_ms = now_ms;
@@ -369,8 +372,8 @@ static void set_predecessor(struct lock_waiter *waiter, const struct kv_item *it
 }
 
 /* Notes that the key `item` is ahead of the waiter's key in the queue.  Used only for a lock that
- * admits several holders (`limit` above 1).  The deletion of any key ahead may then admit the
- * waiter, so its watch covers the whole queue. */
+ * admits several holders (`limit` above 1).  With such a lock, the deletion of any key ahead may
+ * admit the waiter, so this also sets waiter->watch to cover the whole queue. */
 static void add_key_ahead(struct lock_waiter *waiter, const struct kv_item *item)
 {
     if (waiter->ahead == NULL) {
@@ -457,8 +460,8 @@ void lock_queue_enter(struct call *call, struct slice value)
          * put, the wait ends with LOCK_REMOVED. */
         call_write(call, command_encode_program(ops, 3), on_entered);
     } else {
-        /* The key's name contains a lease id that the node chose, so only an earlier attempt of
-         * this request can have written the key.  No guards are needed. */
+        /* The key's name contains a lease id that the node generated for this request, so only an
+         * earlier attempt of this request can have written the key.  No guards are needed. */
         call_write(call, command_encode_program(&put, 1), on_entered);
     }
 }

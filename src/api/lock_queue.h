@@ -52,12 +52,13 @@ struct lock_waiter {
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
      * client renews the lease itself. */
     uint64_t ttl_ms;
-    /* The time at which the waiter gives up and leaves the queue.  This field and
-     * `op_timeout_ms` apply only if the node renews the lease (`ttl_ms` is not 0).  A client
-     * that renews its own lease waits without a deadline. */
+    /* The time at which the waiter gives up and leaves the queue.  A client that renews its own
+     * lease (`ttl_ms` is 0) waits without a deadline: this field and `op_timeout_ms` are
+     * ignored. */
     uint64_t deadline_ms;
-    /* The usual timeout of a single request to the node.  Renewals of the lease have a longer
-     * timeout, which ends at `deadline_ms` + `op_timeout_ms` at the latest. */
+    /* The timeout for each read or write that the waiter submits.  A renewal of the lease must be
+     * able to outlast an election, so it may run this long past `deadline_ms`.  A renewal's timeout
+     * is at most `ttl_ms`. */
     uint32_t op_timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
@@ -65,14 +66,14 @@ struct lock_waiter {
 
     /* ---- Fields that lock_queue.c sets, and the handler may read */
     /* The lock's name, the prefix of its waiters' keys, and this waiter's key: for example "jobs",
-     * "jobs/" and "jobs/a".  All three share one buffer, which has a NUL after `key`. */
+     * "jobs/" and "jobs/a".  All three start at the same address.  `key` is followed by a NUL. */
     struct slice name, prefix, key;
     /* The waiter's place in the lock's queue, which is the create revision of `key`.  A retry of
      * the request keeps that place.  0 until the waiter is in the queue. */
     uint64_t position;
     uint64_t written_revision; /* The revision at which this call wrote `key`. */
-    /* The watch on the key just ahead of this waiter in the lock's queue.  The request's handler
-     * may reuse this field once the waiter's `done` callback has run. */
+    /* The watch on the key just ahead of this waiter in the lock's queue.  Once the `done` callback
+     * has run, the request's handler may use this cursor for a watch of its own. */
     struct watch_cursor watch;
 
     /* ---- Fields that only lock_queue.c uses */
@@ -83,14 +84,13 @@ struct lock_waiter {
      * key.  `n_ahead` is the number of keys that it contained ahead of the waiter's. */
     bool found_own_key;
     uint64_t n_ahead;
-    /* An array of the keys that are ahead of this waiter in a semaphore's queue, or NULL for a
-     * plain lock.  The array has room for as many keys as the semaphore may have holders
-     * (`limit`).  Further keys are left out, and it does not matter which. */
+    /* The first `limit` keys found ahead of this waiter in a semaphore's queue, or NULL for a plain
+     * lock.  A semaphore admits `limit` holders.  So while `limit` keys are ahead, the waiter is
+     * not a holder. */
     struct key_ahead {
         uint64_t position;
-        /* The lease id in the key's name: 0x1f for the key "jobs/1f".  It equals
-         * `attached_lease`, unless someone has overwritten the key with another lease or with
-         * none. */
+        /* The lease id in the key's name: 0x1f for the key "jobs/1f".  It equals `attached_lease`,
+         * unless a later put has attached the key to another lease or to none. */
         uint64_t named_lease;
         uint64_t attached_lease;
     } *ahead;
@@ -103,9 +103,9 @@ struct lock_waiter {
     /* True if the key just ahead of the waiter's in the lock's queue may have changed since the
      * queue was last listed. */
     bool needs_scan;
-    /* True if a put has detached a key ahead of this waiter from its lease.  A key NAME/LEASE
-     * counts as queued only while the lease LEASE exists.  But a detached key is not deleted
-     * when that lease ends, so no watch fires, and this waiter must poll the queue. */
+    /* True if a key ahead of this waiter is not attached to the lease in its name, as when a client
+     * overwrites "jobs/1f" without lease 0x1f.  The key keeps its place until that lease ends, but
+     * is not deleted then.  A watch would see no change, so the waiter must poll the queue. */
     bool has_detached_key_ahead;
     /* The key of the waiter just ahead in the lock's queue, followed by a NUL byte.  NULL if no
      * such waiter is known. */
@@ -113,8 +113,9 @@ struct lock_waiter {
     uint64_t predecessor_position, predecessor_lease;
 };
 
-/* Allocates the handler's state as call->ctx, and returns it.  The state is a zeroed struct of
- * `size` bytes whose first member is a struct lock_waiter.  The lock's `name` is copied. */
+/* Allocates a waiter as call->ctx, and returns it.  `size` is the size of the caller's own struct,
+ * whose first member must be a struct lock_waiter.  The rest of that struct is zeroed.  The lock's
+ * `name` is copied. */
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name);
 /* Returns the key that represents a client in the lock's queue: the lock's name, a slash, and the
  * id of the client's `lease`.  The result shares its buffer with waiter->key, so this call
@@ -127,20 +128,20 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
 /* Adds the waiter (call->ctx) to the lock's queue, by writing its key with `value`.  Then waits for
  * the lock.  Calls waiter->done exactly once, however the wait ends. */
 void lock_queue_enter(struct call *call, struct slice value);
-/* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  The
- * write is a transaction: "if the key exists, delete it".  If the key did not exist, the write's
- * result has `otherwise` set, which means that the `else` branch ran. */
+/* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  If the
+ * key did not exist, the flag `call->op.write.result->otherwise` is true when `finish` runs. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
-/* Call when a request stops waiting for a lock without having got it.  Deletes the request's key
- * from the lock's queue, in the background.
+/* Call when a request gives up waiting for a lock.  Deletes the key of its waiter (call->ctx) from
+ * the lock's queue, in the background.
  *
- * The client may have sent the same request again, and that retry uses the same key.  If the retry
- * may hold the lock by now, the key is kept, because deleting it would release the lock. */
+ * If the client has retried the request, all attempts write the same key.  Another attempt may have
+ * told the client that it has the lock, which deleting the key would release.  So a key that
+ * several attempts have written is deleted only if the client is provably still waiting. */
 void lock_queue_abandon(struct call *call);
-/* Submits a write that cleans up after a call, such as ending its lease, and does not wait for the
- * result.  The write is accepted even while the node stops.  Takes over the caller's reference to
- * `command`. */
+/* Submits a write that cleans up after a call, for example by ending the lease that was created for
+ * a lock, and does not wait for the result.  The write is accepted even during the node's shutdown.
+ * Takes over the caller's reference to `command`. */
 void lock_queue_clean_up(struct call *call, struct blob *command);
 
 #endif

@@ -1,5 +1,6 @@
-/* respond.c - turns a call's result into an HTTP response: the common headers, the JSON error
- * object with its hint and outcome, redirects to the leader, and the request counters. */
+/* respond.c - turns a call's result into an HTTP response: the common headers, redirects to the
+ * leader, and the JSON error object, which says whether the request was applied.  It also counts
+ * the requests for the metrics. */
 #include "respond.h"
 
 #include "call.h"
@@ -154,11 +155,11 @@ static void add_browser_headers(const struct call *call, int status, struct repl
     add_header(h, "Access-Control-Expose-Headers", "*");
     if (call->allows_cookie)
         add_header(h, "Access-Control-Allow-Credentials", "true");
-    /* Status 204 answers a CORS preflight request, so list the allowed methods and headers.  The
-     * wildcard "*" is not enough, for two reasons:
+    /* Status 204 is used only to answer a CORS preflight request, so list the allowed methods and
+     * headers.  The wildcard "*" is not enough, for two reasons:
      *   - Browsers never let "*" cover the header Authorization.
-     *   - Browsers ignore "*" in a request with cookies.  A watch that logs in with a cookie
-     *     needs the header Last-Event-ID, and the method DELETE for /watch/cookie. */
+     *   - Browsers ignore "*" in a request with cookies.  So name the header Last-Event-ID, which
+     *     resumes a watch, and the method DELETE, which logs out (DELETE /watch/cookie). */
     if (status == 204) {
         add_header(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
         add_header(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
@@ -492,8 +493,8 @@ void call_fail_err(struct call *call, enum err err, const char *message)
 enum { WHERE_SIZE = 40 };
 
 /* Records in `failure` which operation of a batch or transaction failed.  `index` is the
- * operation's index in `command`.  Also writes a prefix for the error message to `where`, which
- * names the failed operation. */
+ * operation's index in `command`.  Also fills `where` with a prefix for the error message, such as
+ * `"then", operation 2: `. */
 static void find_operation(const struct call *call, const struct command *command, uint32_t index,
                            struct failure *failure, char where[WHERE_SIZE])
 {
@@ -585,9 +586,8 @@ static void fail_result(struct call *call)
 }
 
 /* For a write that failed with ERR_NO_SPACE, returns true if the cause was --quota and not a full
- * disk.  A write over the quota is refused by the state machine, which leaves its result in `op`.
- * A write that does not fit on the disk is refused by the leader itself, so `op` has no such
- * result. */
+ * disk.  The quota is checked when the state machine applies the write, so `op` then has a write
+ * result.  Disk space is checked earlier, by the leader, so `op` then has none. */
 static bool exceeds_quota(const struct op *op)
 {
     return op_write_result(op) != NULL;

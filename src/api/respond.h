@@ -44,8 +44,8 @@ void call_record_response(struct call *call, int status, uint64_t size);
 /* Counts bytes of a streaming response against the client's limit on bytes per second. */
 void call_count_sent_bytes(struct call *call, uint64_t bytes);
 
-/* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and an
- * outcome.  `has_revision` and the fields after it supply the optional parts of the JSON. */
+/* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and the
+ * request's outcome (whether it was applied).  The fields from `has_revision` on are optional. */
 struct failure {
     const struct problem *problem;
     enum outcome outcome;
@@ -54,9 +54,9 @@ struct failure {
     /* If true, a write's condition failed, and `revision` is the key's current revision. */
     bool has_revision;
     uint64_t revision;
-    /* The time until a counter's key expires, or 0 to omit it.  Set if an increment was refused
-     * because the counter would leave its bounds.  A client that uses the counter as a rate limiter
-     * learns from this when to try again. */
+    /* The time until the key expires, if an increment was refused because the key's value would
+     * exceed the request's minimum or maximum.  A client that uses the key as a rate limiter can
+     * try again after this time.  If 0, the JSON error has no "ttl_ms". */
     uint64_t ttl_ms;
     /* If `has_operation` is true, `operation` is the zero-based index of the failed operation in a
      * batch. */

@@ -283,8 +283,9 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
-/* Returns true if a hostile web page cannot abuse this request when it has no Origin header.  The
- * check of the Host header can then be skipped. */
+/* Returns true if this request cannot be an attack by a hostile web page, assuming that it has no
+ * Origin header.  (The caller checks for that header.)  Such a request can skip the check of the
+ * Host header, which guards against DNS rebinding. */
 static bool is_safe_without_origin(const struct call *call)
 {
     const struct route *route = call->route;
@@ -298,11 +299,12 @@ static bool is_safe_without_origin(const struct call *call)
                           route->handle == health_get || route->handle == metrics_get);
     if (is_monitoring)
         return true;
-    /* The request is safe if it needs a token, because a hostile web page does not know the token.
-     * No token is needed in three cases:
-     *   - The request arrived on the port for health probes.
-     *   - Authentication is off or optional.
-     *   - The request has a client certificate, which the browser sends for a hostile page too. */
+    /* A request that needs a token is safe, because a hostile web page knows no token.  These
+     * requests need no token, and so are not safe:
+     *   - A request on the port for health probes.
+     *   - Any request while authentication is off or optional.
+     *   - A request with a client certificate.  The certificate replaces the token, and the browser
+     *     sends it for a hostile page too. */
     return !call->is_probe && !call_may_omit_credential(call) &&
            http_request_certificate(call->http) == NULL;
 }
@@ -339,7 +341,8 @@ static bool is_preflight(const struct call *call)
 }
 
 /* Runs the route's handler.  If the request has no ?timeout= and the node has measured a slow disk
- * or network, first raises the default timeout to match, but not above the maximum timeout. */
+ * or network, first extends this call's timeout to what the node needs, up to the maximum
+ * timeout. */
 static void dispatch_with_deadline(struct call *call)
 {
     const struct api *api = call->worker->api;

@@ -22,9 +22,10 @@ static void without_clocks(const struct node_status *status, struct node_status 
 /* A difference in the structs' padding would only cause a needless wake-up. */
 static bool has_changed(const struct node_status *before, const struct node_status *now)
 {
-    /* If the wall clock was set back, the status that the HTTP threads have cached holds a time
-     * in the future.  They would count a new token's lifetime from that time, so the token would
-     * expire too late.  Report a change, so that they get a new status. */
+    /* If the wall clock was set back, the status that the HTTP threads have cached holds a time in
+     * the future.  They compute the expiry of a new authentication token from the cached time
+     * (tokens.c), so the token would expire too late.  Report a change, so that they get a new
+     * status. */
     if (now->wall_ms < before->wall_ms)
         return true;
     struct node_status a, b;
@@ -51,7 +52,8 @@ static void on_check(int fd, short what, void *arg)
     node_status(api->node, &status);
     /* All workers share the budgets for memory and for watches.  A request on one worker can exceed
      * a budget, and another worker may then have to end some of its calls to get below the limit.
-     * So every worker is also woken while a budget is exceeded. */
+     * So while a budget is exceeded, push even an unchanged status: the push wakes each worker,
+     * which then checks the budgets. */
     bool must_evict = budgets_need_eviction(api);
     for (unsigned i = 1; i < api->n_workers; i++) {
         struct status_push *push = &api->workers[i].status_push;

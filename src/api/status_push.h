@@ -1,14 +1,14 @@
-/* status_push.h - keeps each HTTP thread's copy of the node's status up to date, without waking
- * the thread while nothing changes.
+/* status_push.h - keeps each HTTP thread's copy of the node's status up to date, without waking the
+ * thread while nothing changes.
  *
- * An HTTP thread cannot read the node's state, so it has a copy of the status (`cached_status`
- * in struct worker).  The node's thread checks its status every 50 ms, and sends it to the HTTP
- * threads if it has changed.  The status travels through the same queue as the results of
- * requests, so a thread never gets an older status after a newer one.
+ * An HTTP thread cannot read the node's state, so it has a copy of the status (`cached_status` in
+ * struct worker).  The node's thread checks its status every 50 ms, and sends it to the HTTP
+ * threads if it has changed.  The status travels through the same queue as the results of requests,
+ * so a thread never gets an older status after a newer one.
  *
- * The check ignores the clocks and the latency measurements, so those fields of the copy can be
- * arbitrarily old (see without_clocks in status_push.c).  But the status is sent if the wall
- * clock was set back, so that the copy's clock does not stay ahead of the node's. */
+ * The check ignores the timestamps and the latency measurements in the status, so those fields of
+ * the copy can be arbitrarily old (see without_clocks in status_push.c).  But if the wall clock is
+ * set back, the status is sent, so that the copy's timestamps do not stay in the future. */
 #ifndef API_STATUS_PUSH_H
 #define API_STATUS_PUSH_H
 
@@ -27,8 +27,9 @@ struct status_push {
     /* True until the HTTP thread has copied `status`.  The node's thread must not write `status` in
      * that time. */
     atomic_bool is_in_flight;
-    /* True if the HTTP thread has since received a request's result, which brings a status of its
-     * own.  Only the node's thread uses this field. */
+    /* True if the HTTP thread's copy may no longer equal the field `status`, because the thread has
+     * since been sent a newer status along with a request's result.  The next periodic check then
+     * sends the node's status unconditionally.  Only the node's thread uses this field. */
     bool is_superseded;
 };
 

@@ -1,7 +1,8 @@
 /* task_queue.c - passes tasks from one event loop to another, in batches.
  *
- * An inbox is a locked queue and an eventfd.  A sender writes to the eventfd only if the queue was
- * empty, because otherwise a wake-up is already on its way to the receiver. */
+ * The receiving loop has an inbox: a mutex-protected queue of tasks, and an eventfd.  A sender
+ * writes to the eventfd only if the queue was empty, because otherwise a wake-up is already on its
+ * way to the receiver. */
 #include "task_queue.h"
 
 #include <holdfast/http.h>

@@ -178,8 +178,8 @@ static const struct auth_span *first_span_from(const struct auth_spans *spans, s
     return n < spans->n ? &spans->at[n] : NULL;
 }
 
-/* Returns the last range in `spans` that contains a key before `upper`, or NULL if there is no such
- * range.  An empty `upper` means "no bound". */
+/* Returns the last span in `spans` that begins before `upper`, or NULL if there is none.  An empty
+ * `upper` means "no bound". */
 static const struct auth_span *last_span_before(const struct auth_spans *spans, struct slice upper)
 {
     size_t n = upper.size > 0 ? count_spans_up_to(spans, upper) : spans->n;

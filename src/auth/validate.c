@@ -114,9 +114,10 @@ bool auth_token_valid(const struct auth_token *token)
     static const unsigned char none[AUTH_DIGEST_SIZE];
     if (token->id == 0 || !auth_name_storable(token->name) || token->n_roles > TOKEN_ROLES_MAX)
         return false;
-    /* A token for a client certificate has neither a secret nor a password.  Every other token has
-     * a secret.  That includes a token with a password, whose secret is derived from the
-     * password. */
+    /* A `token` record is one of three kinds, depending on how its client authenticates:
+     *   - by certificate: `digest` is all zeros, and `generation` is 0;
+     *   - by secret: `digest` is the secret's hash, and `generation` is 0;
+     *   - by password: `digest` is derived from the password, and `generation` is its version. */
     bool has_secret = memcmp(token->digest, none, sizeof none) != 0;
     bool has_password = token->generation != 0;
     bool is_consistent = token->certificate ? !has_secret && !has_password : has_secret;

@@ -1,6 +1,6 @@
 /* backup_checksums.c - computes the XXH3 and the SHA-256 of a backup in one pass.  It also writes
- * and reads the .sha256 file next to a backup, and verifies the SHA-256 at the end of a backup that
- * was saved through etcd's API. */
+ * and reads the .sha256 file next to a backup, and verifies the SHA-256 trailer that etcd's API
+ * appends to a backup. */
 #include <holdfast/backup_checksums.h>
 
 #include <holdfast/blob.h>

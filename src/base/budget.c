@@ -12,13 +12,16 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* The anonymous clients together may always use 1/8 of a budget's limit, however much the
- * authenticated clients use.  The *overdraft* is an extra 1/3 on top of the limit.  It is only for
- * clients that use little, so that they are still served when others have used up the budget. */
+/* Unauthenticated clients together may always use at least 1/8 of a budget's limit, however much
+ * the authenticated clients use.
+ *
+ * The *overdraft* is an extra 1/3 on top of the limit.  It keeps small clients served when others
+ * have used up the budget.  A client is small if it holds at most half as much as the client that
+ * holds the most. */
 enum { ANONYMOUS_DIVISOR = 8, OVERDRAFT_DIVISOR = 3 };
 
 /* A client that uses the overdraft must leave some of it free for smaller clients: a quarter of the
- * amount that the client holds.  For example, a client that holds 8 MiB must leave 2 MiB. */
+ * client's total holding.  For example, a client that holds 8 MiB must leave 2 MiB. */
 enum { LEFT_FOR_OTHERS_DIVISOR = 4 };
 
 struct budget_holder {
@@ -82,12 +85,13 @@ static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held
     if (!is_small_client)
         return false;
     pool->contested = true;
-    /* budget_add does not enforce the limit, so one client may hold far more than `limit`.  Do not
-     * count that client's excess, or no other client could get anything. */
+    /* One client may hold far more than `limit`, because usage can be added without a check
+     * (budget_add).  Ignore what that client holds above `limit`.  Otherwise no room would be left
+     * for the small clients. */
     uint64_t excess_of_largest = largest_held > limit ? largest_held - limit : 0;
     uint64_t used = pool->used - excess_of_largest;
-    /* No single client should use up the whole overdraft.  The more a client already holds, the
-     * more it must leave for others. */
+    /* The pool may exceed `limit` by `overdraft`, but no single client should take all of that.
+     * The more a client already holds, the more it must leave for others. */
     uint64_t left_for_others = held / LEFT_FOR_OTHERS_DIVISOR;
     uint64_t overdraft = limit / OVERDRAFT_DIVISOR;
     return used + amount + left_for_others <= limit + overdraft;

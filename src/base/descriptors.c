@@ -1,5 +1,5 @@
-/* descriptors.c - divides the file descriptors at start-up, so that no number of clients can take
- * the descriptors that the node needs to reach its peers and its disk. */
+/* descriptors.c - divides the file descriptors between the clients and the node at start-up.
+ * However many clients connect, the node keeps enough descriptors for its peers and its disk. */
 #include <holdfast/descriptors.h>
 
 #include <errno.h>

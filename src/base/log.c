@@ -38,8 +38,8 @@ static char node_name[80];
 
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
-/* Logs that the JSON writer could not allocate memory.  This log line needs no allocation itself,
- * because it fits into the writer's built-in buffer. */
+/* Logs that the JSON writer could not allocate memory.  With LOG_FORMAT_JSON, logging uses a JSON
+ * writer too.  That does not recurse, because this line fits into the writer's built-in buffer. */
 static void log_out_of_memory(void)
 {
     log_error("out of memory", "exit=%d", (int)EXIT_STATUS_IO);

@@ -10,9 +10,9 @@
  * atomically, so the lines of several processes do not mix. */
 enum { LOG_LINE_MAX = 4096 };
 
-/* Writes a JSON object of at most LOG_LINE_MAX bytes to `line`.  The object has the members "time",
- * "level", "node" and "message", and one more for each key=value pair.  `format` and `args` are the
- * printf format of the pairs and its arguments, as passed to log_write. */
+/* Writes a JSON object of at most LOG_LINE_MAX bytes to `line`.  The object has the members "time"
+ * (`when`), "level", "node" and "message" (`sentence`).  `format` and `args` are a printf format of
+ * key=value pairs and its arguments, as passed to log_write.  Each pair becomes one more member. */
 void log_json(struct json *line, const char *when, const char *level, const char *node,
               const char *sentence, const char *format, va_list args)
     __attribute__((format(printf, 6, 0)));

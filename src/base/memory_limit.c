@@ -80,8 +80,8 @@ void memory_trim(void)
 {
 #ifdef __GLIBC__
     /* Allow only one thread at a time, because malloc_trim is not thread-safe if it has to
-     * initialize glibc's allocator.  That happens when a sanitizer or jemalloc has replaced
-     * malloc. */
+     * initialize glibc's allocator.  The allocator is still uninitialized here if a sanitizer or
+     * jemalloc has replaced malloc. */
     static atomic_flag is_trimming = ATOMIC_FLAG_INIT;
     if (atomic_flag_test_and_set(&is_trimming))
         return;

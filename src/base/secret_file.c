@@ -35,12 +35,11 @@ static bool is_on_group_volume(const char *path, const struct stat *about)
 }
 
 /* Returns true if the file's mode gives other users more access than a secret should allow.
- *
- * Any mode is accepted on a read-only mount.  Containers get their secrets on such mounts, by
- * default with mode 0644 or 0444, and only the container can see the mount.
- *
- * If root owns the file, the file's group may read it.  That lets a server that does not run as
- * root read its key. */
+ * Normally only the owner may have access.  But we also accept:
+ *   - any mode on a read-only mount, because containers get their secrets on private mounts of
+ *     this kind, by default with mode 0644 or 0444;
+ *   - group access on a Kubernetes volume that is shared with the pod's group;
+ *   - group read access if root owns the file and we are not root, so that we can read our key. */
 static bool others_have_access(int fd, const char *path, const struct stat *about)
 {
     struct statvfs mount;
@@ -53,17 +52,18 @@ static bool others_have_access(int fd, const char *path, const struct stat *abou
     return (about->st_mode & forbidden) != 0;
 }
 
-/* Handles a file with a secret that users other than its owner may read.  If only the file's group
- * has access, the function just warns, because the operator probably intended that, perhaps for
- * another service.  If all users have access, the function removes that access.  Returns false if
- * removing it fails. */
+/* Removes other users' access to a secret file, and logs a warning.  Returns false if fchmod
+ * fails. */
 static bool protect(int fd, const char *path, const struct stat *about)
 {
+    /* If only the owner and the group have access, leave the mode alone.  The operator probably
+     * gave the group access on purpose, perhaps for another service. */
     if ((about->st_mode & S_IRWXO) == 0) {
         log_warn("a group has access to a file with a secret",
                  "file=%s advice=\"unless the group needs it: chmod 600 %s\"", path, path);
         return true;
     }
+    /* On a Kubernetes volume that is shared with the pod's group, the group keeps its access. */
     mode_t allowed = is_on_group_volume(path, about) ? S_IRWXU | S_IRWXG : S_IRWXU;
     if (fchmod(fd, about->st_mode & allowed) != 0)
         return false;
@@ -81,8 +81,8 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
         return reject(why, "%s is a directory, not a file", path);
     if (!others_have_access(fd, path, &about))
         return true;
-    /* Refuse a file that others may write, and do not repair its mode.  Another user may already
-     * have added a token of their own to the file. */
+    /* Refuse a file that others may write.  Tightening its mode would not be enough, because
+     * another user may already have put a secret of their own into the file. */
     mode_t writable_by_others = is_on_group_volume(path, &about) ? S_IWOTH : S_IWOTH | S_IWGRP;
     if ((about.st_mode & writable_by_others) != 0)
         return reject(why,

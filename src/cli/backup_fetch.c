@@ -24,8 +24,8 @@ struct query {
     bool is_stored;
 };
 
-/* Requests the log entries after `query.place` from one node.  `node` is its URL, or NULL to let
- * libholdfast choose a node. */
+/* Sends one node the request for log entries.  `query` holds the arguments of backup_fetch.  `node`
+ * is the node's URL, or NULL to let libholdfast choose a node. */
 static struct fetched ask(struct fetcher *fetcher, struct query query, const char *node)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
@@ -50,9 +50,10 @@ static struct fetched ask(struct fetcher *fetcher, struct query query, const cha
     return out;
 }
 
-/* Called after the first node has failed, with its result in `best`.  Asks the other nodes until
- * one supplies the block.  Returns that block, or else a FETCH_GAP if any node reported one, or
- * else `best`. */
+/* Sends `query` to the other nodes in turn, because one node has failed to answer it.  `best`
+ * starts as that node's failure.  Returns a FETCH_OK result as soon as there is one.  Failing that,
+ * returns a FETCH_GAP (the node lacks the entries) if there was one, or else the original failure.
+ * Sets *has_timed_out if a request times out. */
 static struct fetched ask_others(struct fetcher *fetcher, struct query query, struct fetched best,
                                  bool *has_timed_out)
 {

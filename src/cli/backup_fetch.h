@@ -23,9 +23,9 @@ enum fetch_outcome {
 
 struct fetched {
     enum fetch_outcome outcome;
-    /* The response, which the caller frees.  After FETCH_OK, result->json has the encoded block.
-     * After FETCH_FAILED, result->error says why the request failed.  If that is HOLDFAST_OK, the
-     * node did answer, but the answer could not be decoded. */
+    /* The response, which the caller frees.  After FETCH_OK, result->json is the response body,
+     * which is the encoded block.  After FETCH_FAILED, result->error is the request's error, or
+     * HOLDFAST_OK if the request succeeded but the body was not a valid block. */
     struct holdfast_result *result;
     struct entry_block block; /* After FETCH_OK, the decoded block.  It points into `result`. */
 };
@@ -33,8 +33,8 @@ struct fetched {
 /* Fetches a block of log entries that begins at *place.  If `place` is NULL, the block is empty,
  * and only says where the log ends.
  *
- * `is_stored` tells the cluster that everything up to *place is already backed up, so that the
- * cluster can measure how far the backup lags. */
+ * Pass true as `is_stored` if all entries before *place are already backed up.  The request reports
+ * this, so that the cluster can measure how far the backup lags. */
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored);
 
 /* Refreshes the list of nodes that backup_fetch can fall back on, by asking the node that supplied

@@ -239,10 +239,10 @@ static void discard_next_chain(struct backup_loop *loop)
     loop->download_pause_ms = min_u64(2 * loop->download_pause_ms, DOWNLOAD_PAUSE_MAX_MS);
 }
 
-/* Begins a new chain, which is a full backup plus the log entries that follow it.  Stores `block`
- * as the chain's first entries, and then forks a child that downloads the full backup.  The backup
- * is thus taken later than `block`, so no entries are missing between the two.  Returns 0 or an
- * errno. */
+/* Begins a new chain, which is a full backup plus the log entries that a restore replays on top of
+ * it.  Stores `block` as the chain's first entries, and then forks a child that downloads the full
+ * backup.  Because the entries are stored first, no gap can open between the full backup and the
+ * entries.  Returns 0 or an errno. */
 static int begin_next_chain(struct backup_loop *loop, const struct entry_block *block,
                             struct slice bytes)
 {
@@ -306,10 +306,10 @@ static void on_download_ended(struct backup_loop *loop)
     loop->next = NO_CHAIN;
     loop->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
     loop->next_download_ms = clock_monotonic_ms() + DOWNLOAD_PAUSE_MIN_MS;
-    /* backup_save_rotate keeps an old backup if the log entries saved with it reach a higher
-     * revision than `newest.position.revision`.  So far that field covers only the new full
-     * backup, and not the entries that were saved during its download.  Include those entries,
-     * or the old backup, which received them too, would be kept. */
+    /* backup_save_rotate keeps an old backup if the log entries saved after it reach a higher
+     * revision than `newest`.  Entries that arrived during the download were saved after both the
+     * old backup and `newest`.  So count them for `newest` too: `loop->current.revision` is the
+     * revision that they reach. */
     newest.position.revision = max_u64(newest.position.revision, loop->current.revision);
     if (loop->session->flags.backups_kept > 0)
         backup_save_rotate(&loop->session->flags, loop->folder, &newest);
@@ -350,8 +350,9 @@ static bool store(struct backup_loop *loop, const struct entry_block *block, str
     int code = 0;
     if (is_open(current))
         code = chain_writer_append(&current->writer, bytes, block->end.index, now_ms);
-    /* Someone has deleted files of this backup.  Stop appending to it, because a restore could not
-     * get past the missing entries. */
+    /* ENOENT means that someone has deleted files of the current chain (a full backup plus the log
+     * entries after it).  Stop appending to the chain, because a restore could not get past the
+     * missing entries. */
     if (code == ENOENT)
         chain_writer_close(&current->writer);
     if (code != 0) {
@@ -369,9 +370,12 @@ static bool store(struct backup_loop *loop, const struct entry_block *block, str
     return true;
 }
 
-/* Saves a block of log entries that was fetched from a node.  If a new full backup is due, also
- * starts it, with a new chain of entries (backup_chain.h).  Returns true if the node has more
- * entries to fetch.  Returns false if it has none, or if saving has failed. */
+/* Saves a block of log entries that was fetched from a node.  The block is appended to the current
+ * *chain*: a full backup plus the log entries saved for it (backup_chain.h).  If a new full backup
+ * is due, the block also becomes the first block of a new chain.
+ *
+ * Returns true if the node has more entries to fetch.  Returns false if it has none, or if saving
+ * has failed. */
 static bool on_block(struct backup_loop *loop, const struct entry_block *block, struct slice bytes)
 {
     uint64_t now_ms = clock_monotonic_ms();

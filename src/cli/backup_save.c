@@ -47,8 +47,8 @@ struct target {
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
     /* The error text if the snapshot's Raft index or term is invalid (backup_file_check_index), or
-     * NULL.  Only a backup to standard output uses this field, because a file is verified in full
-     * after the download. */
+     * NULL.  Set only for a backup to standard output, which cannot be read back and verified after
+     * the download as a file is. */
     const char *fault;
     /* How far this backup's data reaches (its revision and log index).  verify() sets this field,
      * and --keep uses it to decide which older backups are obsolete. */
@@ -154,9 +154,9 @@ static int refuse_file(const char *what, const char *file, int code)
                         shortage_strerror(code, file));
 }
 
-/* Removes an existing FILE.part, the temporary file of a download.  If another backup is still
- * writing that file, waits for it to finish first.  We never reuse the file, because another user
- * may own it or have it open.  Returns 0 or an errno. */
+/* Removes an existing FILE.part, the temporary file of a download.  If another backup process is
+ * still writing that file, waits for it to finish first.  We never reuse the file, because another
+ * Unix user may own it or have it open.  Returns 0 or an errno. */
 static int clear_part(struct target *target)
 {
     target->fd = open(target->part, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -458,9 +458,9 @@ int backup_save_rotate(const struct client_flags *flags, const char *folder,
     enum backup_fate *fates = memory_grow(NULL, n + 1, sizeof *fates);
     backup_rotation_decide(backups, n, newest, flags->backups_kept, fates);
     for (size_t i = 0; i < n && code == 0; i++) {
-        /* Keep an expired backup if the log entries saved with it reach a higher revision than the
-         * newest backup.  Those entries may hold writes that the cluster has lost, for example
-         * because its nodes were put back to old copies of their disks. */
+        /* Keep an expired backup if its chain, the log entries that were saved after it, reaches a
+         * higher revision than the newest backup.  Those entries may hold writes that the cluster
+         * has lost, for example because the nodes' disks were restored from old copies. */
         if (fates[i] == BACKUP_EXPIRED &&
             chain_last_revision(folder, backups[i].name) > newest->position.revision)
             fates[i] = BACKUP_LATER_REVISION;

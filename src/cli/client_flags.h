@@ -32,9 +32,9 @@ struct lock_wait {
 };
 
 struct client_flags {
-    /* The call options that flags such as --at set directly.  Do not pass this struct to the
-     * library.  Pass `session->call`, which also includes `timeout_ms` and `consistency` from
-     * below. */
+    /* Call options, such as the value of --at.  The timeout and the consistency are not set here,
+     * but in separate fields below.  So pass the library `session->call`, which combines them
+     * all. */
     struct holdfast_call call;
     /* The endpoints and credentials.  The interactive shell takes them once at startup, not with
      * each command. */
@@ -71,9 +71,8 @@ struct client_flags {
     uint64_t backups_kept;
     /* --follow: `backup` keeps running, and continuously copies the cluster's new writes. */
     bool follow;
-    /* --chain-age: the age of the last full backup at which `backup --follow` makes a new one.
-     * Other causes, such as many saved log entries, can trigger one sooner.  0 means the
-     * default. */
+    /* --chain-age: the longest time that `backup --follow` extends one chain (a full backup plus
+     * the log entries after it) before it makes a new full backup.  0 means the default. */
     uint64_t chain_age_ms;
     struct bench_plan bench;
 };

@@ -1,5 +1,5 @@
-/* lease_commands.c - holdfast lease, which lists, grants, renews or revokes leases.  Each
- * subcommand sends one request, so `keepalive` renews a lease only once. */
+/* lease_commands.c - the command `holdfast lease`, which lists, grants, renews or revokes leases.
+ * Each subcommand sends one request, so `keepalive` renews a lease only once. */
 #include "commands.h"
 #include "output.h"
 #include "session.h"

@@ -37,12 +37,13 @@
 #include <unistd.h>
 
 enum {
-    /* The time between SIGTERM and SIGKILL for the user's command, if the lock is revoked.  It
-     * is also the longest time between the two signals for processes that the command leaves
-     * behind after an interrupt. */
+    /* The time between SIGTERM and SIGKILL for the user's command, if the lock is revoked.  If a
+     * signal ends the command, its leftover processes get the same time, or less if the lock's
+     * lease expires sooner. */
     KILL_GRACE_MS = 1000,
-    /* The longest wait between two checks of the lock.  A single long wait could end too late,
-     * because its timer stops while the machine is suspended. */
+    /* The longest sleep between two checks of whether the lock is lost.  A sleep does not count the
+     * time for which the machine is suspended, but the lock's lease does.  Short sleeps ensure a
+     * check soon after the machine resumes. */
     CHECK_MS = 250,
     POLL_MS = 10, /* How often to check whether the command's remaining processes have exited. */
     REPORT_EVERY_MS = 60 * 1000,
@@ -58,8 +59,8 @@ struct lock {
      * SIGTERM. */
     uint64_t kill_ms;
     bool ended; /* True once `child` has exited.  Its descendants may still run. */
-    /* True if the command was killed by a signal, or if this process was asked to exit.  In both
-     * cases, any processes that the command has left running are terminated. */
+    /* True if the user's command was killed by a signal, or if `holdfast lock` itself was asked to
+     * exit.  In both cases, we terminate any processes that the command has left running. */
     bool interrupted;
     bool child_died_of_sigint;
     uint64_t next_report_ms;

@@ -1,6 +1,6 @@
-/* member_commands.c - the commands member and leader, which list, add, remove, promote and replace
- * members, and transfer leadership.  The cluster checks and makes each change.  This file sends the
- * request and tells the operator what to do next. */
+/* member_commands.c - the commands `member` and `leader`, which list, add, remove, promote and
+ * replace members, and transfer leadership.  The cluster checks and makes each change.  This file
+ * sends the request and tells the operator what to do next. */
 #include "member_commands.h"
 
 #include "commands.h"
@@ -208,8 +208,8 @@ static bool found_no_cluster(const struct holdfast_result *result)
 }
 
 /* Removes every member whose name, id or Raft address is among the `n` strings in `names`.  Each
- * removal request gives the id, because a name can be ambiguous: a member and its replacement share
- * one. */
+ * removal request gives the id, because a name can be ambiguous: a member and its replacement have
+ * the same name. */
 static int remove_present(struct session *session, int n, char **names)
 {
     struct holdfast_result *list =

@@ -273,8 +273,8 @@ bool pager_next(struct session *session, struct pager *pager)
         bool compacted_meanwhile =
             next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
         /* If earlier pages have been printed as JSON, an error object would corrupt that unfinished
-         * document.  So report the error as text.  The caller then closes the document with
-         * "more":true. */
+         * document.  So report the error as text.  The caller then closes the document and marks it
+         * as incomplete ("more":true). */
         if (pager->json_started)
             session->flags.json = false;
         pager->status = client_fail_with(session, next,

@@ -36,9 +36,9 @@ int client_fail_with(struct session *session, struct holdfast_result *result, co
 void client_update_prompt(struct session *session, const struct holdfast_result *result);
 typedef void client_print_fn(const struct client_flags *flags,
                              const struct holdfast_result *result);
-/* Prints a result, frees it, and returns the exit status.  A failure goes to client_fail.  A
- * success is printed as the raw response with --output=json, and otherwise by `print`, which may be
- * NULL. */
+/* Prints a result, frees it, and returns the exit status.  A failure goes to client_fail.  On
+ * success, prints the raw response if --output=json was given.  Without that flag, calls `print`,
+ * or prints nothing if `print` is NULL. */
 int client_show(struct session *session, struct holdfast_result *result, client_print_fn *print);
 /* Like client_show, but `print` gets the parsed JSON of the response. */
 int client_show_parsed(struct session *session, struct holdfast_result *result,

@@ -150,9 +150,9 @@ static bool is_printable(struct holdfast_bytes bytes)
     return true;
 }
 
-/* Prints the connection flags of the current command, for the suggested undo command.  Settings
- * from the environment or the profile are left out, because the undo command finds those by
- * itself. */
+/* Prints the current command's connection flags, as part of the `holdfast revert` command line that
+ * client_print_undo suggests to the user.  Settings from the environment or from a saved profile
+ * are left out, because `holdfast revert` finds those by itself. */
 static void print_connection(const struct connect *connect)
 {
     const char *const texts[][2] = {

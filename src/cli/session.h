@@ -56,7 +56,8 @@ const struct client_command *client_command_find(const struct client_command *co
  * Returns NULL if there is no suggestion. */
 const char *client_command_suggest(const char *word, const char *next);
 /* Parses the command's flags, runs it, and returns its exit status.  argv[0] is the command's name.
- * Outside the shell, this function also opens and closes `session->db`. */
+ * Also opens and closes `session->db`, except in Holdfast's interactive shell
+ * (`session->in_shell`). */
 int client_command_run(struct session *session, const struct client_command *command, int argc,
                        char **argv);
 

@@ -96,9 +96,9 @@ static char *next_command(const char *text, int state)
     }
 }
 
-/* Returns the next key of the cluster that completes `text`, or NULL if there are no more.  libedit
- * passes a `state` of 0 in the first call.  A key is completed only up to its next slash.  Keys
- * that would need quotes are left out. */
+/* For tab completion, returns the next stored key that begins with `text`, or NULL if there are no
+ * more.  libedit passes a `state` of 0 for the first match, and nonzero for the others.  A key is
+ * completed only up to its next slash.  Keys that would need quotes are left out. */
 static char *next_key(const char *text, int state)
 {
     static size_t next;

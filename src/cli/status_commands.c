@@ -26,8 +26,8 @@ enum { NODE_TIMEOUT_MS = 1500 };
 
 struct status_table {
     bool json;
-    /* The cluster's list of members.  NULL if the list is not known, or if the command may contact
-     * only the given endpoints. */
+    /* The cluster's list of members.  NULL if the list is not known, or if --only-endpoints is
+     * set. */
     const struct holdfast_result *info;
     /* The rows of the text table, collected until the table is printed.  Unused with --output=json,
      * which prints each node at once. */
@@ -95,10 +95,10 @@ static void add_status(struct status_table *status_table, const char *address,
     cJSON_AddItemToArray(status_table->rows, row);
 }
 
-/* Returns true if `member` is running, but waits for a new cluster to start.  We cannot ask the
- * member itself, because its HTTP address is unknown until the cluster has started.  Instead,
- * another node has told us which members are still missing (`table->waiting_for`).  A member that
- * is not on that list must be running. */
+/* Returns true if `member` is running, but its new cluster has not started yet.  We cannot ask
+ * `member` itself, because its HTTP address is unknown until the cluster starts.  But a node that
+ * answered us has listed the members that the start is waiting for (`table->waiting_for`).  A
+ * member that is not on that list must be running. */
 static bool is_waiting(const struct status_table *table, const struct holdfast_member *member)
 {
     const cJSON *item;

@@ -31,11 +31,11 @@ void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 void param_add(struct buffer *target, const char *text);
 void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes);
-/* Appends `name=bytes`, percent-encoded, unless `bytes.data` is NULL.  Unlike param_optional, it
- * also appends an empty value.
+/* Appends `name=bytes`, percent-encoded, unless `bytes.data` is NULL.  For an empty value it
+ * appends `name=`, whereas param_optional appends nothing.
  *
- * Use it for filters such as `key`.  The node reports an empty filter as a mistake, whereas a
- * request without the filter would silently select too many keys. */
+ * Use it for filters such as `key`.  If the application passes an empty filter by mistake, we want
+ * the node to report an error.  Omitting the filter would silently select too many keys. */
 void param_if_set(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 /* Zeroes `secret` in a way that the compiler cannot optimize away. */
 void wipe_secret(void *secret, size_t size);

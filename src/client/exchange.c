@@ -296,10 +296,10 @@ static CURLcode transfer(struct sending *sending)
 
 /* Runs the transfer, but does not let libcurl look up the node's host name (resolve.c says why).
  *
- * No lookup is needed if libcurl can reuse an open connection, so first try the transfer without an
- * address.  If libcurl starts a lookup, our callback on_lookup aborts the transfer and sets
- * `needs_lookup`.  We then look up the name ourselves, give libcurl the addresses, and try
- * again. */
+ * No lookup is needed if libcurl can reuse an open connection, so first try the transfer without
+ * giving libcurl any IP address.  If libcurl starts a lookup, our callback on_lookup aborts the
+ * transfer and sets `needs_lookup`.  We then look up the name ourselves, give libcurl the IP
+ * addresses, and try again. */
 static CURLcode perform(const char *node, struct sending *sending)
 {
     struct exchange *out = sending->exchange;
@@ -311,9 +311,9 @@ static CURLcode perform(const char *node, struct sending *sending)
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, on_lookup);
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_DATA, sending);
     CURLcode code = forget != NULL ? transfer(sending) : CURLE_OUT_OF_MEMORY;
-    /* If libcurl asks for a lookup after it has begun to send, then a reused connection broke, and
-     * libcurl wants to resend the request on a new connection.  The server may already have
-     * received the request, so report an error instead. */
+    /* `needs_lookup` means that libcurl wanted a new connection, and that we aborted the transfer.
+     * If sending had already begun, a reused connection broke, and the server may have received the
+     * request.  So do not resend it, but return the aborted transfer's error `code`. */
     if (sending->needs_lookup && sending->sends_begun > 0) {
         snprintf(out->error, sizeof(out->error), "connection closed");
     } else if (sending->needs_lookup) {
@@ -362,8 +362,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);
-    /* These parameters can begin with `&`, because every request that has one of them also got the
-     * timeout parameter above. */
+    /* `wait` and `idempotency_window` are never the first parameter, so they begin with `&`: a
+     * request that has either of them also has `timeout`. */
     if (request->wait_ms > 0)
         buffer_format(&url, "&wait=%ums", request->wait_ms);
     if (request->key != NULL)

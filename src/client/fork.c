@@ -2,15 +2,16 @@
  * parent's connections.
  *
  * fork(2) copies only the calling thread, so a lock that another thread holds would stay locked in
- * the child.  A fork therefore waits until no thread holds a handle's lock or runs inside libcurl,
- * whose TLS library has locks of its own.  That wait is short, because a thread that is waiting for
- * the network does not hold up a fork.
+ * the child.  A fork therefore waits until no thread holds the lock of a `struct holdfast` or runs
+ * inside libcurl, whose TLS library has locks of its own.  That wait is short, because a thread
+ * that is waiting for the network does not hold up a fork.
  *
  * The child never frees the connections that it has inherited, because libcurl would then end their
  * TLS sessions for the parent too.  Instead, the child replaces each of their descriptors by an
  * unconnected socket.  The child can then neither use the parent's connections nor keep them open.
- * Simply closing a descriptor would not do: its number could be reused, and a call in progress
- * could then write to an unrelated file. */
+ *
+ * Simply closing a descriptor would let an unrelated file get its number.  If the application
+ * forked from a callback, the library call that resumes in the child could write to that file. */
 #include "fork.h"
 
 #include "buffer.h"
@@ -32,8 +33,9 @@ enum { POLL_MS = 1000 };
  * The forking thread holds `gate` while it waits, so that new readers cannot starve it. */
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_INITIALIZER;
-/* Counts the forks that led to this process.  It needs no lock, because only a new child changes
- * it, while that child has just one thread. */
+/* The fork depth: a child's value is its parent's plus one.  fork_is_inherited uses it to recognize
+ * objects that a parent created.  It needs no lock, because only a new child changes it, while that
+ * child has just one thread. */
 static unsigned generation;
 /* In the child of a fork, the idle connections inherited from the parent.  Freeing them would make
  * libcurl end the parent's TLS sessions.  This list keeps them reachable, so that leak checkers do
@@ -70,9 +72,9 @@ static void in_parent(void)
 }
 
 /* In the child of a fork, replaces the inherited socket `fd` by an unconnected socket, so that the
- * child neither uses the parent's connection nor keeps it open.  Merely closing `fd` would be
- * unsafe: an unrelated file could get the same number, and a call in progress could then write to
- * that file.
+ * child neither uses the parent's connection nor keeps it open.  The number `fd` must stay in use.
+ * Otherwise an unrelated file could get it, and a library call that began before the fork could
+ * write to that file.
  *
  * It is safe to set FD_CLOEXEC in a separate step, because the child has no other thread that could
  * call exec in between. */
@@ -103,8 +105,9 @@ static void in_child(void)
             abandoned = idle;
         }
         db->n_idle = 0;
-        /* Empty the child's copy of `db->done`, the list of idempotency keys that are no longer
-         * needed.  The parent process will report those keys to the cluster. */
+        /* Empty the child's list of the idempotency keys of finished requests.  The parent has the
+         * same list, and will tell the cluster that it can forget those keys, so the child need
+         * not. */
         db->n_done = 0;
     }
     unlock_handles();

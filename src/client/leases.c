@@ -257,8 +257,9 @@ static struct holdfast_result *start_threads(struct holdfast_lease *lease)
     sigset_t all, before;
     if (lease->key.failed)
         return result_no_memory(HOLDFAST_UNKNOWN);
-    /* Renew at once, to learn how much time the lease has left.  If the request waited for a lock
-     * or was retried, the cluster may have granted the lease long ago. */
+    /* Renew at once, so that the lease's time to live counts from a known moment.  The cluster may
+     * have granted the lease long ago, if the request was retried, or was a lock request that had
+     * to wait. */
     struct holdfast_result *renewed = renew(lease, UINT32_MAX);
     if (renewed->error != HOLDFAST_OK)
         return renewed;
@@ -364,8 +365,8 @@ static struct holdfast_result *revoke_and_free_lease(struct holdfast_lease *leas
     return holdfast_request(db, "DELETE", path, holdfast_bytes(NULL, 0), NULL);
 }
 
-/* Ends a request for a lock that the application has cancelled, and frees `lease` and `response`.
- * If the lock was granted just before the cancellation, it is released again. */
+/* Ends a lock request after the application has cancelled it, and frees `lease` and `response`.  If
+ * the lock was granted just before the cancellation, releases the lock by revoking its lease. */
 static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
                                            struct holdfast_result *response)
 {
@@ -395,8 +396,8 @@ static struct holdfast_result *probe_cluster(struct holdfast *db, struct holdfas
         r->error == HOLDFAST_TIMEOUT || r->error == HOLDFAST_BROKEN_ANSWER ||
         r->error == HOLDFAST_SHUTTING_DOWN || r->error == HOLDFAST_NO_MEMORY)
         return r;
-    /* Ignore any other error of this test read.  The caller sends the real lock request next, and
-     * reports that request's error. */
+    /* This read only tests whether the cluster is available, so ignore any other error.  The caller
+     * sends the lock request next, and reports that request's error. */
     holdfast_result_free(r);
     return NULL;
 }

@@ -254,8 +254,8 @@ void nodes_learn(struct nodes *nodes, const char *url)
     if (find_node(nodes, url) != NULL)
         return;
     /* Take a free slot if there is one.  Otherwise replace the oldest entry, whose node is the most
-     * likely to have left the cluster.  The lowest `id` finds both, because `id` is a sequence
-     * number that starts at 1, and a free slot has 0. */
+     * likely to have left the cluster.  In both cases that is the slot with the lowest `id`: a free
+     * slot has 0, and entries are numbered from 1 as they are added. */
     struct known_node *slot = NULL;
     for (uint32_t i = nodes->n_endpoints; i < HOLDFAST_NODES_MAX; i++) {
         if (slot == NULL || nodes->slots[i].id < slot->id)

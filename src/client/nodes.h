@@ -51,11 +51,12 @@ bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
 /* Returns false, with a message in `why`, if a request to `url` would send the token to another
  * machine in plain text. */
 bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX]);
-/* Decides whether requests may go to the URL `text`, which the node `from` has sent in a response.
- * If so, writes the URL to `out` as "scheme://host:port" and returns true.
+/* Decides whether requests may go to `text`, a URL found in a response from the node `from`.  If
+ * so, writes the URL to `out` as "scheme://host:port" and returns true.
  *
  * The URL of a known node is accepted.  Any other URL is refused if `only_endpoints` is set, if it
- * would expose the token, or if it is a loopback address and `from` is another machine. */
+ * would send the token to another machine in plain text, or if it is a loopback address and `from`
+ * is another machine. */
 bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
                   char out[HOLDFAST_URL_MAX]);
 /* Adds a member to the known nodes.  `url` must have passed nodes_accept. */

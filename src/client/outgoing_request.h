@@ -12,8 +12,9 @@ struct idempotency;
 struct cancel {
     bool (*wanted)(void *arg);
     void *arg;
-    /* A cancelled request may still be in a node's queue for the lock.  To remove it, the library
-     * sends the request once more with this path and query, which tell the node not to wait. */
+    /* The path and query that withdraw a cancelled request from the lock's queue: those of the same
+     * request, but without waiting.  The node finds the queued request by its idempotency key.  It
+     * grants the lock if the client's turn has come, and otherwise removes the request. */
     const char *target;
 };
 
@@ -24,15 +25,15 @@ struct request {
      * an empty body. */
     const char *content_type;
     struct holdfast_bytes body;
-    /* True if the request changes data.  If a node may already have received such a request,
-     * sending it again could apply the change twice.  A retry is then safe only with an idempotency
-     * key. */
+    /* True if the request changes data.  Once a node may have received such a request, the library
+     * retries it only if it has an idempotency key.  Otherwise the change could be applied
+     * twice. */
     bool is_write;
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
     /* The value of ?wait=, or 0 for none: how long the node may block the request, for example
-     * until a transaction's comparisons become true.  This time is added to the call's timeout.
-     * All attempts share it, so a retry sends only the time that is left. */
+     * until a transaction's comparisons become true.  This time is added to the call's timeout.  A
+     * retry asks only for the part of `wait_ms` that is left. */
     uint32_t wait_ms;
     /* True if the caller wants the raw response.  The body then need not be JSON, and an error
      * response is returned to the caller instead of causing a retry on another node.  Exception: if

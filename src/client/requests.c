@@ -96,9 +96,9 @@ static struct holdfast_result *refuse_key(struct holdfast_bytes key)
     return result_failure(HOLDFAST_TOO_LARGE, "the key is longer than 8192 bytes");
 }
 
-/* Returns the error for a write whose prefix is empty or too long.  For an empty prefix, the
- * message recommends `for_all_keys`, which is the explicit way to change every key, such as
- * "holdfast_delete_all". */
+/* Returns the error for a write whose prefix is empty or too long.  `for_all_keys` names what the
+ * application should use to change every key, such as "holdfast_delete_all".  The message for an
+ * empty prefix recommends it. */
 static struct holdfast_result *refuse_prefix(struct holdfast_bytes prefix, const char *for_all_keys)
 {
     char why[HOLDFAST_MESSAGE_MAX];
@@ -375,9 +375,9 @@ static bool json_op_reads(const cJSON *op)
     return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
 }
 
-/* Returns true if the operation is a delete_prefix or a pop with an empty prefix, which matches
- * every key.  A prefix that begins with a NUL also gives true: cJSON returns C strings, so that
- * prefix looks empty. */
+/* Returns true if the operation deletes by prefix (delete_prefix or pop) and its prefix is empty,
+ * and so matches every key.  A prefix that begins with a NUL also gives true: cJSON returns C
+ * strings, so that prefix looks empty. */
 static bool json_op_may_delete_any_key(const cJSON *op)
 {
     const char *type = tree_text(op, "type"), *prefix = tree_text(op, "prefix");
@@ -455,9 +455,9 @@ static bool takes_extras(const struct holdfast_op *op)
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
 {
-    /* If `to` is NULL, a pop deletes its item.  Otherwise `to` is the key prefix under which to
-     * mark the item as taken.  An empty prefix is invalid, but send it anyway, so that the node
-     * rejects the request.  Omitting it would delete an item that the caller wanted to keep. */
+    /* With the key prefix `to`, a pop keeps its item, and marks it as taken by writing a key under
+     * that prefix.  Without `to`, a pop deletes its item.  So send even an empty prefix, which the
+     * node will reject.  Omitting it would delete an item that the caller wanted to keep. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
     if (extras->delimiter.data != NULL)

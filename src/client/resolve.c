@@ -1,9 +1,9 @@
 /* resolve.c - looks up a node's host name for libcurl, before the timeouts of a request begin.
  *
  * We avoid libcurl's own lookup for two reasons.  First, libcurl counts the lookup toward the
- * connect timeout, and discards an answer that arrives later (although it still waits for that
- * answer).  So if the first name server is dead, every attempt to connect would fail.  Second,
- * libcurl caches addresses for a minute, during which a node that has moved cannot be reached. */
+ * connect timeout.  If the first name server is dead, the answer from the second one comes after
+ * that timeout, so every attempt to connect would fail.  Second, libcurl caches addresses for a
+ * minute, during which a node that has moved cannot be reached. */
 #include <holdfast/client.h>
 
 #include <arpa/inet.h>

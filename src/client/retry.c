@@ -45,15 +45,16 @@ enum {
     /* The longest time that a call spends on refreshing the list of members. */
     REFRESH_TIMEOUT_MS = 500,
     REFRESH_EVERY_MS = 30 * 1000,
-    /* A call tries the nodes in rounds.  After each failed round, the call doubles its pause, and
-     * also its timeout for asking a node whether it is ready.  The doubling stops after this many
-     * rounds. */
+    /* A call tries the nodes in rounds.  After each failed round, the call doubles the pause
+     * between rounds, and the timeout for checking a node's readiness (GET /readyz).  The doubling
+     * stops after this many rounds. */
     DOUBLINGS_MAX = 5,
     /* One dead node must not use up a call's timeout.  So an attempt that can be repeated elsewhere
-     * gets only half of the remaining time, and connecting gets only a quarter.  If that half or
-     * quarter does not exceed these minimums, it would be too short even for a healthy node, and
-     * all of the remaining time is used instead. */
+     * gets only half of the call's remaining time, provided that the half exceeds this minimum.
+     * Less would be too short even for a healthy node, so the attempt then gets all of the time. */
     ATTEMPT_SHARE_MIN_MS = 300,
+    /* Likewise, connecting gets only a quarter of the call's remaining time, provided that the
+     * quarter exceeds this minimum. */
     CONNECT_SHARE_MIN_MS = 200,
     /* A call does not refresh the list of members unless it has more than this time left. */
     REFRESH_TIME_LEFT_MIN_MS = 40,
@@ -70,15 +71,16 @@ struct call {
     const char *only_node;
     uint64_t deadline_ms;
     /* The time until which the node may hold a long-polling request (?wait=), such as a pop from an
-     * empty queue.  `deadline_ms` is this time plus the call's timeout.  0 for other requests. */
+     * empty queue, or 0 for other requests.  For a long poll, `deadline_ms` is this time plus the
+     * call's timeout. */
     uint64_t wait_until_ms;
-    /* A time shortly before the deadline.  From then on, the request is sent even to nodes that
-     * report that they are not ready. */
+    /* A time shortly before the deadline.  From then on, the request is sent even to nodes whose
+     * GET /readyz says that they cannot serve requests. */
     uint64_t last_resort_ms;
     struct idempotency key;
-    /* True if the cluster could not store another idempotency key, so that the write is sent again
-     * without one.  That retry is allowed even if `only_node` is set, which normally limits the
-     * call to a single attempt. */
+    /* True if the cluster had no room for the write's idempotency key.  The write is then sent
+     * again without a key.  That retry is allowed even in a call that normally makes a single
+     * attempt because `only_node` is set. */
     bool dropped_key;
     struct round round;
     unsigned rounds; /* How many passes over all nodes have failed so far. */
@@ -96,8 +98,7 @@ struct call {
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
 /* Extends the call's deadline by the time that a DNS lookup took, so that one dead name server
- * cannot use up the whole default timeout.  Only lookups during the first pass over the nodes
- * count.
+ * cannot use up the call's whole timeout.  Only lookups during the first pass over the nodes count.
  *
  * The deadline is not extended if the call is a write that may already have been applied.  A late
  * retry could arrive after the cluster has forgotten the write's idempotency key, and the write
@@ -110,11 +111,12 @@ static void extend_deadline_by_lookup(struct call *call, uint64_t lookup_ms)
     call->last_resort_ms += lookup_ms;
 }
 
-/* Updates `call->db->nodes` after a request to `node`: whether that node responded, and which
- * node is the leader.  If the response is a redirect, stores its target in `call->next`.
+/* Updates `call->db->nodes` after a request to `node`: whether that node responded, and which node
+ * is the leader.  If the response is a redirect, stores its target in `call->next`.
  *
- * The client normally asks GET /readyz before it uses a node.  If `shows_readiness` is true, any
- * response but a 503 counts as passing that check, and the client skips the check for a while. */
+ * Set `shows_readiness` if the HTTP status tells whether the node can serve requests: for
+ * GET /readyz, or if the response shows that the node knows a leader.  Any status but 503 then
+ * marks the node as ready, and the client skips GET /readyz for that node for a while. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
                        bool shows_readiness)
 {
@@ -295,8 +297,9 @@ static bool accepts_unready_node(const struct call *call, uint64_t now)
     if (request->works_without_leader)
         return true;
     bool is_deadline_near = now >= call->last_resort_ms;
-    /* A request that waits for a leader could spend all of the call's time on an unready node.  So
-     * send it there only as a last resort. */
+    /* If a request carries ?timeout=, an unready node may hold the request for that long, waiting
+     * for a leader.  That could leave no time to try other nodes, so use an unready node only as a
+     * last resort. */
     bool waits_for_leader = request->takes_timeout;
     if (waits_for_leader)
         return is_deadline_near;

@@ -205,8 +205,8 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
         request.target = target.data;
         call_run(db, &request, call, result);
     }
-    /* If the node ended the watch with a transient error, record the node as failed, so that the
-     * next request goes to another node. */
+    /* If the node ended the stream with a transient error, record the node as failed, so that the
+     * watch's next request goes to another node. */
     if (result != NULL && w->end_error != NULL && w->is_transient) {
         pthread_mutex_lock(&db->lock);
         nodes_on_failure(&db->nodes, result->public.node, monotonic_ms());

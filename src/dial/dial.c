@@ -143,9 +143,9 @@ static void add_found(struct dial *dial, const struct query *query)
             first = i + 1;
     for (unsigned i = 0; i < query->n; i++) {
         const struct socket_address *address = &query->found[(first + i) % query->n];
-        /* The dial tries the previous connection's address while the DNS lookup is still running.
-         * If that attempt is still pending, do not add a second one.  If it has failed, try again,
-         * because the host may have come up during the lookup. */
+        /* An attempt to connect to the previous connection's address was started during the DNS
+         * lookup.  If that attempt is still pending, do not add a second one.  If it has failed,
+         * try again, because the host may have come up during the lookup. */
         bool is_being_tried = is_previous_address(dial, address) && dial->n_pending != 0;
         if (!is_being_tried)
             add_attempt(dial, address);

@@ -18,8 +18,9 @@ struct dial_result {
 
 typedef void dial_fn(void *arg, const struct dial_result *result);
 
-/* Starts connecting.  Calls `done` exactly once, from the event loop, and then frees the dial.
- * Only the fields `hint`, `connect_timeout_ms` and `full_segments` of `request` are used. */
+/* Starts connecting to `host`, and returns a handle for dial_cancel.  Calls `done` exactly once,
+ * from the event loop, and then frees the handle.  Only the fields `hint`, `connect_timeout_ms` and
+ * `full_segments` of `request` are used. */
 struct dial *dial_start(struct event_base *base, const char *host, uint16_t port,
                         const struct http_client_request *request, dial_fn *done, void *arg);
 /* Stops and frees a dial whose callback has not run yet.  Does nothing if `dial` is NULL. */

@@ -155,7 +155,7 @@ static void read_plain(struct connection *connection)
         connection_abort(connection);
 }
 
-/* Makes the event `readable` wait for `condition`, which is EV_READ or EV_WRITE.  A TLS handshake
+/* Sets the condition that `connection->readable` waits for: EV_READ or EV_WRITE.  A TLS handshake
  * needs EV_WRITE if its messages do not fit into the socket's buffer. */
 static void wait_for_socket(struct connection *connection, short condition)
 {
@@ -193,10 +193,11 @@ bool connection_has_hung_up(const struct connection *connection)
     return poll(&poll_fd, 1, 0) == 1;
 }
 
-/* Stops reading the socket, which has become readable while a request is being handled or answered.
+/* Stops reading the socket.  Called when the socket becomes readable while a request is being
+ * handled or answered.
  *
- * The socket also becomes readable when the client hangs up.  Report that to the handler, if it has
- * called http_request_notice_hang_up.  Do not close the connection: the client may have shut down
+ * If the client has hung up, reports the hang-up to the handler, provided that the handler has
+ * called http_request_notice_hang_up.  The connection stays open: the client may have shut down
  * only its sending side, and still be waiting for the response. */
 static void suspend_reading(struct connection *connection)
 {
@@ -208,8 +209,8 @@ static void suspend_reading(struct connection *connection)
         server->config.cancel(server->arg, request, HTTP_HUNG_UP);
 }
 
-/* Reads the socket once, or suspends reading while a request is being handled or answered.  The
- * connection may be freed when this function returns. */
+/* Reads the socket once, or suspends reading while a request is being handled or answered.  May
+ * free `connection`, so the caller must not use it afterwards. */
 static void read_socket(struct connection *connection)
 {
     if (connection->phase == PHASE_HANDLING || connection->phase == PHASE_WRITING)
@@ -277,8 +278,8 @@ void connection_let_evhttp_read(struct connection *connection, bool allowed)
     const struct evhttp_callbacks *evhttp = &connection->evhttp;
     bufferevent_data_cb read_callback = allowed ? evhttp->on_read : NULL;
     /* Do not install evhttp's write callback, which ends the current request.  With TLS, libevent
-     * defers write callbacks, so the callback for one response could run late and end the next
-     * request.  The server calls that callback itself when a response has been sent. */
+     * could run it late, and so end the next request by mistake.  Instead, finish_if_written
+     * (reply.c) calls it directly once a response has been sent. */
     bufferevent_data_cb write_callback = NULL;
     bufferevent_setcb(connection->bev, read_callback, write_callback, evhttp->on_event,
                       connection->evcon);
@@ -450,9 +451,9 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
 void connection_close_gracefully(struct connection *connection)
 {
     connection_drain(connection);
-    /* If the request has a Content-Length, evhttp keeps its incomplete body in the input buffer.
-     * connection_drain has just freed that buffer, so stop counting those bytes.  A chunked body
-     * still counts, because evhttp has moved its chunks into the request. */
+    /* If the request has a Content-Length, its incomplete body was in the input buffer, which
+     * connection_drain has just emptied.  So stop counting the body against the server's memory
+     * limit.  A chunked body still uses memory, because evhttp has moved it into the request. */
     if (connection->phase == PHASE_BODY && !connection->head.chunked)
         connection_set_buffered(connection, 0);
     connection_set_phase(connection, PHASE_CLOSING);

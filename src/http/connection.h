@@ -7,10 +7,9 @@
 /* Request bodies and responses up to this size do not count against the memory limit,
  * config.buffered_max. */
 enum { SMALL_BODY_MAX = 16 * 1024 };
-/* A new connection that uses TLS or the raft port is not trusted at first, and must wait in a queue
- * before each socket read (stranger_queue.h).  The server evicts idle connections, so a long queue
- * could get a cluster member evicted before it has identified itself.  To prevent that, the waits
- * for the first STRANGER_GRACE_READS reads do not count as idle time.
+/* For an untrusted connection's first STRANGER_GRACE_READS socket reads, the time spent waiting in
+ * the read queue (stranger_queue.h) does not count as idle time.  Otherwise a long queue could get
+ * a cluster member evicted as idle before it has identified itself.
  *
  * A member needs three reads for its TLS handshake and first request, or a few more if the packets
  * arrive one by one. */

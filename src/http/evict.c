@@ -29,20 +29,20 @@ enum {
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
     /* After a burst of client traffic, freed memory is returned to the operating system only if the
-     * buffers peaked at this size or more. */
+     * buffers of all connections together peaked at this size or more. */
     TRIM_BYTES = 8 * 1024 * 1024,
     /* A burst of memory use counts as over when the memory in use has fallen to a quarter of its
      * peak. */
     TRIM_RATIO = 4,
 };
 
-/* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).  A
- * stranger's idle time runs from the accept.  Sending bytes does not reset it, or an attacker could
- * avoid eviction that way.
+/* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).
+ * This is the time since the accept, even if the stranger has sent bytes.  Otherwise an attacker
+ * could avoid eviction by sending.
  *
- * During a flood, a stranger may wait long in our queue before we read its socket.  A real member
- * could then be evicted before it can identify itself.  So the idle time stands still while the
- * stranger is queued for one of its first STRANGER_GRACE_READS reads. */
+ * During a flood, a stranger may wait long for its turn to be read.  A cluster member also starts
+ * as a stranger, and could be evicted before it can identify itself.  So the time spent waiting for
+ * the first STRANGER_GRACE_READS reads does not count as idle. */
 static uint64_t stranger_idle_ms(const struct connection *c)
 {
     bool is_idle_time_paused = c->stranger.is_waiting && c->stranger_reads < STRANGER_GRACE_READS;
@@ -65,19 +65,21 @@ static void record_overload(struct http_server *server, enum overload limit)
         overload_record(limit);
 }
 
-/* To free resources, the server evicts (closes) connections.  These are the kinds of connections,
- * in the order in which it tries to close them. */
+/* The kinds of connections, in the order in which the server tries to evict (close) them when it
+ * needs to free resources. */
 enum candidate_kind {
     IDLE, /* Connections of clients that have made no progress for `evict_after_ms`. */
-    /* Connections that are transferring a request or a response, and HTTP/2 connections.  They are
-     * closed only during a flood of new connections, or when the memory budget is exceeded. */
+    /* Any connection, idle or not, unless it belongs to a cluster member or an HTTP/1 handler is
+     * working on its request.  Examples are uploads, downloads and HTTP/2 connections, even those
+     * that are also STREAMING.  These are evicted only during a flood of new connections, or when
+     * the memory budget is exceeded. */
     TRANSFERRING,
     /* Connections with a live response stream or a gRPC call.  If such a connection is closed, its
      * client can resume on this node or another. */
     STREAMING,
     IDLE_MEMBERS, /* Idle connections of cluster members. */
-    /* Connections whose request has been with the handler for a long time.  The server asks the
-     * handler to answer the request early, so that the connection can close. */
+    /* Connections whose request the handler has left unanswered for a long time.  To evict one, the
+     * server asks the handler to answer early, so that the connection can close. */
     WAITING,
     /* All other connections.  Evicting one is the last resort, and takes effect only after its next
      * response. */
@@ -96,9 +98,9 @@ struct shortage {
     const struct connection *except;
 };
 
-/* Returns true if the connection `c` is worth evicting, which takes two things.  Closing `c` must
- * free the resource that has run out.  And `c` must belong to the client chosen for eviction
- * (`shortage->victim`), or to a client that uses nearly as much of the resource. */
+/* Returns true if the connection `c` is worth evicting: closing it would free the resource that has
+ * run out, and its client is among the heaviest users of that resource.  The heaviest users are the
+ * client `shortage->victim` and any client that uses nearly as much. */
 static bool is_worth_evicting(const struct connection *c, const struct shortage *shortage)
 {
     const struct budget_victim *victim = &shortage->victim;
@@ -112,9 +114,9 @@ static bool is_worth_evicting(const struct connection *c, const struct shortage 
     struct budget *budget = needs_bytes ? c->server->byte_budget : &c->server->connection_budget;
     uint64_t victim_loses = MIN(victim->excess, victim->held / 2);
     uint64_t victim_keeps = victim->held - victim_loses;
-    /* Spread the evictions over all clients that hold about as much as the largest one, `victim`.
-     * For example, if `victim` must go from 100 connections down to 90, then any client with 90 or
-     * more may lose connections too. */
+    /* Spread the evictions over the largest clients: `c` qualifies if its client holds at least as
+     * many bytes or connections as `victim` would keep.  For example, if `victim` has 100
+     * connections and 10 must go, they may come from any client that has 90 or more. */
     return budget_held(budget, c->client) >= victim_keeps;
 }
 
@@ -194,23 +196,25 @@ static bool has_authenticated_client(const struct http_server *server)
     return false;
 }
 
-/* Closes the oldest connections of an IP address that floods the server with unauthenticated
- * connections.  Returns false if it closes none.
+/* Closes the oldest connections of `shortage.victim.client`, if that client is flooding the server:
+ * it is an unauthenticated IP address with at least FLOOD_MIN connections.  Returns false if it
+ * closes none.
  *
- * A flood keeps new clients stuck in the listen backlog.  So this function does not wait until the
- * connections have been idle for `evict_after_ms`. */
+ * The connections need not be idle, because a flood keeps new clients stuck in the listen
+ * backlog. */
 static bool evict_flood(struct http_server *server, struct shortage shortage)
 {
     if ((shortage.victim.client & CLIENT_AUTHENTICATED_BIT) || shortage.victim.held < FLOOD_MIN)
         return false;
-    /* If no client is authenticated, anonymous connections may use all of `connections_max`.  A
-     * flood is then less urgent, and is left to the normal eviction of idle connections.  Otherwise
-     * they may get as little as 1/8 of `connections_max`.  One address can easily open that many
-     * and lock out all new clients, because every connection starts as anonymous. */
+    /* A flood is urgent only if authenticated clients are connected.  They shrink the quota for
+     * anonymous connections, to as little as 1/8 of `connections_max` (budget.c).  Every new client
+     * starts as anonymous, so a flood that fills this small quota locks out all new clients.
+     * Otherwise, leave the flood to the normal eviction of idle connections. */
     if (!has_authenticated_client(server))
         return false;
-    /* The flooding IP address has `victim.held` connections.  Close at most the older half of them,
-     * because a new connection may be about to authenticate. */
+    /* The flooding IP address has `shortage.victim.held` connections.  Close at most half of them.
+     * The oldest are closed first, so this spares the newest, which may be about to
+     * authenticate. */
     shortage.n = (uint32_t)MIN(shortage.n, shortage.victim.held / 2);
     return evict(server, shortage, TRANSFERRING);
 }
@@ -231,14 +235,16 @@ void evict_for_connections(struct http_server *server)
     struct shortage shortage = { .limit = OVERLOAD_CONNECTIONS,
                                  .victim = budget_victim(&server->connection_budget),
                                  .n = server->config.connections_max / EVICT_BATCH_DIVISOR + 1 };
-    /* We cannot see how many new clients wait in the listen backlog, so treat the excess demand as
-     * unlimited.  `shortage.n` still limits how many connections are closed. */
+    /* `excess` is the number of connection slots to free.  We cannot see how many new clients wait
+     * for a slot in the listen backlog, so assume the maximum.  `shortage.n` still limits how many
+     * connections are closed. */
     shortage.victim.excess = UINT64_MAX;
     if (evict(server, shortage, IDLE) || evict_flood(server, shortage) ||
         evict(server, shortage, STREAMING))
         return;
-    /* Spare the cluster members' connections while any untrusted connection (a stranger) is open.
-     * The stranger will soon qualify as IDLE, and should be closed first. */
+    /* Do not evict cluster members' idle connections while any untrusted connection (a stranger) is
+     * open.  The stranger should be closed first.  It will soon qualify as IDLE, because its idle
+     * time keeps growing even if it sends bytes. */
     if (!has_strangers(server) && evict(server, shortage, IDLE_MEMBERS))
         return;
     if (server->config.cancel != NULL)
@@ -280,9 +286,9 @@ void evict_to_memory_limit(struct http_server *server)
     }
 }
 
-/* Returns true if a period of QUIET_MS has just ended with few requests, but at least one.  That is
- * a good time to give free memory back to the system, because a quiet server will not need it
- * soon. */
+/* Once every QUIET_MS, ends the current period of counting requests and starts a new one.  Returns
+ * true if a period has just ended and had few requests, but not zero.  That is a good time to give
+ * free memory back to the system, because a quiet server will not need it soon. */
 static bool had_light_traffic(struct http_server *server)
 {
     uint64_t requests = server->stats.requests - server->period_requests;
@@ -290,8 +296,8 @@ static bool had_light_traffic(struct http_server *server)
         return false;
     server->period_ms = server->now_ms;
     server->period_requests = server->stats.requests;
-    /* Skip a period without requests: it has freed no memory, so trimming the heap would gain
-     * nothing.  Even one request can free a lot, for example by deleting many keys. */
+    /* A period without requests has freed no memory, so return false.  Even a single request may
+     * have freed a lot, by deleting many keys. */
     bool may_have_freed_memory = requests > 0;
     return may_have_freed_memory && requests < QUIET_REQUESTS;
 }

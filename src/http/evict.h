@@ -4,9 +4,10 @@
 
 #include "server_state.h"
 
-/* If the server has stopped accepting connections because it has reached a limit, closes the least
- * useful connections so that it can accept again.  This may free any connection, so call it
- * directly from the event loop, never while a connection is being served. */
+/* If the server has stopped accepting connections because it has reached a limit, closes some
+ * connections, idle ones first, so that it can accept again.  This function may free any struct
+ * connection.  So call the function directly from the event loop, never while a connection is being
+ * served. */
 void evict_for_connections(struct http_server *server);
 /* Makes room within the memory limit for `connection` to buffer `bytes` more, by closing other,
  * idle connections if necessary.  Returns false if there is still no room. */

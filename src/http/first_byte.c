@@ -72,9 +72,9 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
         hand_over(server, fd, address, size, server->config.tls != NULL);
         return;
     }
-    /* At the connection limit, the server must be able to evict sockets that have sent nothing
-     * yet.  Eviction only sees sockets that have a struct connection, so give each of them one
-     * now. */
+    /* At the connection limit, the server must be able to evict sockets that have sent nothing yet.
+     * Eviction only sees sockets that have a struct connection, so create that struct for each
+     * silent socket now. */
     if (server->stats.connections_open + server->n_silent >= server->config.connections_max)
         create_connections_for_silent_sockets(server);
     struct silent_socket *silent = memory_new(sizeof *silent);

@@ -76,17 +76,17 @@ struct connection {
      * (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    /* The number of turns that this connection has had in the queue `server->strangers`, capped at
-     * STRANGER_GRACE_READS.  Each turn is one read of the socket.  Below the cap, waiting for a
-     * turn does not count as idle time, and so cannot get the connection evicted. */
+    /* How often this connection has had its turn to be read from the queue `server->strangers`,
+     * capped at STRANGER_GRACE_READS.  Until the count reaches that cap, time spent in the queue
+     * does not count as idle time, for which the server could evict the connection. */
     unsigned stranger_reads;
     /* The time at which this connection last joined the queue `server->strangers`, where
      * connections that are not yet trusted wait for their turn to be read. */
     uint64_t queued_ms;
-    /* While `is_stranger`, eviction takes the connection's idle time to be `now -
-     * stranger_since_ms`.  The value starts as the time of the accept.  Each of the first
-     * STRANGER_GRACE_READS waits in the queue moves it later by the length of that wait, which is
-     * not the client's fault. */
+    /* The time from which eviction measures idleness while `is_stranger` is true.  It starts as the
+     * time of the accept.  The client is not to blame for time spent in the queue
+     * `server->strangers`, so each of the first STRANGER_GRACE_READS reads adds its queueing time
+     * to this field. */
     uint64_t stranger_since_ms;
 
     enum phase phase;
@@ -94,8 +94,9 @@ struct connection {
     uint64_t since_ms;
     /* The HTTP/1 request that is being handled or answered, or NULL. */
     struct http_request *request;
-    /* The request on which to call evhttp_send_reply_end once all output is written.  It is set
-     * when a streamed response without chunked encoding ends, and is NULL for other responses. */
+    /* The request on which to call evhttp_send_reply_end once all output is written.  Set only for
+     * a streamed response without chunked encoding, and otherwise NULL.  (A chunked response makes
+     * that call earlier, to send its final chunk.) */
     struct evhttp_request *request_to_end;
     /* The code that takes over the connection (a streamed response, a tunnel or HTTP/2) sets this
      * callback to learn when the connection ends. */
@@ -121,17 +122,17 @@ struct connection {
     uint64_t body_left;
     /* In PHASE_BODY, tracks how far a chunked body has been validated. */
     struct chunk_scanner chunks;
-    /* The size of the request so far: its headers, plus the body bytes that have arrived.  Headers
-     * of up to SMALL_BODY_MAX bytes count as 0.  Once this size exceeds SMALL_BODY_MAX, the request
-     * counts against the memory limit. */
+    /* The bytes of the request that have arrived so far.  Small headers (up to SMALL_BODY_MAX
+     * bytes) are left out.  A request that is small by this measure is exempt from the memory
+     * limit. */
     uint64_t request_size;
-    /* The time at which `request_size` last crossed a multiple of SMALL_BODY_MAX.  While a body
-     * arrives, only such a crossing resets the connection's idle time.  So a client cannot appear
-     * active by sending a few bytes now and then. */
+    /* The time at which the body last made real progress, meaning that `request_size` reached
+     * another multiple of SMALL_BODY_MAX.  While a body arrives, eviction measures the idle time
+     * from here.  So a client cannot appear active by sending a few bytes now and then. */
     uint64_t body_grew_ms;
     size_t buffered; /* The bytes that this connection contributes to server->buffered. */
-    /* The server limits connections and memory per client (budget.h).  This is the client number
-     * that config.client_of has derived from the connection's IP address. */
+    /* The client id that config.client_of has derived from the connection's IP address.  The server
+     * limits connections and memory per client id (budget.h). */
     uint64_t address_client;
     /* The id of the client whose budgets (budget.h) this connection and its buffered bytes count
      * against.  It starts as `address_client`, and changes to the authenticated identity when a
@@ -165,9 +166,8 @@ struct http_server {
     struct evhttp_bound_socket *sockets[ADDRESS_SOCKETS_MAX];
     struct listeners listeners;
     struct accept_callback evhttp_accept;
-    /* The bufferevent of the socket that is being accepted.  connection_new creates it, and then
-     * hands the socket to evhttp.  evhttp asks on_accepted (server.c) for a bufferevent, and gets
-     * this one. */
+    /* Passes a new connection's bufferevent from connection_new to evhttp's callback on_accepted
+     * (server.c).  Meaningful only while connection_new is handing the socket to evhttp. */
     struct bufferevent *accepted;
     /* Accepted sockets that wait for their first byte, which shows whether they use TLS
      * (first_byte.c). */
@@ -204,17 +204,17 @@ struct http_server {
     uint32_t handshakes_failed;
     /* The bytes that all connections hold in large request bodies and large unsent responses. */
     size_t buffered;
-    /* The number of HTTP/2 connections that currently have permission to use a larger output
-     * buffer.  Those buffers are outside the memory limit, so h2.c caps their number. */
+    /* The number of HTTP/2 connections whose output limit h2.c has raised from OUTPUT_MAX to
+     * LARGE_OUTPUT_MAX.  Their buffered output does not count against the memory limit, so h2.c
+     * caps this number. */
     unsigned n_large_outputs;
     struct budget connection_budget, default_byte_budget, *byte_budget;
-    /* The time at which the server paused accepting, usually at its connection limit.  After a
-     * pause of twice `evict_after_ms`, evict_for_connections evicts even connections that are in
-     * use.  It then sets this field to the current time, so that it does not evict more of them at
-     * once. */
+    /* The start of the wait before the server evicts even connections that are in active use.  Set
+     * when the server stops accepting new connections, usually at its connection limit.  If that
+     * pause lasts long enough, evict_for_connections evicts a batch, and restarts the wait. */
     uint64_t paused_ms;
-    /* The peak of the estimated memory that all connections use.  evict_trim resets it whenever it
-     * returns free memory to the operating system. */
+    /* The highest estimate of all connections' memory use since evict_trim last returned free
+     * memory to the operating system. */
     size_t buffered_peak;
     /* evict_trim counts the requests in each period of ten seconds, to notice when the server is
      * quiet.  `period_ms` is when the current period began, and `period_requests` is the value that
@@ -241,7 +241,8 @@ struct http_request {
     struct h2_stream *stream;
     struct slice body;
     /* For HTTP/2, the headers, borrowed from `stream`.  For HTTP/1 the headers are in `ev`, and
-     * only `headers.name_sizes` is set, to speed up lookups. */
+     * only `headers.name_sizes` is set.  That bit mask of the names' lengths lets a lookup rule out
+     * an absent header without searching `ev`. */
     struct header_list headers;
     enum http_method method;
     struct slice target, path;

@@ -98,8 +98,9 @@ void stranger_queue_init(struct stranger_queue *queue, struct event_base *base,
     *queue = (struct stranger_queue){ .step = step };
     for (unsigned i = 0; i < STRANGER_BUCKETS; i++)
         TAILQ_INIT(&queue->buckets[i]);
-    /* The queue is served by a timer with no delay, at the same priority as the clients' sockets.
-     * libevent runs such a timer after the ready sockets, but still in the same loop iteration. */
+    /* Serve the queued (untrusted) connections after the API's clients, but do not let busy clients
+     * starve the queue.  The clients' sockets have the lowest priority too.  libevent runs a timer
+     * with that priority and no delay after the ready sockets, but in the same loop iteration. */
     queue->turn = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_turn, queue);
 }
 

@@ -4,7 +4,8 @@
  * a byte now and then.  This server gives each phase of a request a deadline instead.
  *
  * The timer ticks at least eight times within the shortest timeout, which is precise enough.  So a
- * request needs no timer of its own, and never reads the clock. */
+ * request needs no timer of its own.  The code that serves a request uses the time saved at the
+ * last tick, instead of reading the clock. */
 #include "timeouts.h"
 
 #include "connection.h"
@@ -125,8 +126,8 @@ static void check_pending_request(struct connection *connection, uint64_t elapse
         connection_abort(connection);
 }
 
-/* Returns true if the server's own activity resets a connection's `since_ms` in this phase.  A
- * recent `since_ms` is then no proof that the client is alive. */
+/* Returns true if, in this phase, the server's own activity also updates `since_ms`, the time of a
+ * connection's last progress.  A recent `since_ms` is then no proof that the client is alive. */
 static bool is_timer_reset_by_server(enum phase phase)
 {
     return phase == PHASE_WRITING || phase == PHASE_H2 || phase == PHASE_TUNNEL;
@@ -174,8 +175,9 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
     }
 }
 
-/* Returns false if a TLS connection must be closed: the client's certificate has expired, or
- * reloaded TLS files no longer accept the client. */
+/* Returns false if a TLS connection must be closed.  Either the client's certificate has expired
+ * (cluster members are exempt), or the server has reloaded its TLS files, such as the CA
+ * certificates, and would now reject the client. */
 static bool is_still_accepted(struct connection *connection)
 {
     struct tls *tls = connection->server->config.tls;

@@ -70,8 +70,8 @@ static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_ind
                          const char *unknown)
 {
     struct peer *peer = peers_find(node, msg->from);
-    /* Ignore the entry unless it comes from the leader that this node already knows.  A new leader
-     * will become known through its heartbeat, and will then send the entry again. */
+    /* Record the refusal only if the entry comes from the leader that this node already knows.  A
+     * new leader will become known through its heartbeat, and will then send the entry again. */
     if (msg->from != node->leader || msg->term != node->term)
         return;
     node->unknown.index = index;
@@ -196,8 +196,10 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     reads_update_freshness(node);
 }
 
-/* A FRAME_INFO with the request id 0 is a *greeting*, and gets no reply.  A peer sends one, for
- * example after a restart, so that the leader can check whether the peer has lost log entries. */
+/* A FRAME_INFO with the request id 0 is a *greeting*, which a peer sends after a restart, for
+ * example.  If this node is the leader, lost_on_greeting sends back the peer's latest
+ * acknowledgement of log entries in this term, if any.  The peer then checks that it has not lost
+ * those entries. */
 static void on_info(struct node *node, raft_id from, const struct frame *frame)
 {
     if (frame->request == 0)
@@ -299,8 +301,8 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     struct node *node = arg;
     struct peer *peer = peers_find(node, id);
     reads_peer_lost(node, id);
-    /* Only a failure of the control connection shows that the peer is lost.  The bulk connection
-     * (LANE_BULK) is also reported as unreachable when its send queue has merely overflowed. */
+    /* Only a failed control connection shows that the peer is lost.  The bulk connection
+     * (LANE_BULK) is reported as unreachable even when its send queue has merely overflowed. */
     if (lane == LANE_CONTROL)
         probes_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)

@@ -17,8 +17,9 @@ struct mode_flags {
      * fact is saved in the log store.  Set by node.c. */
     bool removed;
 
-    /* A snapshot is about to replace the state, so any change to the old state would be lost.  Set
-     * by snapshot/snapshot_fetch.c, and at startup if the node has lost its state. */
+    /* The node is waiting for a snapshot to replace its state.  It neither applies entries nor
+     * flushes meanwhile, because changes to the old state would be lost.  Set by
+     * snapshot/snapshot_fetch.c, and at startup if the node has lost its state. */
     bool installing;
     /* The state's file was damaged or discarded before this start.  The state machine is empty, and
      * `installing` stays true, until another member's snapshot is installed (health/repair.h). */
@@ -30,9 +31,9 @@ struct mode_flags {
     /* The node needs a snapshot to catch up, and has no disk space for that snapshot.  Set by
      * snapshot/snapshot_fetch.c. */
     bool snapshot_too_large;
-    /* True if this node keeps appending to its log although its disk is too full to apply the
-     * entries.  It does so only when the cluster would otherwise lose its majority.  Set by
-     * snapshot/snapshot_fetch.c. */
+    /* True if this node is out of disk space and cannot apply entries, but still appends them as
+     * far as its log has room.  It does so only when the cluster would otherwise lose its majority.
+     * Set by update_logs_only_mode in snapshot/snapshot_fetch.c. */
     bool logs_only;
 
     /* A write to the log has taken so long that the disk counts as failed.  Set by
@@ -43,8 +44,8 @@ struct mode_flags {
      * leadership to it.  Set by health/latency.c. */
     bool disk_stall_warning;
 
-    /* True if the leader is committing entries without this node, by counting the acknowledgements
-     * of the witness (a voter without data) instead.  This node may then lack committed entries.
+    /* True if the leader is committing entries without this node: the witness (a voter without
+     * data) takes this node's place in the majority.  This node may then lack committed entries.
      * replication/raft_core.c copies this flag from the Raft core. */
     bool bypassed;
 
@@ -52,8 +53,8 @@ struct mode_flags {
      * from the data of this node's cluster.  The node then stays out of elections, so that it does
      * not revive its own, outdated cluster.  Set by membership/split_guard.c. */
     bool abstains;
-    /* True if the operator appears to have replaced this node's cluster with a new one, made from
-     * the same data.  The node then serves no clients, stays out of elections, and sends its peers
+    /* A stronger form of `abstains`: this node has concluded that the newer cluster has replaced
+     * its own.  Besides staying out of elections, the node serves no clients, and sends its peers
      * only status reports.  Set by membership/split_guard.c. */
     bool fenced;
     /* True if this node has founded a single-node cluster, but another cluster lists this node as

@@ -1,7 +1,7 @@
-/* modes.h - decides what a node may do in its current modes, such as stopping or installing a
- * snapshot.
+/* modes.h - decides what a node may do in its current modes, such as "shutting down" or "installing
+ * a snapshot".
  *
- * Each decision, such as whether the node may flush, has one function here.  Other modules call
+ * Each decision, such as whether the node may vote, has one function here.  Other modules call
  * these functions instead of combining the flags of mode_flags.h themselves.  So to add a mode, add
  * a flag and change the functions that it affects.  Whether the node can serve clients is more
  * involved, and is decided in health/serving.h.
@@ -137,17 +137,18 @@ static inline bool modes_can_announce(const struct node *node)
 
 /* ---- elections */
 
-/* Returns true if the node takes part in elections.  Otherwise it neither grants votes nor counts
- * the votes of others, so it cannot be elected either.  A node whose state was damaged or discarded
- * (`stateless`) cannot take part, because it does not know the voters. */
+/* Returns true if the node takes part in elections, as a voter or as a candidate.  A node stays out
+ * if it has found a newer cluster that may have replaced its own (`abstains`).  A node whose state
+ * was damaged or discarded (`stateless`) stays out because it does not know the voters. */
 static inline bool modes_can_vote(const struct node *node)
 {
     return !node->modes.abstains && !node->modes.stateless;
 }
 
-/* Returns false if the node's data or disk forbids it to campaign, or to remain the leader.
- * health/leadership.c checks the network links separately.  If the result is false on a leader, the
- * leader steps down at once, without transferring the leadership. */
+/* Returns true if the node's data and disk allow it to campaign, or to remain the leader.  A leader
+ * that is unfit steps down at once, without transferring the leadership.
+ *
+ * health/leadership.c checks the network links separately. */
 static inline bool modes_is_fit_to_lead(const struct node *node)
 {
     /* The leader decides from its own data which leases have expired.  If this node's data differs

@@ -86,7 +86,8 @@ struct timers {
     /* The earliest time at which a non-voter contacts the members again, to find the leader. */
     uint64_t greet_ms;
     /* The earliest time at which the leader may propose another COMMAND_TIME.  That entry carries
-     * only a time stamp, and lets tokens expire in an idle cluster. */
+     * only a time stamp.  Auth tokens expire by the log's time stamps, so an idle cluster needs
+     * such entries. */
     uint64_t clock_ms;
     uint64_t stop_ms; /* A shutdown waits for pending requests until this time. */
     bool out_of_time; /* True once `stop_ms` has passed, and all pending requests were failed. */
@@ -191,8 +192,11 @@ static void on_refused(void *arg, raft_id peer, const char *why)
         note_removed(node, why);
 }
 
-/* Reports this node's term and commit index to the transport.  If two processes run on copies of
- * one data directory, these values are compared to decide which process must stop. */
+/* If two processes run on copies of one data directory, they compare their *standing* (how far each
+ * has got in Raft) to decide which one must stop.  Fills `out` with this node's standing, and with
+ * the directory's secret key, which signs the message to the other process.
+ *
+ * Returns false if the key is not on disk yet.  No copy of the directory can have the key then. */
 static bool get_standing(void *arg, struct standing *out)
 {
     const struct node *node = arg;
@@ -312,16 +316,16 @@ static enum err client_refusal(const struct node *node, const struct op *op)
 static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
-    /* A node that is catching up after a restart may have older data than the client has already
-     * seen.  A new watch must not start from such data.  So reuse ACCESS_RECHECK for its delay: the
-     * request waits until the node has caught up, and fails if that takes too long. */
+    /* A node that is catching up after a restart may lack changes that the client has already seen.
+     * So delay a new watch, unless the client accepts stale data.  ACCESS_RECHECK provides the
+     * delay: the request waits until the node has caught up, and fails if that takes too long. */
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
-    /* A write with ?wait= may block for a long time, and the access was granted from a state that
-     * may be out of date.  So first apply all committed entries (ACCESS_LATER).  The client then
-     * learns before the long wait if the write is forbidden after all, or is a retry of a write
-     * that was already applied. */
+    /* A write with ?wait= blocks until its condition is true, which may take long.  Before that
+     * wait, catch up with the leader and check the permissions again (ACCESS_LATER).  Otherwise a
+     * lagging node might make the client wait for a write that is forbidden, or that an earlier
+     * attempt has already applied. */
     if (access == ACCESS_GRANTED && op_waits_for_condition(op))
         access = ACCESS_LATER;
     if (access == ACCESS_GRANTED)
@@ -335,13 +339,13 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
 }
 
 /* Chooses the consistency level at which a read is served.  Two kinds of read normally use the
- * local state (CONSISTENCY_STALE): a serializable read, and an "available" read while there is no
- * leader.
+ * local state (CONSISTENCY_STALE): CONSISTENCY_SERIALIZABLE, and CONSISTENCY_AVAILABLE while there
+ * is no leader.
  *
  * Those reads become linearizable while the node is catching up after a restart, because its state
  * may be older than what clients have already seen.
  *
- * A restored or recovered cluster begins by raising its revision above those of the old cluster.
+ * A restored or recovered cluster begins with a jump to a revision above those of the old cluster.
  * Until the node has applied that jump, every read is linearizable. */
 static enum consistency choose_consistency(const struct node *node, enum consistency requested,
                                            bool catching_up)
@@ -646,8 +650,8 @@ struct node_task {
  * in one iteration of the event loop.  A task that ran before its producer would not see the input
  * until the next iteration, which may not happen until another event arrives. */
 static const struct node_task TASKS[] = {
-    /* The next two tasks must start before the Raft core takes a step, because any step may send a
-     * message.  Every Raft message goes through the outbox. */
+    /* The first two tasks set up what sending a Raft message needs.  They must start before the
+     * Raft core takes a step, because any step may send a message. */
     { .start = outbox_start },
     /* Sends a signed receipt with each acknowledgement of entries (lost_writes.c). */
     { .start = lost_start },
@@ -676,8 +680,9 @@ static const struct node_task TASKS[] = {
     /* `tick` fails the requests that have timed out.  It runs after entries are applied, because
      * applying may still complete those requests. */
     { .run = tick, .deadline = tick_deadline, .runs_on_witness = true },
-    /* Writes that wait for a condition learn of changes through watches.  Both watches_run and
-     * `tick` can complete a watch, so this task runs after them. */
+    /* waiters_run continues the writes that wait for a condition.  Each such write waits on an
+     * internal watch, which watches_run or `tick` can end.  So waiters_run comes after both, and
+     * sees an ended watch in the same iteration. */
     { .start = waiters_start,
       .run = waiters_run,
       .deadline = waiters_deadline,
@@ -703,9 +708,7 @@ static const struct node_task TASKS[] = {
       .deadline = every_second,
       .budget_divisor = 8 },
 
-    /* These tasks maintain the log and the state's file.  In order, they record where each term
-     * began, compact the log, fetch and send snapshots, defragment the files, check the state for
-     * damage, and repair it. */
+    /* The tasks from here to repair_start maintain the log and the state's file. */
     { .start = term_history_start },
     { .run = compact_run },
     { .start = fetch_start, .run = fetch, .deadline = fetch_deadline, .fini = fetch_fini },
@@ -713,9 +716,8 @@ static const struct node_task TASKS[] = {
     { .start = defrag_start, .run = defrag_run, .deadline = every_second, .fini = defrag_fini },
     { .start = scrub_start, .run = scrub_run, .deadline = scrub_deadline },
     /* repair_start must run after apply_start, because both set node->auth_enabled.  apply_start
-     * reads the setting from the state.  If the state was damaged and has been replaced by an empty
-     * one, that value may be wrong.  repair_start then overwrites it with the copy from the log
-     * store. */
+     * reads the setting from the state.  A node whose state was damaged starts with an empty state,
+     * so repair_start then overwrites the setting with a copy kept in the log store. */
     { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
 
     { .run = find_leader, .deadline = find_leader_deadline, .runs_on_witness = true },
@@ -724,9 +726,9 @@ static const struct node_task TASKS[] = {
     /* Make the automatic membership changes: promote learners, and remove dead members. */
     { .start = promotion_start, .run = promotion_run, .deadline = promotion_deadline },
 
-    /* After a disk problem, probation_run can make this node report a worse health than it
-     * measures, until the node has proved that it has recovered.  It must run before probes_run,
-     * which sends the report to the other members. */
+    /* After a disk problem, probation_run can make this node report itself as unhealthy until the
+     * disk has proved reliable.  This task must come before probes_run, which sends the report to
+     * the other members. */
     { .start = probation_start, .run = probation_run },
     { .start = probes_start,
       .run = probes_run,
@@ -746,24 +748,25 @@ static const struct node_task TASKS[] = {
       .runs_on_witness = true },
     /* Confirm all reads of this iteration with one round of heartbeats. */
     { .start = reads_start, .run = reads_run },
-    /* A leader that is shutting down hands over the leadership in `stop`.  Keep this task below
-     * writes_run, so that the leader proposes its last writes first. */
+    /* During a shutdown, stop() hands over the leadership.  This task must run after writes_run, so
+     * that the leader proposes its last writes first. */
     { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
 
     /* apply_flush comes after the tasks above, because any of them may ask for a flush of the
      * state. */
     { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
-    /* Delete compacted log entries.  If writes_run has started an append, the deletion shares the
-     * append's LMDB transaction.  So run after writes_run, to avoid a second transaction. */
+    /* Submit the pending deletion of compacted log entries, unless the deletion can share the LMDB
+     * transaction of an append.  This task comes after writes_run, which may start such an
+     * append. */
     { .run = log_writer_flush, .fini = log_writer_stop },
 
-    /* Prefetching and large reads run while the disk writes and messages started above are in
-     * flight.  Their budgets are small, because a long iteration would delay the handling of those
-     * writes when they complete. */
+    /* These tasks prefetch pages of the state file and serve large reads while the disk writes and
+     * messages started above are in flight.  `budget_divisor` gives them little processor time,
+     * because a long iteration would delay the handling of finished disk writes. */
     { .run = apply_prefetch, .budget_divisor = 4 },
     { .run = reads_run_large, .budget_divisor = 16 },
-    /* The tasks above may have changed this node's health, or its estimate of how long disk reads
-     * can make it unresponsive (`pause_ms`).  If so, report the new values to the peers now. */
+    /* The tasks above may have changed this node's health, or the longest disk stall that the node
+     * expects (`pause_ms`).  If so, report the new values to the peers now. */
     { .run = probes_report_changes, .runs_on_witness = true },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };
@@ -949,8 +952,8 @@ static enum err boot_stores(struct node *node, char *message)
     return err;
 }
 
-/* Frees the node and each module's struct, which is NULL if the module has not started.  Whatever
- * those structs own has already been freed by the modules' `fini` functions in TASKS. */
+/* Frees the node and each module's struct.  A module that has not started has a NULL pointer in
+ * `node`.  Whatever those structs own has already been freed by the modules' `fini` functions. */
 static void free_memory(struct node *node)
 {
     free(node->applying);

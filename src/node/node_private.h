@@ -59,9 +59,9 @@ struct node {
     /* True if the applied state has authentication enabled.  Other threads may read this copy of
      * the setting. */
     atomic_bool auth_enabled;
-    /* The time that a request should be allowed, given the measured disk and network latencies.
-     * The API raises its default timeout to this value if the default is shorter.  Other threads
-     * may read this field. */
+    /* The recommended timeout for a request, given the measured disk and network latencies.  The
+     * API raises its default timeout to this value if the default is shorter.  Other threads may
+     * read this field. */
     atomic_uint request_timeout_ms;
 
     /* ---- the current iteration of the event loop */
@@ -72,12 +72,12 @@ struct node {
      * and the task subtracts what it uses. */
     uint64_t work;
     /* The processor time that this iteration has spent on lookups such as "which revision was
-     * current at 12:00?", in the units of `work`.  At PAST_LOOKUPS_WORK_MAX, queries.c allows no
-     * more lookups in this iteration.  A lookup whose caller passes a work budget is charged to
-     * that budget instead, and is exempt from the limit. */
+     * current at 12:00?", in the units of `work`.  Once the total reaches PAST_LOOKUPS_WORK_MAX,
+     * queries.c allows no more lookups in this iteration.  Exception: a read that has its own time
+     * budget pays for its lookups from that budget instead. */
     uint64_t past_lookups_work;
-    /* The total work that the tasks have counted since the node started, in the units of `work`.
-     * tests/node/work compares it with the measured processor time. */
+    /* The node's own estimate of the processor time that it has used since it started, in units of
+     * about 50 ns.  tests/node/work compares the estimate with the measured time. */
     uint64_t work_done;
     /* The values of the state store's and the log store's `waited_us` (total time spent waiting for
      * the disk) at the start of this event loop iteration. */
@@ -112,8 +112,9 @@ struct node {
     /* This node has applied every write that the cluster committed before this time.  0 if no such
      * time is known.  Set by reads.c. */
     uint64_t fresh_ms;
-    /* An entry that this node lacked when it last asked for a snapshot.  Once that entry is
-     * applied, the snapshot is no longer needed. */
+    /* The leader's commit index when this node last asked for a snapshot, but at least the applied
+     * index at that time plus 1.  If the node applies the log up to here by ordinary replication,
+     * it no longer needs the snapshot. */
     raft_index missed_index;
     /* Describes a log entry that this version of Holdfast does not understand and so cannot apply:
      * its index, the leader that sent it, and that leader's term.  `index` is 0 if there is no such
@@ -136,8 +137,9 @@ struct node {
     bool apply_lacks_space;
     /* The time at which this node learned of the commit of the entries that it is now applying. */
     uint64_t committed_us;
-    /* A snapshot or a defragmentation waits until the state's file contains the entries up to this
-     * index.  Set by node_demand_flush. */
+    /* The log index up to which the node must flush its applied changes to the state file without
+     * delay, because a snapshot or a defragmentation is waiting for them.  Set by
+     * node_demand_flush. */
     raft_index demanded_index;
     /* A compaction only marks old key versions as obsolete, and a later *sweep* deletes them from
      * the state's file.  The sweep must reach this revision without delay, because a request, such
@@ -153,10 +155,10 @@ struct node {
     /* The bits of `symptoms` that have stayed set for at least --degraded-after.  A bit is cleared
      * here only after its symptom has been absent for several checks in a row. */
     uint8_t degraded;
-    /* A cap on the health that this node reports to its peers.  A leader hands over to a healthy
-     * voter with a higher --leader-priority.  If this node is such a voter and has had a disk
-     * fault, probation.c sets the cap to "disk full" or "slow" until the disk has proved reliable.
-     * That keeps the node from becoming leader too soon. */
+    /* The best health that this node may report to its peers, normally HEALTH_OK.  After a disk
+     * fault, probation.c can keep it at HEALTH_FULL or HEALTH_SLOW until the disk has proved
+     * reliable.  Otherwise a node with a high --leader-priority would be handed the leadership as
+     * soon as it looked healthy again. */
     enum health best_reportable_health;
     /* The wall-clock time up to which a continuous backup has all writes, or 0 if no such backup is
      * known.  Set by backup_lag.c. */
@@ -188,8 +190,9 @@ struct node {
 
     /* ---- calls from the modules up to node.c, which avoid circular dependencies */
 
-    /* Called at the end of each step of the Raft core, and must not start another step.
-     * `new_leader` is true if the leader or the term has changed, or if the leader was lost. */
+    /* Called after the Raft core has processed an event.  The callback must not pass the core
+     * another event.  `new_leader` is true if node->term or node->leader has changed, even to "no
+     * leader". */
     void (*on_step)(struct node *node, const struct raft_update *update, bool new_leader);
     /* Returns a finished request to its submitter.  Modules call it through node_complete. */
     void (*complete)(struct node *node, struct op *op);
@@ -269,9 +272,9 @@ static inline void node_complete(struct node *node, struct op *op, enum err err)
     node->complete(node, op);
 }
 
-/* Subtracts `work` from `node->work`, the processor time that the running task may still use in
- * this iteration of the event loop.  Returns false if no time is left.  The task must then stop,
- * and this function schedules another iteration in which the task can continue. */
+/* Subtracts `work` (processor time, in units of about 50 ns) from `node->work`, the caller's budget
+ * for this iteration of the event loop.  Returns false if no time is left.  The caller must then
+ * stop, and this function schedules another iteration in which the caller can continue. */
 static inline bool node_spend(struct node *node, uint64_t work)
 {
     node->work = saturating_sub(node->work, work);

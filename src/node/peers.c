@@ -105,9 +105,10 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
-/* A node is *fenced* when the operator has replaced its cluster with a recovered or restored one.
- * It drops Raft messages, so that it cannot help to keep the old cluster running.  Status reports
- * still pass, because they may show that the old cluster is in use after all. */
+/* A *fenced* node is a leftover member of an old cluster, which the operator has replaced with a
+ * recovered or restored one.  The node drops Raft messages, so that it cannot help to keep the old
+ * cluster running.  Status reports still pass: if they show that the old cluster is serving anyway,
+ * the fence ends. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
@@ -137,20 +138,22 @@ void peers_greet(struct node *node, raft_id to)
 /* Sends the peers an empty message, so that they check this node's identity. */
 void peers_greet_all(struct node *node)
 {
-    /* After `holdfast recover`, skip the non-members.  They may belong to the old cluster, and
-     * would then only refuse the message and log an error. */
+    /* In a cluster that `holdfast recover` has created, greet only members.  Any other peer may be
+     * a leftover of the cluster before the recovery, and would only refuse the message and log an
+     * error. */
     bool was_recovered = node->config.identity.recovered_at != 0;
     for (uint32_t i = 0; i < node->n_peers; i++)
         if (node->peers[i].member || !was_recovered)
             peers_greet(node, node->peers[i].id);
 }
 
-/* Returns true if `peer` has already sent the request with the id `request`.
+/* Returns true if `peer` has already sent the request with the id `request`.  Otherwise records the
+ * id.
  *
- * The high 32 bits of an id are a random number that identifies the sending process, and the low
- * bits are a counter.  One process's requests arrive in order, so a new request has a higher id
- * than the last one from that process.  We keep the last id for each of the peer's recent
- * processes, because a request from before the peer's restart can still arrive late. */
+ * The high 32 bits of an id are random, and identify one *run* of the peer, from a start to the
+ * next restart.  The low bits are a counter.  Within a run, requests arrive in order, so it is
+ * enough to keep the run's last id.  We do so for several runs, because requests of an old run can
+ * arrive after those of a new one. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
     enum { RUNS = sizeof peer->last_requests / sizeof peer->last_requests[0] };

@@ -53,8 +53,8 @@ struct peer {
      * addresses in the replicated state no longer overwrite `raft_addr`. */
     bool moved;
     /* For detecting duplicate requests (peers_is_duplicate).  The upper 32 bits of a request id
-     * identify one run of the peer's process, and the lower 32 bits count up.  Each element is the
-     * highest id received from one run. */
+     * identify one run of the peer, and change when the peer restarts.  The lower 32 bits count up.
+     * The array has the highest id received from each recent run. */
     uint64_t last_requests[8];
     uint32_t n_runs; /* How many elements were ever added to the ring buffer `last_requests`. */
 
@@ -86,31 +86,33 @@ struct peer {
         uint64_t digest;
         bool notified; /* True if the peer was sent the result of the comparison. */
         bool logged;   /* True once this node has logged that the peer's data differs. */
-        /* True if this peer has confirmed the digest that the leader announced.  Used only if this
-         * node's own digest differs from the announced one.  If a majority of the voters (not
-         * counting witnesses) confirms it, this node concludes that its own data is wrong. */
+        /* True if the peer has confirmed the digest that the leader announced, by reporting the
+         * same one.  A follower whose own digest differs from the leader's announcement asks its
+         * peers.  If a majority of the voters (not counting witnesses) confirms, the follower
+         * concludes that its own data is wrong. */
         bool confirms;
     } digest;
 
-    /* On the leader, the peer's newest acknowledgement of log entries, with the peer's signature in
-     * `proof`.  The leader sends it back to the peer, for example after the peer restarts.  The
-     * peer can then check whether its disk has lost entries that it had acknowledged
-     * (lost_writes.c).  `term` is 0 if there is no acknowledgement. */
+    /* On the leader, the peer's newest *receipt*: its acknowledgement of the log entries up to
+     * `index`.  `proof` is the peer's signature of `term` and `index`.  The leader sends the
+     * receipt back, for example after the peer restarts, so that the peer can check that it still
+     * has those entries (lost_writes.c).  `term` is 0 if there is no receipt. */
     struct {
         raft_term term;
         raft_index index;
         uint64_t proof;
     } receipt;
 
-    /* The peer's last status report.  If the connection to the peer fails, `report.pause_ms` is
-     * reset to 0, so that this node stops extending its timeouts for the peer's slow disk. */
+    /* The peer's last status report.  `report.pause_ms` is how long the peer expects to stall on
+     * disk reads, and this node waits that much longer for the peer.  A failed connection resets
+     * `report.pause_ms` to 0, because the peer is then lost, not merely stalled. */
     struct member_report report;
     uint64_t report_ms; /* When `report` arrived. */
     uint64_t report_valid_until_ms;
-    /* If an operator has told this node to hand the leadership to the peer, the term that the
-     * peer's election will begin.  Otherwise 0.  Status reports carry the value to the peer.  The
-     * peer then knows that the operator chose it, and in that term does not hand over to a voter
-     * with a higher --leader-priority. */
+    /* Set when an operator names the peer as the target of a leadership transfer: the term in which
+     * the peer will lead.  0 if there has been no such transfer.  Status reports carry the value to
+     * the peer.  During that term, the peer does not hand the leadership on to a voter with a
+     * higher --leader-priority. */
     raft_term chosen_leader_term;
 
     /* This node's measurements of the peer, such as the round-trip time.  They come from the peer's
@@ -143,8 +145,9 @@ struct peer {
         bool keeps_up;
         enum health verdict; /* The peer's health at the last check. */
         uint64_t verdict_ms; /* When `verdict` last changed. */
-        /* How long the peer has been down: `verdict` was HEALTH_DOWN, and no member heard from the
-         * peer.  Time in which this leader was stalled or cut off does not count. */
+        /* How long the peer has been down without a break.  Down means that `verdict` is
+         * HEALTH_DOWN, and that no member hears from the peer.  Time in which this leader was
+         * stalled or cut off does not count. */
         uint64_t down_ms;
         uint64_t checked_ms; /* When `down_ms` was last updated. */
     } health;
@@ -154,8 +157,8 @@ struct peer {
  * leader. */
 enum { REPORT_MS = 1000 };
 
-/* A peer that keeps rejecting this node's messages repeats its rejection at least once in this
- * interval.  So an older rejection is out of date, and no longer counts. */
+/* A peer that keeps refusing this node's messages repeats its refusal at least once in this
+ * interval.  So a refusal that is older than this interval no longer counts. */
 enum { REFUSAL_VALID_MS = 10 * 1000 };
 
 /* The peer table has capacity for MEMBERS_MAX members, plus the same number of former members and
@@ -168,8 +171,9 @@ struct peer *peers_find(const struct node *node, raft_id id);
  * Returns NULL if no peer can be evicted. */
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr);
 void peers_set_address(struct node *node, struct peer *peer, const char *raft_addr);
-/* Call with the address that a message from the peer gives as its sender.  If that differs from
- * `peer->raft_addr`, adopts the new address, logs the change, and sets `peer->moved`. */
+/* `raft_addr` is the sender address that the peer has written into a message.  If it differs from
+ * `peer->raft_addr`, this function adopts the new address, logs the change, and sets
+ * `peer->moved`. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr);
 /* Drops non-members that have been silent for a minute, and updates the members' addresses from the
  * applied state. */

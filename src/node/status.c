@@ -91,9 +91,9 @@ static void note_witness_refusal(const struct node *node, raft_index mark, struc
 static void witness_status(const struct node *node, struct node_status *out)
 {
     out->witness = node_is_witness(node);
-    /* A witness stores no data, so report no free space.  It also applies no entries, so its lag
-     * (`leader_commit` minus `applied`) would grow forever.  Report `leader_commit` as 0, so that
-     * the witness does not appear to lag. */
+    /* A witness stores no data, so its free space means nothing, and is reported as 0.  It also
+     * applies no entries, so its lag (`leader_commit` minus `applied`) would grow forever.  Report
+     * `leader_commit` as 0 too, so that the witness does not appear to lag. */
     if (out->witness)
         out->leader_commit = out->free_bytes = 0;
     out->bypassed = node->modes.bypassed;

@@ -71,8 +71,9 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own_process)
 {
-    /* Reject a claim that this process has signed itself.  A faulty peer could send such a claim
-     * back (a reflection attack), to fake a second process with the same key. */
+    /* A valid signature shows that the signer has this directory's secret key.  But this process
+     * has the key too, and a faulty peer could send this process's own claim back (a reflection
+     * attack).  So the signer, `claim->process`, must be another process. */
     bool is_reflected = claim->process == own_process;
     return claim->rival == own_process && !is_reflected &&
            claim->signature == signature_of(claim, key);

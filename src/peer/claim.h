@@ -23,8 +23,8 @@ struct claim {
     uint64_t process;
     uint64_t started_ms; /* The wall-clock time at which the signing process started. */
     /* 1 if the process that signed this claim has been active in the cluster, and 0 otherwise.  A
-     * process counts as active once it is allowed to send messages to other nodes and has known a
-     * leader. */
+     * process counts as active once it has learned of a leader and may send messages.  (A new
+     * process waits briefly before it sends any: see start_hold.h.) */
     uint64_t has_been_active;
     raft_term term;
     raft_index commit;

@@ -2,11 +2,14 @@
  * constants, this node's own settings and state (struct endpoint), and the functions that write and
  * deliver batches of messages.
  *
- * A connection begins with an HTTP upgrade request, called the greeting.  After that, one node
- * sends batches of messages, called bodies, each prefixed with its length.  A body consists of a
- * header that names sender and receiver (the envelope), followed by encoded messages (frames).  The
- * other node sends back only short answers (enum answer).  docs/internals/PROTOCOL.md has the
- * details. */
+ * A connection begins with an HTTP upgrade request.  After that, one node sends batches of
+ * messages, each prefixed with its length.  The other node sends back only short answers (enum
+ * answer).  docs/internals/PROTOCOL.md has the details.  The code uses these terms:
+ *
+ *   greeting   the HTTP upgrade request
+ *   frame      one encoded message
+ *   envelope   the header of a batch, which names its sender and receiver
+ *   body       one batch: an envelope, followed by frames */
 #ifndef PEER_FRAME_BODY_H
 #define PEER_FRAME_BODY_H
 
@@ -32,8 +35,8 @@
 /* Two processes, A and B, may run on copies of one data directory.  To decide which of them must
  * stop, they exchange signed statements about themselves, called claims (claim.h).
  *
- * CLAIM_HEADER holds the sender's own claim.  Another node uses RIVAL_HEADER to pass A's claim on
- * to B. */
+ * The exchange goes through a third node.  A sends its claim to that node in CLAIM_HEADER, and that
+ * node passes the claim on to B in RIVAL_HEADER. */
 #define CLAIM_HEADER "Holdfast-Claim"
 #define RIVAL_HEADER "Holdfast-Rival"
 
@@ -50,27 +53,30 @@ enum answer {
     /* Asks the sender to switch to a new connection, because the receiver's TLS certificates or
      * keys have changed.  Simply closing the connection could lose messages in flight. */
     ANSWER_RENEW,
-    /* Node A sends messages to node B on this connection, but B cannot connect to A to send its
-     * own.  With this answer, B asks A to open a second connection, on which B will send.
+    /* Asks the other node to open a connection (to "call back").  Node A sends messages to node B
+     * on this connection, but B cannot connect to A to send its own.  So B asks A to open a second
+     * connection, on which B will send.
      *
-     * The answer's first byte is ANSWER_CALL plus an enum lane, which selects the control or the
-     * bulk connection.  A random 8-byte number follows, which A must present on the new
-     * connection. */
+     * The answer's first byte is `ANSWER_CALL + lane`, where `lane` is the kind of connection that
+     * B needs: LANE_CONTROL or LANE_BULK.  A random 8-byte number follows, which A must present on
+     * the new connection. */
     ANSWER_CALL,
-    /* Tells the sender that its block of filler bytes ("padding") has arrived.  The sender uses
-     * such blocks to test whether large messages get through (path_check.h). */
+    /* Confirms that a block of filler bytes ("padding") has arrived.  The node that sends messages
+     * on this connection uses such blocks to test whether large messages get through
+     * (path_check.h). */
     ANSWER_PADDING = ANSWER_CALL + LANES,
-    /* Tells the sender that a second process uses the sender's member id.  This byte is followed by
-     * the second process's claim, a signed statement that identifies that process (claim.h).  The
-     * sender must respond with its own claim, which it sends in place of a batch of messages. */
+    /* Tells the node that sends messages on this connection that a second process uses its member
+     * id.  This byte is followed by a `struct claim` that identifies the second process.  The node
+     * must reply with a signed claim of its own, framed like a batch of messages. */
     ANSWER_CHALLENGE,
 };
 enum { TICKET_ANSWER_SIZE = 1 + sizeof(uint64_t), CHALLENGE_ANSWER_SIZE = 1 + CLAIM_SIZE };
 
 /* On a peer connection, each batch of messages is preceded by its length, in this many bytes. */
 enum { LENGTH_PREFIX_SIZE = 4 };
-/* If a length prefix has this value, PADDING_BYTES of filler follow instead of a batch.  The filler
- * tests whether large messages get through.  The receiver confirms it and discards it. */
+/* If a length prefix has this value, PADDING_BYTES of padding follow instead of a batch.  Padding
+ * tests whether large messages get through.  The receiver discards the padding, and replies with
+ * ANSWER_PADDING. */
 #define PADDING_PREFIX UINT32_C(0x80000000)
 /* The padding is as large as a jumbo frame, the largest packet in common networks. */
 enum { PADDING_BYTES = 9216 };
@@ -115,9 +121,9 @@ struct process_headers {
 };
 void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out);
 
-/* Accepts the peer's HTTP upgrade request.  Replies with status 101 and this node's envelope, the
- * header that identifies the node and its cluster.  Returns the upgraded connection, or NULL if the
- * peer has already closed it. */
+/* Accepts the peer's HTTP upgrade request, and replies with status 101.  The reply's body is an
+ * envelope: a few bytes that identify this node and its cluster.  Returns the upgraded connection,
+ * or NULL if the peer has already closed it. */
 struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events);
@@ -140,8 +146,8 @@ size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);
 /* Writes the envelope (the header of a batch of frames) for `n_frames` frames from this node to the
  * peer `to`.  `out` must have space for ENVELOPE_SIZE bytes. */
 void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, unsigned char *out);
-/* Appends one batch (body) to `out`: an envelope for the peer `to`, and the first `n_frames` frames
- * of `queue`.  Those frames are removed from the queue. */
+/* Appends one batch of messages to `out`: an envelope for the peer `to`, and the first `n_frames`
+ * frames of `queue`.  Those frames are removed from the queue. */
 void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
                 struct evbuffer *out);
 /* Checks the envelope (the header) of a received batch of messages, and passes the messages to the

@@ -42,9 +42,12 @@ static bool body_begins_with(const struct http_client_response *response, const 
     return slice_has_prefix(blob_slice(response->body), slice_text(text));
 }
 
-/* Returns true if the response came from a Holdfast node, judging by the first bytes of the body.
- * A node's acceptance begins with "HOLDFAST".  Its refusal (409) is plain text, not HTML or JSON.
- * Its other errors are JSON that begins with ERROR_START. */
+/* Returns true if the response to a connection request came from a Holdfast node, judging by the
+ * first bytes of the body:
+ *
+ *   101 or 200 (accepted)   the body begins with "HOLDFAST"
+ *   409 (refused)           the body is plain text, not HTML or JSON
+ *   other errors            the body is JSON that begins with ERROR_START */
 bool greeting_is_answered_by_node(const struct http_client_response *response)
 {
     if (response->status == 409)

@@ -19,9 +19,9 @@ enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 /* Writes to `out` the header lines of the request that opens a connection to a peer.  `extra` holds
  * additional lines, or is "".
  *
- * `rival` is normally zeroed, and is then not sent.  If a second process runs with the receiver's
- * member id, `rival` is that process's signed statement about itself (claim.h).  The receiver uses
- * it to decide which of the two processes must stop. */
+ * `rival` matters only if two processes are running with the peer's member id.  It is one process's
+ * signed report of its Raft state (claim.h).  The request passes the report to the other process,
+ * which uses it to decide which of the two must stop.  A zeroed `rival` is not sent. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 
@@ -32,9 +32,9 @@ void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
 bool greeting_is_answered_by_node(const struct http_client_response *response);
 /* Returns true if the peer says that it is connected to another process with this node's id. */
 bool greeting_is_contested(const struct http_client_response *response);
-/* A second process may be running with this node's id.  The peer then passes on a signed statement
- * from that process, called a claim (claim.h).  Returns the claim in the peer's response, or an
- * empty claim if there is none. */
+/* If a second process runs with this node's id, the peer's response may pass on that process's
+ * claim, a signed statement that it is running (claim.h).  Returns that claim, or an empty claim if
+ * the response has none. */
 struct claim greeting_rival(const struct http_client_response *response);
 /* Returns the random number that identifies the responding process, or 0 if the response has
  * none. */

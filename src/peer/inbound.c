@@ -41,8 +41,8 @@
 #include <string.h>
 #include <strings.h>
 
-/* While data keeps arriving, the receiver reports progress this many times per response timeout, so
- * that the sender does not give up on the connection. */
+/* A sender closes its connection if it gets no answer for `response_timeout_ms`.  So while data
+ * keeps arriving, the receiver sends ANSWER_PROGRESS this many times within that period. */
 enum { ANSWERS_PER_TIMEOUT = 8 };
 
 static const char json[] = "application/json";
@@ -54,8 +54,10 @@ struct stream {
     struct endpoint *endpoint;
     const struct peer_table *peers;
     struct bufferevent *bev;
-    /* If the peer opened the connection, this tunnel owns `bev`.  If this node opened the
-     * connection at the peer's request, the field is NULL. */
+    /* The HTTP server's handle for the upgraded connection.  The handle owns `bev`.
+     *
+     * NULL if the peer could not connect, and asked this node to open the connection instead.  The
+     * stream itself then owns `bev`. */
     struct http_tunnel *tunnel;
     /* The last value of endpoint_tls_generation that this stream has seen.  check_tls compares it
      * with the current value, to notice new certificates or keys.  Used only if this node opened
@@ -133,8 +135,8 @@ static void answer_with_ticket(struct stream *stream, unsigned type, uint64_t ti
     answer(stream, bytes, sizeof bytes);
 }
 
-/* Discards the pings at the start of `input`, 64 at a time, so that a flood of pings from a peer
- * costs little CPU time.  A ping is an empty message: just a length prefix of zero. */
+/* Discards whole runs of 64 pings from the start of `input`, so that a flood of pings costs little
+ * CPU time.  The caller reads any remaining pings.  A ping is just a length prefix of zero. */
 static void skip_pings(struct evbuffer *input)
 {
     static const unsigned char pings[64 * LENGTH_PREFIX_SIZE];
@@ -144,10 +146,12 @@ static void skip_pings(struct evbuffer *input)
         evbuffer_drain(input, sizeof next);
 }
 
-/* Removes the next body (a batch of messages) from `input` and returns it.  Pings, and the padding
- * blocks with which the peer tests the network path, are handled on the way.  Returns NULL if no
- * complete body has arrived yet.  If a length prefix is too large, sets `*invalid` and returns
- * NULL. */
+/* Removes the next body (a batch of messages) from `input` and returns it.  If pings precede the
+ * body, skips them and sets `stream->pinged`.  Also skips and acknowledges padding, with which the
+ * peer tests whether large messages get through.
+ *
+ * Returns NULL if no complete body has arrived yet.  If a length prefix is too large, sets
+ * `*invalid` and returns NULL. */
 static struct blob *next_body(struct stream *stream, struct evbuffer *input, bool *invalid)
 {
     uint32_t size;
@@ -210,13 +214,12 @@ static bool is_evicted(const struct stream *stream)
     return peer != NULL && incumbent_excludes(&peer->address.incumbent, stream->sender.process);
 }
 
-/* Records that the incumbent is alive.  The incumbent is the process that this node currently
- * accepts as the peer (incumbent.h).
+/* Records when data last arrived from the incumbent, the process that this node currently accepts
+ * as the peer (incumbent.h).
  *
- * If a second process appears with the peer's id, this node sends the incumbent a challenge, which
- * the incumbent must answer, or else the second process replaces it.  The challenge or its answer
- * can be lost when a connection breaks.  So until the answer arrives, each ping from the incumbent
- * makes this node repeat the challenge. */
+ * This node may be waiting for the incumbent to answer a challenge, a request to prove that it is
+ * alive.  Ordinary data is no such proof, because a proxy may deliver it late.  A broken connection
+ * can lose the challenge or its answer, so repeat the challenge at each ping from the incumbent. */
 static void note_input(struct stream *stream)
 {
     struct incumbent *incumbent = incumbent_of(stream);
@@ -389,9 +392,11 @@ void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *pe
 
 /* ---- Calling back: connections that the receiver of the messages opens (inbound.h) */
 
-/* Asks `peer` to open a connection to this node, because this node cannot connect to the peer.  The
- * request goes out on the oldest incoming connection that is still active and comes from the peer's
- * current address. */
+/* Asks `peer` to open a control or bulk connection (`lane`), because this node cannot connect to
+ * the peer.  The peer must present the random number `ticket` on the new connection.
+ *
+ * The request travels backward, as an answer, on a connection that brings the peer's messages to
+ * this node.  That connection must be still active, and come from the peer's current address. */
 static void request_call_back(struct endpoint *endpoint, const struct peer_links *peer,
                               enum lane lane, uint64_t ticket)
 {
@@ -410,8 +415,7 @@ static void request_call_back(struct endpoint *endpoint, const struct peer_links
 }
 
 /* If this node's TLS certificates or keys have changed since the last check, asks the peer to
- * replace the connection.  This node only receives on this connection, and only the sender can
- * switch connections without losing messages.
+ * replace the connection.  Closing it here could lose messages that the peer has already sent.
  *
  * Returns false if the new TLS settings no longer accept the peer. */
 static bool check_tls(struct stream *stream)
@@ -544,8 +548,8 @@ static struct claim claim_in(const struct http_request *request, const char *hea
  * Describes the sending process in `applicant`.  If a check fails, replies with an error and
  * returns false.
  *
- * Call this before body_deliver.  That function passes on the Raft address that the sender
- * advertises, and this node may then store the address as the peer's without further checks. */
+ * Call this before body_deliver, which gives the sender's advertised Raft address to the node.  The
+ * node may then store that address without further checks. */
 static bool check_sender(struct endpoint *endpoint, const struct peer_table *peers,
                          struct http_request *request, const struct sender *sender,
                          struct applicant *applicant)
@@ -602,9 +606,8 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
     const char *ticket = http_request_header(request, TICKET_HEADER);
     unsigned char envelope[ENVELOPE_SIZE];
     incumbent_accept(&peer->address.incumbent, applicant);
-    /* If the connecting process replaces an earlier process of the same peer, the earlier process's
-     * connections must be closed.  Wake the endpoint, which closes them at the end of this event
-     * loop iteration. */
+    /* If the peer's new process has just replaced an earlier one, the earlier process's connections
+     * must be closed.  endpoint_wake schedules that for the end of this event loop iteration. */
     endpoint_wake(endpoint);
     for (int i = 0; i < LANES && ticket == NULL; i++)
         link_end_backoff(&peer->links[i]);
@@ -665,9 +668,10 @@ static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
     }
 }
 
-/* Handles the response on a connection that this node opened at the peer's request.  There is no
- * need to check here which node has responded.  Every later batch of messages names its sender, and
- * is checked when it arrives. */
+/* Receives the response to an HTTP upgrade request for a reverse connection: one that this node
+ * opens at the peer's request, and on which the peer will send.  There is no need to check which
+ * node has responded, because every later batch of messages names its sender, and is checked on
+ * arrival. */
 static void on_response(void *arg, const struct http_client_response *response)
 {
     struct peer_call *call = arg;

@@ -13,12 +13,12 @@ static bool is_gone(const struct incumbent *incumbent, uint64_t now_ms, uint32_t
            has_timed_out(incumbent->challenged_ms, now_ms, timeout_ms);
 }
 
-/* Schedules a challenge to the peer's currently accepted process, because a second process,
- * `applicant`, has connected with the same member id.  To prove that it is still alive, the
- * accepted process must answer with a signed statement (claim.h).
+/* Schedules a challenge: a message that asks the incumbent to prove that it is still alive.  The
+ * incumbent is the peer process that this node talks to.  The challenge names `applicant`, a second
+ * process with the same member id, and passes on the applicant's signed state (claim.h), if any.
  *
- * The applicant keeps reconnecting, and each attempt calls this function.  So an unanswered
- * challenge keeps its original start time.  Otherwise it would never time out. */
+ * The applicant keeps reconnecting, and each attempt calls this function.  If each call reset
+ * `challenged_ms`, the challenge would never time out.  So only the first call sets it. */
 static void issue_challenge(struct incumbent *incumbent, const struct applicant *applicant,
                             uint64_t now_ms)
 {
@@ -39,8 +39,8 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
         return APPLICANT_ADMITTED;
     bool has_same_directory_id = applicant->incarnation == incumbent->incarnation;
     /* This function only guards against two processes that run on copies of one data directory.  So
-     * admit a process with an unrelated directory.  The caller checks its identity next, and can
-     * still refuse it. */
+     * admit a process whose directory has another id (`incarnation`).  The caller checks the
+     * process's identity next, and can still refuse the process. */
     if (!has_same_directory_id)
         return APPLICANT_ADMITTED;
     if (is_gone(incumbent, now_ms, timeout_ms))
@@ -63,9 +63,9 @@ void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer
 {
     if (answer->process != incumbent->process)
         return;
-    /* When a second process (the applicant) connects with the peer's member id, this node asks the
-     * accepted process (the incumbent) to prove that it is alive.  That request, the challenge,
-     * carries the applicant's random id.  The incumbent copies the id into `answer->rival`. */
+    /* This node has challenged the incumbent to prove that it is alive, because another process
+     * (the applicant) has connected with the same member id.  The challenge names the applicant's
+     * random process id, and the answer repeats that id in `answer->rival`. */
     uint64_t latest_applicant = incumbent->challenge.process;
     bool answers_latest_challenge = answer->rival == latest_applicant;
     /* A late answer to an earlier challenge does not prove that its sender is still alive. */

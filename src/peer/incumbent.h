@@ -7,16 +7,18 @@
  * To tell which, the node must find out whether the incumbent is still alive.  Open connections do
  * not prove that: a dead process's connections may linger, and a proxy may still deliver their
  * data.  So the node sends the incumbent a challenge.  The incumbent must answer with a *claim*, a
- * signed statement that names the newcomer (claim.h).
+ * signed statement of its state (claim.h).  The claim repeats the random id that the newcomer chose
+ * at startup, to prove that the claim was made after the newcomer started.  The outcome:
  *
- *   if the incumbent                           then the newcomer
+ *   If the incumbent...                        then the newcomer...
  *   still has time to answer                   waits
  *   is disconnected, or has timed out          replaces the incumbent
  *   has answered                               is refused for now, and gets the incumbent's claim
  *
  * In the last case both processes are alive, and they settle between themselves which one must
- * stop.  The newcomer compares the incumbent's claim with its own state (claim_outranks).  It then
- * either stops, or sends back its own claim, which stops the incumbent.
+ * stop.  The newcomer compares the incumbent's claim with its own state, such as its term and
+ * commit index (claim_outranks).  It then either stops, or sends back its own claim, which stops
+ * the incumbent.
  *
  * This module only makes the decisions.  inbound.c and outbound_link.c own the connections. */
 #ifndef PEER_INCUMBENT_H
@@ -27,20 +29,21 @@
 #include <holdfast/raft.h>
 
 struct incumbent {
-    /* Each process picks a random id for itself.  This is the id of the peer process that this node
-     * has accepted and talks to, or 0 if none has been accepted yet. */
+    /* The random id of the peer process that this node has accepted and talks to, or 0 if none has
+     * been accepted yet.  Each process picks its own id. */
     uint64_t process;
     raft_incarnation incarnation; /* The id of the accepted process's data directory. */
     /* The time at which data last arrived from the peer's `process`, or 0 if that process has no
      * connection to this node. */
     uint64_t heard_ms;
 
-    /* The message that this node sends to the accepted process when a newcomer, a second process
-     * with the same member id, connects.  The accepted process must answer it, to prove that it is
-     * alive.  Zeroed if there is no newcomer.
+    /* Describes the newcomer: a second process that has connected with the incumbent's member id.
+     * Zeroed if there is none.  This node sends the description to the incumbent, which must answer
+     * to prove that it is alive.
      *
-     * `challenge.process` is the newcomer's random id.  The other fields are set only if the
-     * newcomer has sent a signed statement about itself (claim.h), which is then passed on. */
+     * `challenge.process` is the newcomer's random id.  The other fields are 0, unless the newcomer
+     * has sent a signed statement of its state (claim.h) for the incumbent to compare with its
+     * own. */
     struct claim challenge;
     /* The time since which this node has been waiting for `process` to answer a challenge, and so
      * prove that it is alive.  It is 0 if this node is not waiting.  Repeating the challenge does
@@ -64,22 +67,23 @@ struct applicant {
      * number and are always admitted. */
     uint64_t process;
     raft_incarnation incarnation;
-    /* Normally zeroed.  An applicant that wants a duplicate of itself to stop sends a signed
-     * statement of its own term and commit index (claim.h).  This node relays that statement to the
-     * duplicate. */
+    /* The applicant's signed demand that another process with its member id stop.  Normally zeroed.
+     * The applicant sends it once a peer has shown it the other process's state, and it has found
+     * that it takes precedence (claim_outranks).  This node relays the demand. */
     struct claim claim;
 };
 
 enum admission_verdict {
     /* The process that wants to connect (the applicant) may do so, because it conflicts with no
-     * other process of the same member id.  The caller must let the node check the applicant's
-     * identity, and then call incumbent_accept. */
+     * other process of the same member id.  The caller must pass the applicant's envelope to
+     * body_deliver, which checks the sender's identity, and then call incumbent_accept. */
     APPLICANT_ADMITTED,
     /* Another process with the same member id is already connected, but may be dead.  The newly
      * connecting process (the applicant) must try again later. */
     APPLICANT_WAITS,
-    /* Another process with the applicant's member id has proved that it is alive, so the applicant
-     * is refused.  The proof is a signed statement (claim.h), and is in `incumbent->answer`. */
+    /* The applicant is refused, because the process that this node already talks to under the same
+     * member id has proved that it is alive.  The signed proof (claim.h) is in the field `answer`
+     * of struct incumbent. */
     APPLICANT_REFUSED,
 };
 
@@ -90,12 +94,12 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms);
 /* Records `applicant` as the process that this node talks to for this peer.  If another process had
- * that role, sets `must_evict` so that its connections get closed.  Call only after incumbent_judge
- * has admitted the applicant. */
+ * that role, sets `must_evict` so that the old process's connections get closed.  Call only after
+ * incumbent_judge has admitted the applicant. */
 void incumbent_accept(struct incumbent *incumbent, const struct applicant *applicant);
-/* Records the answer of the peer's connected process to a challenge.  This node sends a challenge
- * when a second process appears with the same member id.  The signed answer (claim.h) shows that
- * the connected process is still alive. */
+/* Records the answer to a challenge.  When a second process appears with a peer's member id, this
+ * node challenges the process that it accepted earlier (the incumbent).  The signed answer
+ * (claim.h) shows that the incumbent is still alive. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer);
 /* Returns true if this node has accepted some process as the peer, and that process is not
  * `process`.  Connections to `process` must then be closed. */

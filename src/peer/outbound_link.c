@@ -8,15 +8,16 @@
  *
  * A size of 0 is a ping, which the peer answers.  If several pings in a row get no answer, the
  * connection is closed.  On a slow network, pings can be stuck behind a large body, which would
- * make a live peer look dead.  So the peer also sends unrequested answers at regular intervals, as
- * long as data keeps arriving.
+ * make a live peer look dead.  So the peer also answers at regular intervals without having seen a
+ * ping, as long as data keeps arriving.
  *
  * When certificates or keys have changed, the connection is replaced without losing frames.  This
  * node stops sending, waits until the peer has read everything and closed its end, and connects
  * again.
  *
- * If this node cannot connect, the peer may open the connection instead.  As soon as this node can
- * connect again, it switches to a connection of its own, also without losing frames. */
+ * If this node cannot connect, it asks the peer to open the connection instead (inbound.h).  As
+ * soon as this node can connect again, it switches to a connection of its own, also without losing
+ * frames. */
 #include "outbound_link.h"
 
 #include "claim.h"
@@ -42,12 +43,12 @@
 enum {
     CONTROL_FRAMES_MAX = 256,
     CONTROL_BYTES_MAX = 1024 * 1024,
-    /* The most messages in the queue of the bulk connection.  The limit allows one message for each
-     * client write that a node may have pending. */
+    /* The most messages in the queue of the bulk connection.  The queue is long enough for all the
+     * client writes that a node may have pending, at one message each. */
     BULK_FRAMES_MAX = 16 * 1024,
-    /* The most bytes in the queue of the bulk connection.  A log entry, a write's result and a
-     * forwarded write can each fill a message of the maximum size.  The limit allows one of
-     * each. */
+    /* The most bytes in the queue of the bulk connection, which carries the large messages.  There
+     * is room for three messages of the maximum size, one of each large kind: a log entry, a write
+     * that is forwarded to the leader, and the result of a forwarded write. */
     BULK_BYTES_MAX = 3 * PEER_BODY_MAX,
     /* While the connection's output buffer holds this many bytes, further messages stay in the
      * queue. */
@@ -190,7 +191,7 @@ static bool control_link_works(const struct address *peer)
 /* Returns true if the network seems to drop this connection's large packets.  The signs are that a
  * ping is unanswered and the kernel is retransmitting, although the same peer still answers on the
  * separate connection for control messages.  The caller then reconnects with small TCP segments,
- * without waiting for the full timeout. */
+ * without waiting until PINGS_MAX pings are unanswered. */
 static bool loses_full_segments(const struct link *link)
 {
     return link->full_segments && link->pings > 0 && path_loses_segments(link->bev) &&
@@ -318,10 +319,10 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- Reading the peer's answers */
 
-/* The peer reports that a second process is running with this node's member id.  One of the two
- * processes must stop.  To decide which, they exchange signed statements, called claims (claim.h).
- * This function checks the other process's claim, `challenge`, and sends our own claim back through
- * the peer.
+/* Handles the peer's report that a second process is running with this node's member id.
+ * `challenge` describes that process, and may include its signed Raft state (its claim, claim.h).
+ * If the claim outranks this process's state, this process must stop (own_claim_on_rival).  Replies
+ * with this process's own claim, which the peer relays to the second process.
  *
  * Sends nothing if the output buffer is full, so that a peer that never reads cannot make the
  * buffer grow. */
@@ -418,8 +419,9 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
-        /* One unanswered ping is normal.  Two mean that the connection was already hanging before
-         * it closed.  The peer may have timed out and closed it before this node's own timeout. */
+        /* Two or more unanswered pings mean that the connection was hanging (one is normal).  The
+         * peer has merely closed it before this node's own timeout expired.  So report the stall as
+         * the timeout would have: the network may be dropping large packets (path_check.h). */
         bool was_hanging = link->pings > 1;
         if (was_hanging)
             note_stall(link);
@@ -481,10 +483,9 @@ static void on_refused(struct link *link, const struct blob *body)
 /* Returns true if this node may talk to `applicant`, the process that has answered at the peer's
  * address.
  *
- * The applicant may be a second process with the peer's member id, while the first one is still
- * connected (incumbent.h).  This node must then keep talking to the first process.  It cannot
- * connect to the first process, because the address now leads to the applicant.  So the function
- * asks the first process to connect to this node instead, and returns false. */
+ * Returns false if another process, P, has the peer's member id and is still sending to this node
+ * (incumbent.h).  This node needs a connection for its own messages to P, but the address now leads
+ * to the applicant.  So it asks P, over P's existing connection, to open one. */
 static bool may_talk_to(struct link *link, const struct applicant *applicant)
 {
     if (incumbent_judge(&link->to->incumbent, applicant, clock_monotonic_ms(),
@@ -495,8 +496,8 @@ static bool may_talk_to(struct link *link, const struct applicant *applicant)
     return false;
 }
 
-/* Takes over the connection after the peer has replied with status 101.  Then lets the node check
- * the identity that the peer has sent (struct envelope).  Returns false if the peer is not
+/* Takes over the connection from the HTTP client, after the peer has replied with status 101.  Then
+ * checks the peer's identity, which the reply's body states.  Returns false if the peer is not
  * accepted. */
 static bool upgrade(struct link *link, const struct http_client_response *response)
 {
@@ -654,9 +655,10 @@ static void on_response(void *arg, const struct http_client_response *response)
     }
 }
 
-/* Starts an HTTP POST to the peer.  The body is an empty batch of messages: only the envelope,
- * which names the sender and the receiver.  To open a lasting connection, pass the HTTP header
- * lines for the upgrade in `upgrade`.  To only test the peer's address, pass "". */
+/* Starts an HTTP POST to the peer.  The body has no messages, only the header (envelope) that names
+ * the sender and the receiver.  `key` is the index of the TLS key to use.  To open a lasting
+ * connection, pass the HTTP header lines for the upgrade in `upgrade`.  To only test the peer's
+ * address, pass "". */
 static struct http_client *post_envelope(struct link *link, unsigned key, const char *upgrade,
                                          http_client_fn *done, void *arg)
 {
@@ -672,12 +674,13 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
     bool opens_this_link = done == on_response;
-    /* Full-size TCP segments are faster, but some networks drop them.  The speed matters on the
-     * connection that will carry this node's messages.  It is not worth the risk for a test of the
-     * peer's address, or for a connection that the peer has requested for its own messages. */
+    /* Only the connection that will carry this link's messages may use full-size TCP segments, for
+     * speed.  Other requests (test connections, and connections that the peer has asked for) use
+     * small segments, because some networks drop full-size ones. */
     request.full_segments = opens_this_link && link->full_segments;
-    /* If the control connection works, the peer is up.  A missing response then suggests that the
-     * network drops full-size segments.  Halve the timeout to find that out sooner. */
+    /* The separate control connection to this peer uses only small segments.  If it works, the peer
+     * is up, so a missing response here suggests that the network drops full-size segments.  Halve
+     * the timeout to find that out sooner. */
     if (request.full_segments && control_link_works(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);
@@ -696,10 +699,10 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
 
 /* Starts to connect to the peer.
  *
- * If `link->cannot_dial` is set, the peer had to open the previous connection, because this node
- * could not reach the peer.  The new attempt will probably fail too, and that can take seconds.
- * Instead of waiting for the failure, the function also asks the peer right away to open a
- * connection. */
+ * If `link->cannot_dial` is set, this node failed to connect last time, and the peer had to open
+ * the connection.  This attempt will probably fail too, which can take seconds.  So in parallel,
+ * ask the peer to open a connection.  That request goes over a connection on which the peer sends
+ * to this node. */
 static void connect_link(struct link *link)
 {
     link->tls_generation = endpoint_tls_generation(link->endpoint);
@@ -777,8 +780,9 @@ static bool must_renew(struct link *link)
         return true;
     if (link->key == 0)
         return false;
-    /* The peer did not accept the preferred TLS key, 0, so this connection uses a fallback key.
-     * Retry key 0 after a while, because the peer may have been given that key since. */
+    /* The peer did not accept the preferred TLS key (index 0), so this connection uses a fallback
+     * key.  Retry the preferred key after a while, because the peer may have received it in the
+     * meantime. */
     link->fallback_key_intervals++;
     return link->fallback_key_intervals > KEY_RETRY_INTERVALS;
 }
@@ -797,11 +801,13 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        /* The peer had to open this connection (`tunnel`), because this node could not connect.
-         * Keep testing whether this node can connect by now. */
+        /* A link has a `tunnel` if this node could not connect to the peer, and the peer opened the
+         * connection instead.  In that case send a probe: a request that tests whether this node
+         * can connect to the peer again. */
         if (link->tunnel != NULL && link->probe == NULL) {
-            /* The peer might know only one of this node's TLS keys, so each probe tries the next
-             * key.  The TLS code takes the index modulo the number of keys. */
+            /* While TLS keys are being rotated, the peer may know only one of this node's keys.  So
+             * each probe tries the next key.  The TLS code takes `next_probe_key` modulo the number
+             * of keys. */
             link->probe = post_envelope(link, link->next_probe_key++, "", on_probed, link);
         }
     }

@@ -71,8 +71,8 @@ struct link {
     /* Which cluster key the TLS handshake uses: 0 or 1.  A cluster key is a TLS secret that all
      * nodes share.  A node has two such keys while the operator is replacing one with the other. */
     unsigned key;
-    /* How many ping intervals this connection has used a `key` other than the preferred key 0.
-     * After KEY_RETRY_INTERVALS, the link reconnects to try key 0 again. */
+    /* The number of ping intervals during which this connection has used a fallback TLS key.  After
+     * KEY_RETRY_INTERVALS, the link reconnects to try the preferred key (index 0) again. */
     uint32_t fallback_key_intervals;
     /* The index of the TLS key for the next test connection to the peer (`probe`). */
     uint32_t next_probe_key;
@@ -88,7 +88,7 @@ struct link {
     uint32_t linger_ms; /* How long messages may be delayed for batching.  0 turns the delay off. */
     bool urgent; /* True if the queued messages must be sent without the delay for batching. */
     /* True if the queue has overflowed and dropped messages since the link last sent something.
-     * The node is notified only of the first such drop. */
+     * Only the first such drop sets `lost` (below). */
     bool overflowed;
     /* True if messages may have been lost, and the node has not been notified yet.  transport.c
      * calls on_unreachable and clears the flag. */
@@ -116,12 +116,13 @@ struct address {
     /* True if the peer said in its last response that it is connected to a duplicate of this node:
      * another process that uses the same member id. */
     bool reports_duplicate;
-    /* True if this node cannot connect, and should ask the peer to open the connection.
-     * call_back_run sends the request and clears the flag. */
+    /* True if this node cannot connect, and should ask the peer to open the connection ("call
+     * back").  call_back_run clears the flag, and sends the request over an existing connection on
+     * which the peer sends to this node. */
     bool needs_call_back;
-    /* A peer that cannot connect to this node asks this node to open the connection instead.  Its
-     * request includes a random number, the ticket, which this node must present when it connects.
-     * One ticket per kind of connection, or 0 if no request is pending. */
+    /* A peer that cannot connect asks this node to open the connection instead.  For each lane
+     * (control or bulk), this array has the random number (ticket) to present when connecting, or 0
+     * if no request is pending. */
     uint64_t call_tickets[LANES];
 };
 
@@ -157,12 +158,12 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
  * secret that the nodes share for TLS) to try.  `*key` is then the index of that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
-/* If this node cannot connect to the peer, it asks the peer to call back, and sends a *ticket* with
- * that request.  The ticket is a random number that is valid once.  The peer must present the
- * ticket when it calls, so a replayed call is refused (inbound.h).
+/* Returns the link's *ticket*, and generates one if necessary.  Returns 0 while the link has a
+ * connection.
  *
- * Returns the link's ticket, and generates one if necessary.  Returns 0 while the link has a
- * connection. */
+ * The ticket is a random number that is valid once.  If this node cannot connect to the peer, it
+ * sends the peer the ticket and asks the peer to open the connection.  The peer must present the
+ * ticket when it connects, so a replayed request is refused (inbound.h). */
 uint64_t link_ticket(struct link *link);
 /* If this node cannot connect to the peer, it asks the peer to call back.  This function accepts
  * the peer's call, `request`, and makes its connection the one on which `link` sends.  The caller

@@ -1,6 +1,8 @@
-/* own_claim.c - signs and verifies claims.  If two processes run on copies of one data directory,
- * each sends the other a *claim*, a signed statement about itself.  They compare the two claims to
- * decide which process must stop (claim.h). */
+/* own_claim.c - decides whether this process must stop because another one runs on a copy of its
+ * data directory, and thus as the same member.
+ *
+ * Each of the two processes sends the other a *claim*: a signed statement of its term, commit index
+ * and start time.  Comparing the claims shows which one must stop (claim.h). */
 #include "own_claim.h"
 
 #include <holdfast/clock.h>

@@ -13,32 +13,34 @@
 struct own_claim {
     uint64_t process; /* The random number that identifies this process.  It is never 0. */
     uint64_t started_ms;
-    /* False just after the start.  This process then holds back its messages, until the peers have
-     * had time to report whether another process is running with the same member id
-     * (start_hold.h). */
+    /* True once this process may send messages.  A newly started process first gives its peers time
+     * to report whether another process is running with the same member id (start_hold.h). */
     bool may_send;
-    /* The random id of a rival process, which runs on a copy of this data directory and must stop.
-     * 0 if none is known.  This process asks its peers to tell the rival to stop. */
+    /* The random id of another process that runs on a copy of this data directory, or 0.  Set only
+     * once claim_outranks has decided that the other process must stop, and not this one.  This
+     * process then asks its peers to tell the other process to stop. */
     uint64_t rival;
 };
 
-/* Draws the random id of this process.
+/* Generates the random id of this process.
  *
- * Call only after locking the data directory, which proves that the directory's previous process
- * has exited.  Otherwise the old process could learn the new id from a peer, and sign a message
- * that contains it.  Such a message counts as proof that a duplicate is running
- * (claim_proves_copy), so the new process might stop. */
+ * Call only after locking the data directory, so that the directory's previous process has exited
+ * before the id exists.  Otherwise a peer could pass the id to that process, and relay its signed
+ * answer back.  This process would take the answer as proof that a duplicate is running
+ * (claim_proves_copy), and might stop. */
 void own_claim_init(struct own_claim *own);
 
-/* Stores in `out` a signed statement of this process's start time, term and commit index.  `rival`
- * is the id of the process to which the statement is addressed.  Returns false if `rival` is 0, or
- * if the data directory has no signing key yet. */
+/* Stores in `out` a signed statement of this process's start time, term and commit index.  The
+ * statement is for a second process with this node's member id, which uses it to decide which of
+ * the two must stop.  `rival` is that process's random id.  Returns false if `rival` is 0, or if
+ * the data directory has no signing key yet. */
 bool own_claim_against(const struct own_claim *own, const struct network_events *node,
                        uint64_t rival, struct claim *out);
 
-/* Decides whether this process or a duplicate must stop.  `claim` is the duplicate's signed report
- * of its state, which `peer` has relayed.  Does nothing unless `claim` proves that the duplicate is
- * running on a copy of this data directory.
+/* Decides whether this process or a duplicate must stop, by the rules of claim_outranks.  A
+ * duplicate is another process that runs on a copy of this data directory.  `claim` is the
+ * duplicate's signed report of its state, relayed by the node `peer`.  A claim that does not prove
+ * that a duplicate is running is ignored.
  *
  * If this process must stop, calls `node->on_duplicate_wins`.  If the duplicate must stop, records
  * its id in `own->rival`. */

@@ -1,4 +1,5 @@
-/* path_check.c - tracks whether large packets reach a peer.  path_check.h has the states.
+/* path_check.c - tracks whether large packets reach a peer.  path_check.h describes the state
+ * machine.
  *
  * To test the network, this file posts a large dummy request in full-size TCP segments.  The peer
  * reads the whole request before it rejects it, so any response proves that large packets
@@ -39,13 +40,14 @@ void path_on_padding_confirmed(struct path *path)
 {
     if (path->paddings_due > 0)
         path->paddings_due--;
-    /* After a stall, this node tests the connection with PINGS_MAX blocks of filler bytes.
-     * Normally one confirmed block is enough.  But a firewall may pass the first block and drop the
-     * rest.  So if the test has failed before, wait until every block is confirmed. */
+    /* After a stall, this node sends large blocks of filler bytes (padding), and the peer confirms
+     * each block.  Normally the first confirmation ends PATH_BLOCKED.  But a firewall may pass the
+     * first block and drop the rest.  So if the connection has stalled again during such a test,
+     * wait until all blocks are confirmed. */
     bool must_wait = path->padding_test_failed && path->paddings_due > 0;
-    /* The connection had stalled (PATH_BLOCKED), but the filler bytes have now arrived in small TCP
-     * segments.  So suspect that the network drops full-size segments, and let path_check test
-     * that. */
+    /* After the stall (PATH_BLOCKED), this node reconnected with small TCP segments, and now data
+     * gets through.  So full-size segments are the suspected cause of the stall (PATH_SUSPECT).
+     * path_check() will test that suspicion. */
     if (path->state == PATH_BLOCKED && !must_wait)
         path->state = PATH_SUSPECT;
 }

@@ -1,15 +1,15 @@
 /* path_check.h - detects and works around a network that drops large packets on the way to a peer.
  *
  * A VPN with a wrong MTU silently drops large packets.  Heartbeats still arrive, but the connection
- * that carries log entries stalls.  This node then reconnects with small TCP segments.  The path to
- * each peer is in one of these states:
+ * that carries log entries stalls.  Small TCP segments avoid the problem.  The path to each peer is
+ * in one of these states:
  *
  *   OK       No problem is known.
- *   BLOCKED  The connection has stalled.  To test whether small segments help, this node sends
+ *   BLOCKED  The connection has stalled.  This node reconnects with small segments, and sends
  *            filler bytes (padding) until the peer confirms their arrival.
  *   SUSPECT  Small segments have helped, so the MTU is the suspected cause.  To check, this node
  *            sends a dummy HTTP request in full-size segments, on a new connection.
- *   NARROW   The dummy request was lost.
+ *   NARROW   The dummy request was lost, so this node keeps using small segments.
  *
  * From SUSPECT or NARROW, the path returns to OK once a dummy request gets through.
  *
@@ -41,19 +41,19 @@ struct path {
 };
 
 /* Records that the connection that carries log entries has stalled, and sets the state to
- * PATH_BLOCKED.
+ * PATH_BLOCKED.  The network may be dropping large packets, so the usual remedy is to reconnect
+ * with small TCP segments, and to test the new connection with filler bytes (padding).
  *
- * The network may be dropping large packets, so the usual remedy is to reconnect with small TCP
- * segments.  Pass true for `had_small_segments` if the stalled connection was established and
- * already used that remedy. */
+ * Pass true for `had_small_segments` if the connection was fully established and already used small
+ * segments.  If such a connection stalls during the padding test, `padding_test_failed` is set. */
 void path_on_stall(struct path *path, bool had_small_segments);
 /* Records that the peer has confirmed receiving a large block of filler bytes (padding).  The
  * confirmation shows that large messages reach the peer. */
 void path_on_padding_confirmed(struct path *path);
-/* Call when the control connection to the peer closes.  The peer may be down or may have moved, so
- * an earlier stall no longer proves that large packets are dropped.  Unless the state is PATH_OK,
- * this function sets it to PATH_SUSPECT, so that the path is tested again.  It also cancels a
- * running test request. */
+/* Call when the connection that carries heartbeats to the peer closes.  The peer may be down or may
+ * have moved, so an earlier finding that large packets get lost must be checked again.  Resets
+ * PATH_BLOCKED and PATH_NARROW to PATH_SUSPECT, which means "yet to be tested".  Also cancels any
+ * request that path_check has started. */
 void path_on_peer_lost(struct path *path);
 /* Starts a request that tests whether full-size TCP segments reach the peer.  The test starts only
  * in the states PATH_SUSPECT and PATH_NARROW, and only if no other test is running.  `request`

@@ -14,8 +14,8 @@
  * over it (inbound.h, "Calling back"). */
 struct peer_call {
     struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
-    /* The call-back connects with the address and the settings of this link, which is this node's
-     * ordinary link to the peer for the same kind of traffic (control or bulk). */
+    /* This node's ordinary link to the peer for the same kind of traffic (control or bulk).  The
+     * call-back takes the peer's address and the connection settings from that link. */
     struct link *link;
     const struct peer_table *peers;
     uint64_t ticket;

@@ -32,10 +32,10 @@ static bool awaits_first_answer(const struct peer_links *peer, uint64_t age_ms)
 static bool must_hold(const struct endpoint *endpoint, const struct peer_table *peers)
 {
     uint64_t age_ms = clock_monotonic_ms() - endpoint->started_ms;
-    /* A starting node holds back its messages while a peer reports a second process with this
-     * node's id, but for at most `duplicate_wait_ms`.  After a restart, that second process may
-     * just be this node's dead predecessor.  The peer needs one timeout to notice the death, and
-     * this node needs another to reconnect. */
+    /* If a peer reports a second process with this node's id, hold back messages for at most this
+     * long after startup.  The second process may just be this node's dead predecessor.  The peer
+     * refuses this node's connections until it notices the death, which can take one response
+     * timeout.  Allow a second timeout for this node to connect again. */
     uint64_t duplicate_wait_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
     for (uint32_t i = 0; i < peers->n; i++) {
         const struct peer_links *peer = peers->at[i];

@@ -6,18 +6,20 @@
  * the new process stop (incumbent.h), but that takes a few round trips.  Meanwhile the new process
  * could form a majority with a peer that has lost its connection to the original.
  *
- * So the new process keeps its messages queued until two conditions hold: each peer has answered
- * the first connection request, and no peer reports another process with the same id.  The wait for
- * each condition has a time limit, because a peer may be down, or may lie. */
+ * So the new process keeps its messages queued until each peer has answered the first connection
+ * request, and also while any peer reports another process with the same id.  Both waits have a
+ * time limit: a peer that is down never answers, and a faulty peer may keep making a false
+ * report. */
 #ifndef PEER_START_HOLD_H
 #define PEER_START_HOLD_H
 
 #include "frame_body.h"
 #include "peer_table.h"
 
-/* A newly started process holds back its messages, so that its peers have time to report another
- * process with the same member id.  This function sets `endpoint->own.may_send` if that wait is
- * over.  Otherwise it starts a timer that repeats the check. */
+/* A newly started process waits before it sends messages, so that its peers have time to report
+ * another process with the same member id.  This function sets `endpoint->own.may_send` once each
+ * peer has answered without such a report, or the wait has timed out.  Otherwise it starts a timer
+ * that repeats the check. */
 void start_hold_check(struct endpoint *endpoint, const struct peer_table *peers);
 
 #endif

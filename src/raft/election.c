@@ -17,10 +17,10 @@
 /* Returns true if this server may become a candidate.  Learners and non-members do not campaign.
  * In a joint configuration, "any server from either configuration may serve as leader" (paper §6).
  *
- * One non-member does campaign: a server whose removal is not committed yet.  It may be the only
- * server that holds the entry with its removal, and then no other server can be elected.  So it
- * campaigns until that entry is committed, without counting its own vote (thesis 4.2.2, figure
- * 4.6). */
+ * The exception is a server S whose removal is not committed yet.  S may be the only server that
+ * has the entry that removes it.  The others may then need S's vote, but S refuses them because
+ * their logs are shorter, so none of them can win.  S therefore campaigns until the entry is
+ * committed, without counting its own vote (thesis 4.2.2, figure 4.6). */
 bool may_campaign(const struct raft *r)
 {
     /* A server that has lost its state does not know the voters, and a witness has no log to lead
@@ -98,16 +98,17 @@ void election_tick(struct raft *r)
 /* Returns true if this server leads, or has "heard from a current leader within the minimum
  * election timeout" (thesis 4.2.3).  The server then refuses to vote.
  *
- * The refusal lasts for that whole timeout, even if the server sees a higher term or restarts.  The
- * leader may rely on the refusal to serve reads under a lease (thesis 6.4.1). */
+ * The refusal lasts for that whole timeout, even if the server sees a higher term or restarts
+ * (raft_init sets `promised_until` again).  A leader that serves reads under a lease depends on
+ * this (thesis 6.4.1). */
 static bool leader_is_alive(const struct raft *r)
 {
     return r->role == RAFT_LEADER || r->now < r->promised_until;
 }
 
 /* Returns true if the "candidate's log is at least as up-to-date as receiver's log" (paper §5.4.1).
- * A witness is a voter without a log.  In place of its last entry, it uses the latest index and
- * term that a leader has reported to it (rule 1 in docs/internals/WITNESS.md). */
+ * If this server is a witness (a voter without a log), raft_last_position returns the latest index
+ * and term that a leader has reported (rule 1 in docs/internals/WITNESS.md). */
 static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
@@ -115,29 +116,30 @@ static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 }
 
 /* Returns true if this server may vote for `candidate` in the current term.  The rule is "votedFor
- * is null or candidateId" (paper, Figure 2), with two restrictions. */
+ * is null or candidateId" (paper, Figure 2), but stricter: no repeated vote in a new cluster's
+ * first election, and no new vote once the term's leader is known. */
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
     if (r->vote == candidate) {
-        /* In a new cluster's first election, refuse a repeated request.  The candidate may have won
-         * this term already, and then lost its disk.  As leader of the same term again, it would
-         * write different entries with the same index and term.
+        /* In a new cluster's first election, do not vote for the same candidate again.  It may have
+         * won this term, lost its disk, and started over from term 0.  If it led the same term
+         * twice, it would write different entries with the same index and term.
          *
-         * In later elections a repeat is safe: voters have entries by then, so they refuse a
-         * candidate with an empty log. */
+         * Later elections are safe: the voters have entries by then, so they refuse a candidate
+         * whose log is empty. */
         return !members_bootstrapping(r);
     }
     /* Once this term's leader is known, a new vote could only disrupt the cluster. */
     return r->vote == 0 && r->leader == 0;
 }
 
-/* Returns true if this server should refuse another server's pre-vote request, because this server
- * has just sent a pre-vote request of its own.
+/* Returns true if this server's own pre-vote request takes precedence over the request `msg`, which
+ * must then be refused.
  *
- * Between distant servers, two requests often cross.  If both were granted, the real election would
- * end in a split vote.  So if the two logs are equal, the server with the lower id has precedence.
- * The precedence lasts for only one round trip, so that a server that cannot be elected does not
- * block the others. */
+ * On a slow network, two servers' requests often cross.  If both were granted, the real election
+ * would end in a split vote.  So if the two logs are equal, the server with the lower id has
+ * precedence.  The precedence lasts for only one round trip, so that a server that cannot be
+ * elected does not block the others. */
 static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
 {
     bool has_just_asked =
@@ -147,10 +149,10 @@ static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
     return has_just_asked && is_same_election && is_same_log && r->config.self < msg->from;
 }
 
-/* Answers a pre-vote like a real vote request, but changes no state (thesis 9.6).  A refusal
- * carries this server's term, so that a candidate with a lower term learns the current one.
- * Otherwise that candidate would be refused for ever (issues canonical/raft #281 and openraft
- * #1796). */
+/* Answers a pre-vote by the same rules as a real vote request, but changes no state (thesis 9.6).
+ * A refusal carries this server's term, so that a candidate with a lower term learns the current
+ * one.  Without the term, that candidate would be refused for ever (issues canonical/raft #281 and
+ * openraft #1796). */
 static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
 {
     bool term_allows = msg->term > r->term || (msg->term == r->term && may_vote(r, msg->from));
@@ -192,10 +194,10 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
     if (granted)
         r->vote = msg->from;
-    /* This server has just voted, or has lost its leadership to the candidate's higher term.
-     * Postpone its own next campaign, which would depose the winner of this election.
-     * WAIT_FOR_VOTES includes the time that the voters need to write their votes to disk (paper
-     * §5.6). */
+    /* After voting, or losing the leadership to the candidate's higher term, restart the election
+     * timer.  An early campaign by this server would depose the winner.  The winner emerges only
+     * after the voters have written their votes to disk, so use the longer kind of timeout,
+     * WAIT_FOR_VOTES (paper §5.6). */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
@@ -223,7 +225,8 @@ static bool awaits_votes(const struct raft *r)
     if (r->role != RAFT_PRECANDIDATE)
         return false;
     /* A candidate whose election times out becomes a pre-candidate again, in the same term.  It
-     * keeps counting late votes, or voters with slow disks could make every election fail. */
+     * keeps counting late votes.  Otherwise voters with slow disks could make every election
+     * fail. */
     bool was_candidate_in_this_term = (r->granted[r->self] & GRANT_VOTE) != 0;
     return was_candidate_in_this_term;
 }
@@ -252,9 +255,9 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     if (!pre)
         r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
     if (msg->from == r->config.self) {
-        /* The candidate's vote requests were held back until its own vote was on disk, which is
-         * now.  Restart the election timer, so that the disk write does not shorten the wait for
-         * the replies. */
+        /* A candidate receives its own vote once that vote is on disk.  Its vote requests were held
+         * back until then.  Restart the election timer, so that the disk write does not shorten the
+         * wait for the replies. */
         r->timer.since = r->now;
     }
     if (!granted_by_majority(r, grant))

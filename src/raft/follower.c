@@ -50,8 +50,10 @@ static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
 }
 
 /* Returns true if the entry at `index` is committed on this server, and its term is known not to be
- * `term`.  The term of a compacted entry is forgotten, but is at most `base_term`, the term of the
- * last compacted entry.  So for a compacted entry, only a higher `term` counts as different. */
+ * `term`.
+ *
+ * Before `log.base`, the exact terms are forgotten, but none exceeds `base_term`.  So for such an
+ * entry, the result is true only if `term` is above `base_term`. */
 static bool differs(const struct raft *r, raft_index index, raft_term term)
 {
     return index <= r->commit &&
@@ -89,8 +91,8 @@ void append_refuse(struct raft *r, const struct raft_msg *msg)
 {
     raft_index conflict = terms_find(&r->log, msg->append.prev, msg->append.prev_term);
     if (conflict > msg->append.prev) {
-        /* If this server has compacted the entry `prev`, terms_find returns an index after `prev`,
-         * which is useless to the leader as a hint. */
+        /* This server has compacted the entry `prev`, so terms_find has returned `log.base`.  But
+         * the leader rejects a hint beyond `prev` as invalid, so cap the hint. */
         conflict = msg->append.prev;
     }
     raft_emit(r, RAFT_TRACE_APPEND_REFUSED, msg->from, msg->append.prev, msg->append.prev_term,
@@ -107,9 +109,11 @@ static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
     bool is_prev_term_forgotten = prev < r->log.base;
     if (is_prev_term_forgotten) {
         /* The terms before `log.base` are no longer known.  If all entries up to `log.base` are
-         * committed, they match every leader's log anyway.  If not, refuse the append: without the
-         * terms, this server cannot tell whether the append would replace entries that it has
-         * acknowledged (docs/internals/RAFT.md, "The term index"). */
+         * committed, they match every leader's log anyway.
+         *
+         * But `log.base` can pass `commit`: after RAFT_RUNS_MAX different terms, the server forgets
+         * the oldest term, although the entries stay on disk (docs/internals/RAFT.md, "The term
+         * index").  Then refuse the append, which might replace acknowledged entries. */
         bool are_forgotten_entries_committed = r->log.base <= r->commit;
         return are_forgotten_entries_committed;
     }

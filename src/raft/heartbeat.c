@@ -54,8 +54,8 @@ raft_msec contact_deadline(const struct raft *r, raft_msec contact)
     bool has_answered = contact > r->quorum_timer_start;
     if (has_answered)
         return contact + raft_network_timeout(r) + disk_read_ms;
-    /* Before its first answer, the member may have to write a new term to disk.  Unlike the network
-     * timeout, the commit timeout allows for a disk write. */
+    /* Before its first answer, the member may have to write a new term to disk.  So use
+     * raft_commit_timeout, which allows for a disk write as well as a round trip. */
     return r->quorum_timer_start + raft_commit_timeout(r) + disk_read_ms;
 }
 
@@ -96,7 +96,8 @@ raft_msec leader_deadline(const struct raft *r)
 }
 
 /* Resends whatever may have been lost on the way to a follower that has just answered a heartbeat:
- *   - A witness (a voter without a log) is asked again to acknowledge the latest index.
+ *   - A witness (a voter without a log) is asked again to acknowledge the last log index that
+ *     was sent to it (`mark_sent`).
  *   - A follower that needs a snapshot is offered the snapshot again.
  *   - A follower with unanswered appends gets an empty append, which it rejects if it lacks the
  *     preceding entries.  The leader thus resends large batches only if they were really lost.

@@ -103,7 +103,8 @@ static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
 }
 
 /* Fills in each member's incarnation, the id of its data directory.  Returns false if the
- * incarnation of a voter is still unknown. */
+ * incarnation of a voter is still unknown.  That check is skipped if this server has no incarnation
+ * itself, which happens only in tests. */
 static bool add_incarnations(const struct raft *r, struct raft_members *members)
 {
     for (uint32_t i = 0; i < members->n; i++) {
@@ -221,8 +222,10 @@ static void step_down_removed(struct raft *r)
     become_follower(r, r->term, 0);
 }
 
-/* "Once C_old,new has been committed ... it is now safe for the leader to create a log entry
- * describing C_new" (paper §6).  This leader need not be the one that began the change. */
+/* Takes the next step of a configuration change, once the latest configuration is committed.  After
+ * C_old,new, "it is now safe for the leader to create a log entry describing C_new" (paper §6).
+ * After C_new, a leader that is no longer a voter steps down.  This leader need not be the one that
+ * began the change. */
 void change_advance(struct raft *r)
 {
     if (members_latest_index(r) > r->commit)

@@ -52,13 +52,12 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
         p->timed_round = r->round;
         p->timed_sent_at = r->now;
     }
-    /* Tell the follower how old the heartbeat's commit index may be, so that it can judge how stale
-     * its reads are.  The index was current at the time `confirmed`, when a majority last followed
-     * this leader.
+    /* Tell the follower that the heartbeat's commit index was up to date at the time `confirmed`,
+     * when a majority last confirmed this server as leader.
      *
-     * The servers share no clock, so the heartbeat says: "my commit index was current `behind` ms
-     * before I received your reply number `pong`".  The follower subtracts `behind` from the time
-     * at which it sent that reply. */
+     * The servers share no clock, so send an offset: `confirmed` was `behind` ms before the
+     * follower's reply number `p->ping` arrived.  The follower subtracts `behind` from the time at
+     * which it sent that reply. */
     raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
     if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
@@ -101,19 +100,20 @@ raft_msec raft_lease(const struct raft *r)
 
 /* ---- On a follower */
 
-/* Records how up to date this follower is: at the time `r->fresh_as_of`, the cluster had committed
- * nothing beyond the index `r->fresh_commit`.
+/* Updates the follower's measure of its staleness: at the time `r->fresh_as_of`, the cluster had
+ * committed nothing beyond the index `r->fresh_commit`.
  *
- * The follower numbers its heartbeat replies, and the leader echoes the number in later heartbeats.
- * Call only if `heartbeat` echoes the latest number, `r->ping`. */
+ * Call only if `heartbeat` echoes `r->ping`, the sequence number in this follower's latest
+ * heartbeat reply.  The echo proves that the leader sent `heartbeat` after the time
+ * `r->ping_sent`. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;
     if (behind > r->ping_sent)
         return;
-    /* The leader's commit index was current `behind` ms before this follower's reply reached the
-     * leader.  The follower knows only when it sent the reply (`ping_sent`).  Using that earlier
-     * time is safe: it makes the commit index look older than it is, never fresher. */
+    /* The leader says that its commit index was up to date `behind` ms before it received this
+     * follower's reply number `r->ping`.  The follower knows only when it sent that reply, so it
+     * counts back from then.  The result errs on the early side, which is safe. */
     raft_msec fresh_as_of = r->ping_sent - behind;
     if (fresh_as_of < r->fresh_as_of)
         return;
@@ -133,8 +133,9 @@ void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft
         on_pong(r, heartbeat);
     bool is_leader_echoing = pong != 0;
     /* Each reply carries a sequence number (`ping`), which the leader echoes in its heartbeats
-     * (`pong`).  While the leader is still echoing an older number, keep the current one.
-     * Otherwise, on a slow network, every echo would be out of date when it arrives. */
+     * (`pong`).  The follower knows the send time of only its current number, so it cannot use an
+     * echo of an older one.  So take a new number only once the current one has come back, or if
+     * the leader echoes nothing.  Otherwise, on a slow network, every echo would come too late. */
     if (is_ping_echoed || !is_leader_echoing) {
         r->ping++;
         r->ping_sent = r->now;

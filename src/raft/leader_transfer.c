@@ -59,7 +59,8 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
     return RAFT_OK;
 }
 
-/* "If leadership transfer does not complete after about an election timeout, the prior leader
+/* Gives up the leadership transfer.  leader_tick calls this when `transfer_deadline` has passed:
+ * "If leadership transfer does not complete after about an election timeout, the prior leader
  * aborts the transfer and resumes accepting client requests" (thesis 3.10). */
 void transfer_abort(struct raft *r)
 {

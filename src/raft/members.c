@@ -108,8 +108,11 @@ bool members_self_is_leaving(const struct raft *r)
     return i < before->n && (before->at[i].voter || before->at[i].old_voter);
 }
 
-/* In a joint configuration, "agreement (for elections and entry commitment) requires separate
- * majorities from both the old and new configurations" (Raft paper, §6). */
+/* Returns the largest number that a majority of the voters has reached.  `values` has one number
+ * per member, such as its match index.  For example, three voters with 5, 7 and 9 give 7.
+ *
+ * In a joint configuration, a majority of the old voters and a majority of the new voters must both
+ * have reached the number (Raft paper, §6). */
 uint64_t members_quorum_value(const struct raft *r, const uint64_t *values)
 {
     uint64_t new[RAFT_MEMBERS_MAX] = { 0 }, old[RAFT_MEMBERS_MAX] = { 0 };
@@ -121,9 +124,10 @@ uint64_t members_quorum_value(const struct raft *r, const uint64_t *values)
         if (r->members.joint && member->old_voter)
             old[n_old++] = values[i];
     }
-    /* A new cluster's first election needs all voters.  A voter that loses its disk could vote
-     * twice, and nobody would notice, because the ids of the voters' disks are not recorded yet.
-     * If a majority were enough, that could elect two leaders. */
+    /* In a new cluster's first election, the quorum is all voters.  A voter that has lost its disk
+     * could vote twice, and so give two candidates a majority.  It would go unnoticed, because the
+     * configuration does not record the ids of the voters' data directories yet.  But two
+     * candidates cannot both get all votes, because each candidate votes for itself. */
     if (members_bootstrapping(r))
         return quorum_of_all(new, n_new);
     uint64_t reached = quorum_reached(new, n_new);
@@ -243,9 +247,11 @@ static void remove_slot(struct raft *r, uint32_t slot)
         r->self--;
 }
 
-/* Stops replicating to a removed server a few timeouts after its removal is committed.  Unlike in
- * the Raft paper, the leader keeps sending it the log until then, so that the server learns of its
- * removal.  The removed server's replies do not count towards a majority. */
+/* Stops replicating to removed servers whose grace period has ended.  The period lasts for
+ * DEPARTED_TIMEOUTS times raft_commit_timeout, from the commit of the removal.
+ *
+ * Unlike in the Raft paper, the leader keeps sending the log to a removed server, so that the
+ * server learns of its removal.  The server's replies do not count towards a majority. */
 void members_forget_departed(struct raft *r)
 {
     for (uint32_t end = r->n_slots; end > r->members.n; end--) {
@@ -299,9 +305,9 @@ raft_index members_known_commit(const struct raft *r)
 
 /* Adds a configuration to the history, and drops the oldest configuration if the history is full.
  *
- * Older configurations are kept in case a log truncation erases a newer one.  But a leader appends
- * a configuration only after the previous one is committed (joint_consensus.c).  So a truncation
- * can erase only the newest configuration, and the oldest is never needed again. */
+ * The history exists so that a log truncation can restore an earlier configuration.  Dropping the
+ * oldest is safe: a leader appends a configuration only after the previous one is committed
+ * (joint_consensus.c), so a truncation can erase only the newest. */
 static void push(struct raft *r, raft_index index, const struct raft_members *members)
 {
     ASSERT(index > members_latest_index(r));
@@ -368,10 +374,9 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
     struct raft_config_at base = { .index = last, .members = *members };
     uint32_t n_kept = r->n_configs - n_replaced;
     if (n_replaced == 0) {
-        /* Even `configs[0]` is newer than the snapshot, because older configurations were dropped
-         * when the array was full.  Overwrite `configs[0]` anyway, to make room for `base`.  An old
-         * configuration is needed only if a log truncation erases all later ones.  That cannot
-         * happen here: a truncation can erase only the newest, since all others are committed. */
+        /* The snapshot replaces no configuration: even the oldest, `configs[0]`, is newer than the
+         * snapshot.  This happens if push() has dropped older ones because the array was full.
+         * Make room for `base` in the same way, by dropping the oldest configuration. */
         ASSERT(n_kept > 0);
         n_replaced = 1;
         n_kept--;

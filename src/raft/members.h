@@ -40,8 +40,8 @@ bool members_self_is_leaving(const struct raft *r);
 /* `values` has one number for each member, such as its match index.  Returns the largest number
  * that a majority of the voters has reached or exceeded.
  *
- * A joint configuration needs a majority of both the old and the new voters.  A new cluster needs
- * all voters until it has had its first leader. */
+ * A joint configuration needs a majority of both the old and the new voters.  Until a new cluster
+ * has had its first leader, all voters must have reached the number, not just a majority. */
 uint64_t members_quorum_value(const struct raft *r, const uint64_t *values);
 
 /* Returns the log index of the latest configuration, committed or not.  Returns 0 if the latest

@@ -32,26 +32,28 @@ struct progress {
     /* The paper's nextIndex: the next entry to send.  It is always above `match`. */
     raft_index next;
     enum progress_state state;
-    /* True while the leader waits for the reply to a probing append or a snapshot offer.  Meanwhile
-     * the leader sends no further probe or offer. */
+    /* True while the leader waits for the reply to a probing append, or to a message that tells the
+     * member to fetch a snapshot.  Meanwhile the leader sends no further message of either kind. */
     bool probe_sent;
     /* True if the last probing append had no entries.  Normally only a reply that raises `match`
-     * ends the probing, because any other reply may belong to an older append.  After an empty
-     * probe, a reply that just repeats `match` is accepted too. */
+     * ends the probing, because any other reply is a late answer to an older append.  An empty
+     * probe may leave `match` as it is, so a reply that acknowledges exactly `match` then counts
+     * too. */
     bool probe_empty;
     /* True if appends sent to this member have gone unanswered for a whole heartbeat interval.  The
      * flag is updated once per interval, and can be true only in the state PROGRESS_REPLICATE. */
     bool is_overdue;
-    /* True if retry_replication has already acted for this member in the current heartbeat
-     * interval.  The flag limits that function to one retry per interval. */
+    /* True if retry_replication has already had its turn for this member in the current heartbeat
+     * interval.  The flag limits repeats of an unanswered message to one per interval. */
     bool retried;
     /* True once the leader has moved `next` back to resend the unacknowledged appends.  The leader
-     * then ignores the member's rejections of appends, so that they do not trigger more resends.
+     * then ignores further rejections from the member, because each would trigger another resend.
      * Cleared when `match` rises or the heartbeat interval ends. */
     bool resent;
     bool unreachable; /* True from a RAFT_UNREACHABLE event until the member's next reply. */
-    /* The highest log index that the leader has asked this member to acknowledge.  Used only if the
-     * member is a witness, which is a voter without a log. */
+    /* Used only if the member is a witness, a voter that stores no entries.  The highest log index
+     * that the leader has asked the witness to acknowledge.  The witness saves just that index (its
+     * *mark*), and then refuses to vote for candidates whose log ends before it. */
     raft_index mark_sent;
     raft_msec contact; /* When the member last replied in this term, or 0 if it has not. */
     uint64_t round;    /* The highest heartbeat sequence number that the member has echoed. */
@@ -61,16 +63,17 @@ struct progress {
      * the member answers that heartbeat or a later one. */
     uint64_t timed_round;
     raft_msec timed_sent_at; /* When the heartbeat `timed_round` was sent. */
-    /* The send time of the last timed heartbeat that the member answered, or 0.  The answer proves
-     * that the member still followed this leader at that time. */
+    /* A time at which the member is known to have still followed this leader, or 0.  It is the
+     * value of `timed_sent_at` for the last timed heartbeat that the member answered. */
     raft_msec followed_at;
     /* The member has promised to vote for no other server until this time, on the leader's
      * clock. */
     raft_msec promised_until;
 
-    /* The sequence number that the member put into its latest heartbeat reply, or 0.  The leader
-     * echoes the number in its next heartbeat.  The member times that round trip to measure how
-     * stale its data may be (leader_lease.c). */
+    /* The sequence number in the member's latest heartbeat reply (its "ping"), or 0.  The leader
+     * echoes the number in its next heartbeat (the "pong").  The member knows when it sent the
+     * number, so it can work out how stale that heartbeat's commit index is at most
+     * (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_received;
     /* The values of `match` and `next` at the start of this heartbeat interval. */
@@ -100,8 +103,8 @@ void progress_sent_partly(struct progress *p, raft_index last);
 bool progress_matched(struct progress *p, raft_index match);
 
 /* Call once per heartbeat interval.  Sets `is_overdue` if appends have gone unanswered for the
- * whole interval.  Also clears `retried` and `resent`, so that the leader may resend unanswered
- * messages once more in the new interval. */
+ * whole interval.  Also allows retransmissions again, both of unanswered messages (clears
+ * `retried`) and of rejected appends (clears `resent`). */
 void progress_on_heartbeat(struct progress *p);
 
 #endif

@@ -1,10 +1,10 @@
 /* raft.c - implements raft_init and raft_step.  raft_step takes one event, and returns an update
  * that tells the caller what to store and send.
  *
- * raft_step passes the event to a handler in another file.  Afterwards it does the work that all
- * events share.  It notices what must be stored, gives that disk write a sequence number (its
- * ticket), and decides which write each outgoing message must wait for.  So no handler can forget
- * to save its changes, or send a message too early. */
+ * raft_step passes the event to a handler in another file, and then does the work that all events
+ * share.  If anything must be stored, raft_step requests one disk write, identified by a sequence
+ * number called a ticket.  raft_step also decides which write each outgoing message must wait for.
+ * So no handler can forget to save its changes, or send a message too early. */
 #include <holdfast/raft.h>
 
 #include "election.h"
@@ -29,9 +29,11 @@
 #include <string.h>
 
 /* The outbox must hold all messages that one event can produce, which are at most:
- *   - APPENDS_PER_STEP appends and a heartbeat to every other server;
+ *   - for each other server, APPENDS_PER_STEP appends and a heartbeat;
  *   - APPENDS_PER_STEP more appends to the server that has just replied;
- *   - one reply (possibly to this server itself), and one TimeoutNow. */
+ *   - one reply, either to another server or to this server itself (which acknowledges its own
+ *     vote and entries by message);
+ *   - one TimeoutNow. */
 _Static_assert((APPENDS_PER_STEP + 1) * (SLOTS_MAX - 1) + APPENDS_PER_STEP + 2 <= RAFT_OUTBOX_MAX,
                "the outbox holds a full step");
 
@@ -155,15 +157,12 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
 /* Returns the number (ticket) of the disk write that must be durable before `msg` is sent.
  *
  * A reply to an append or to a vote request confirms all of this server's changes so far, so it
- * waits for the newest write.  While an append reply waits, a newer leader may overwrite the
- * entries that it acknowledges.  Sending the reply is still safe: it could just as well have left
- * earlier and been delayed in the network.
+ * waits for the newest write.
  *
- * Requests and heartbeat replies wait only for the write of the term and the vote, not for entries.
- * So a leader sends appends while its own disk is still writing the same entries (thesis 10.2.1).
+ * Requests and heartbeat replies wait only for the write of the term and the vote.  So a leader
+ * sends appends while its own disk is still writing the same entries (Ongaro's thesis, 10.2.1).
  *
- * A vote request names the candidate's last entry, but needs no extra wait for it.  Writes complete
- * in order, so that entry is durable by the time the candidate's own vote is. */
+ * docs/internals/RAFT.md, "The ticket rule", explains why this is safe. */
 static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *msg)
 {
     switch (msg->type) {
@@ -283,8 +282,9 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
 
 uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
 {
-    /* members_quorum_value ranks the values from highest to lowest, but this function needs the
-     * opposite order.  Inverting the bits reverses the order. */
+    /* This function needs the smallest N such that a majority has values of at most N.
+     * members_quorum_value finds the largest N such that a majority has at least N.  Inverting the
+     * bits reverses the order, and so turns one problem into the other. */
     uint64_t inverted[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
         inverted[i] = ~values[i];

@@ -44,8 +44,9 @@ struct departed {
     raft_msec until;
 };
 
-/* A linearizable read that waits until a majority has answered heartbeat number `round`.  Both
- * `round` and `index` are 0 until the leader has committed an entry of its own term. */
+/* A linearizable read that waits until a majority has answered heartbeat number `round`.  `tag` is
+ * the caller's id for the read, and `index` is its read index.  Both `round` and `index` are 0
+ * until the leader has committed an entry of its own term. */
 struct pending_read {
     uint64_t tag;
     raft_index index;
@@ -66,8 +67,9 @@ enum grant { GRANT_VOTE = 1, GRANT_PRE_VOTE = 2 };
 struct raft {
     struct raft_config config;
 
-    /* The known configurations, oldest first.  The last one is in use.  The first one is the latest
-     * that is known to be committed, or the one that raft_init was given. */
+    /* `configs` holds the `n_configs` known configurations, oldest first.  The newest is in use.
+     * The history goes back to the most recent configuration that is known to be committed, or to
+     * the one that raft_init was given. */
     uint32_t n_configs;
     struct raft_config_at configs[RAFT_CONFIGS_MAX + 1];
     struct raft_members members; /* A copy of the configuration in use. */
@@ -75,8 +77,9 @@ struct raft {
     raft_index members_index;
 
     /* A slot is a server's position in the arrays `slot_id`, `departed`, `granted` and `progress`.
-     * The members come first, in the order of `members`.  Next is this server, if it is not a
-     * member.  On a leader, recently removed servers follow in any order. */
+     * The members come first, in the order of `members`.  If this server is not a member, it takes
+     * the next slot.  On a leader, recently removed servers follow in any order: they still get the
+     * log, so that they learn of their removal. */
     uint32_t n_slots;
     uint32_t self; /* The slot of this server. */
     raft_id slot_id[SLOTS_MAX];
@@ -91,9 +94,12 @@ struct raft {
      * `term`. */
     struct raft_terms log;
 
-    /* The highest term that this server adopts from a message, unless two members both report a
-     * higher one.  Without a limit, one faulty peer could send the largest possible term, and no
-     * election could follow. */
+    /* The highest term that this server adopts from a message.  A higher term is clamped.
+     * Otherwise one faulty peer could send the largest possible term, and no election could follow.
+     * The limit is set to `term` + RAFT_TERM_JUMP_MAX, at most once per election timeout.
+     *
+     * One faulty peer cannot explain two members that both send terms above the limit.  In that
+     * case the server adopts the lower of their two terms. */
     raft_term term_limit;
     raft_msec term_limit_until; /* From this time on, `term_limit` may be raised again. */
     /* The last member that sent a term above `term_limit`, and the term that it sent.  Both are 0
@@ -130,9 +136,10 @@ struct raft {
      * leader's lease relies on that promise, so the time never moves back. */
     raft_msec promised_until;
 
-    /* A follower sends this sequence number in each heartbeat reply, and the leader echoes it in a
-     * heartbeat.  The echo proves that the heartbeat was sent after `ping_sent`.  The follower uses
-     * that to work out how stale its commit index can be (leader_lease.c). */
+    /* `ping` is the sequence number that a follower puts into its heartbeat replies, and
+     * `ping_sent` is when it first sent that number.  The number advances when a heartbeat echoes
+     * it, or echoes nothing.  A heartbeat with the echo was sent after `ping_sent`, so the follower
+     * can bound the age of that heartbeat's commit index (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_sent;
     /* Every entry that was committed before this time has an index of at most `fresh_commit`. */
@@ -140,9 +147,11 @@ struct raft {
     raft_index fresh_commit;
 
     /* `fewer_copies` is true while the leader commits entries with the help of a witness (a voter
-     * without a log).  `bypassed` is true on a follower if the leader commits without that
-     * follower, by counting the witness instead.  A bypassed follower may lack committed
-     * entries. */
+     * without a log), so that the entries have fewer copies than usual.  Followers learn the flag
+     * from heartbeats.
+     *
+     * `bypassed` is true on a follower if the witness takes that follower's place in the leader's
+     * majority.  A bypassed follower may lack committed entries. */
     bool fewer_copies, bypassed;
 
     /* A witness is a voter that stores no log, only `mark`: the highest index and term that a
@@ -163,9 +172,9 @@ struct raft {
      * first election, or 0.  The winner marks that voter as a witness in the first
      * configuration. */
     raft_id granted_witness;
-    /* The feature version (cluster_version.h) with which a new cluster is to start.  The cluster's
-     * first leader raises the version in the first configuration to at least this value.  The
-     * core's caller supplies the value with every event (raft_event.first_version). */
+    /* The lowest cluster version (cluster_version.h) that this server writes into the first
+     * configuration, if it becomes a new cluster's first leader.  Any event may make it the leader,
+     * so every raft_step copies the value from raft_event.first_version. */
     uint16_t first_version;
 
     /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
@@ -186,15 +195,18 @@ struct raft {
         raft_index mark_sent; /* The highest index that a witness was asked to acknowledge. */
         /* The highest index that a majority has stored, without counting witnesses. */
         raft_index stored;
-        /* The voters with a log catch up in rounds, as in thesis 4.2.1.  The current round ends
-         * when `stored` reaches this index. */
+        /* The index that `stored` must reach to finish the current catch-up round (Ongaro's thesis,
+         * 4.2.1).  A round times how fast the voters with a log catch up with what the witness's
+         * help could have committed when the round began.  If they take too long, the leader starts
+         * to use the witness. */
         raft_index round_index;
-        /* `round_index` minus `stored` at the start of the round: the number of entries to catch up
-         * on.  The leader compares this size between rounds, to see whether the backlog shrinks. */
+        /* How many entries the voters with a log had to catch up on when the current round began:
+         * `round_index` - `stored`.  If they work steadily but this backlog does not shrink, the
+         * leader stops using the witness, so that commits wait for them. */
         raft_index round_size;
-        /* `round_since` is when the leader began to wait for `stored` to reach `round_index`.
-         * `progress_at` is when `stored` last grew during that wait, and starts at
-         * `round_since`. */
+        /* `round_since` is when the voters with a log began to catch up with `round_index`.
+         * `progress_at` is when a majority of the voters, not counting the witness, last stored a
+         * further entry.  It starts at `round_since`. */
         raft_msec round_since, progress_at;
         /* True if, ever since `round_since`, `stored` has grown at least once per commit
          * timeout. */
@@ -205,7 +217,8 @@ struct raft {
     bool transfer_sent;
     raft_msec transfer_deadline;
     /* True once this leader has sent TimeoutNow in this term.  The receiver can then be elected at
-     * any moment, so this leader may no longer rely on its leader lease for reads. */
+     * any moment, even after the transfer is aborted, because the message may be delayed.  So for
+     * the rest of the term, this leader may not rely on its lease for reads. */
     bool sent_timeout_now;
     /* The number of the newest round of heartbeats.  It is not reset in a new term.  Otherwise a
      * late reply to an old round could be taken for a reply to the round that a read is waiting
@@ -213,8 +226,8 @@ struct raft {
     uint64_t round;
     uint32_t reads_head, n_reads;
     /* A ring buffer of the reads that wait for a round of heartbeats to confirm the leadership,
-     * oldest first.  Each read has the number of the round that it waits for, and these numbers
-     * ascend.  Reads that have not been assigned a round yet have the number 0, and come last. */
+     * oldest first.  Reads that have been assigned a `round` are in ascending order of `round`.
+     * They are followed by the reads that have none yet (`round` is 0). */
     struct pending_read reads[RAFT_READS_MAX];
 
     /* The update that raft_step is filling in.  It is NULL outside raft_step. */

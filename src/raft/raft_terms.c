@@ -55,8 +55,9 @@ bool terms_init(struct raft_terms *terms, raft_index base, raft_term base_term, 
     for (uint32_t i = 0; i < n; i++) {
         raft_index end = i + 1 < n ? runs[i + 1].first - 1 : last;
         ASSERT(runs[i].first == terms->last + 1 && end >= runs[i].first);
-        /* Each run has a higher term than the one before.  Only the first run may continue the term
-         * of the last compacted entry. */
+        /* A run is a sequence of entries with one term, so terms rise from run to run.  But
+         * compaction can cut a run in two, so the first run may have `base_term`, the term of the
+         * last compacted entry. */
         ASSERT(runs[i].term > terms_last(terms) || (i == 0 && runs[i].term == base_term));
         forgot |= terms_append(terms, runs[i].term, end - runs[i].first + 1);
     }

@@ -78,9 +78,9 @@ enum raft_status on_read(struct raft *r, uint64_t tag)
     return RAFT_OK;
 }
 
-/* Call when the leader commits an entry.  Reads that arrived before its first commit in this term
- * could not start, and have no read index or heartbeat round yet.  This function starts them all,
- * with one shared round of heartbeats. */
+/* Call when the leader commits an entry.  A read cannot start until the leader has committed an
+ * entry in its current term.  This function starts all reads that have been waiting for that, with
+ * one shared round of heartbeats. */
 void read_on_commit(struct raft *r)
 {
     if (r->n_reads == 0 || read_at(r, r->n_reads - 1)->round != 0)

@@ -100,11 +100,12 @@ static bool is_reply(const struct raft_msg *msg)
            msg->type == RAFT_HEARTBEAT_REPLY;
 }
 
-/* A message that this server sends to itself is valid only if it grants the server its own vote, or
- * acknowledges its own entries.
+/* A server sends messages to itself to learn when its own vote or its own entries are on disk.  Any
+ * other message from itself is invalid.
  *
- * Any other sender is valid, even an unknown one.  Otherwise a new server could not join: "servers
- * process incoming RPC requests without consulting their current configurations" (thesis 4.1). */
+ * Every other nonzero sender id is valid, even an unknown one, so that a new server can join:
+ * "servers process incoming RPC requests without consulting their current configurations" (thesis
+ * 4.1). */
 static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
 {
     if (msg->to != r->config.self || msg->from == 0)

@@ -5,7 +5,7 @@
 #include <holdfast/raft.h>
 
 /* Handles the event RAFT_RECV.  `entries` is used only if `msg` is an append.  Returns
- * RAFT_INVALID, and changes nothing, if no correct peer can have sent the message. */
+ * RAFT_INVALID, and changes nothing, if the message is malformed or violates the protocol. */
 enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
                             const struct raft_entry *entries);
 

@@ -133,10 +133,13 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 
 /* ---- Handling replies */
 
-/* Records that the follower that sent `msg` is alive, and returns the leader's progress record for
- * it.  If the follower's incarnation (the id of its data directory) has changed, it has lost the
- * entries that it acknowledged, so the record is reset.  This can happen to a learner whose
- * incarnation is not recorded in the configuration. */
+/* Notes that the follower that sent `msg` is alive, and returns the leader's progress record for
+ * it.
+ *
+ * A follower with a new incarnation (the id of its data directory) has lost the entries that it
+ * acknowledged, so its record is reset.  This happens to a learner for which the configuration
+ * records no incarnation yet.  Once one is recorded, on_message drops replies from any other
+ * incarnation. */
 struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg)
 {
     uint32_t slot = raft_slot(r, msg->from);
@@ -188,10 +191,10 @@ static void become_probe(struct raft *r, uint32_t slot)
 
 /* Handles a reply that says a server's log is durable and matches the leader's up to `match`.
  *
- * The leader also sends such a reply to itself when its own disk write finishes.  Even if that
- * reply arrives late, the written entries are still in the log: within its term, a leader "never
- * overwrites or deletes entries in its log" (Leader Append-Only, paper §5.3).  A reply from an
- * earlier term never gets here, because on_message drops it. */
+ * The leader also sends such a reply to itself when its own disk write finishes.  The written
+ * entries cannot have been replaced meanwhile: on_message drops replies from earlier terms, and
+ * within its term a leader "never overwrites or deletes entries in its log" (Leader Append-Only,
+ * paper §5.3). */
 static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 {
     struct progress *p = &r->progress[slot];
@@ -213,23 +216,24 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
         advance_commit(r);
 }
 
-/* Returns true if the refusal `msg` shows that the follower's log does not match the leader's at
- * `log.base`, the leader's last compacted entry.  Appends can then no longer repair the follower's
- * log.  `last_possible_match` is the last index at which the logs may still match. */
+/* Returns true if the follower's refusal of an append, `msg`, shows that the two logs can match
+ * only before `log.base`, in the part that the leader has compacted.  Appends can then no longer
+ * repair the follower's log.  `last_possible_match` is the last index at which the logs may still
+ * match. */
 static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg,
                                raft_index last_possible_match)
 {
-    /* `last_possible_match` is the leader's upper bound for the last matching index.  The refusal
-     * carries the follower's upper bound.  If either is below `log.base`, there is no match
-     * there. */
+    /* The logs cannot match beyond `last_possible_match`, nor beyond `follower_bound`, which the
+     * follower has reported.  So if either index is below `log.base`, they do not match at
+     * `log.base`. */
     raft_index follower_bound = msg->append_reply.conflict;
     if (last_possible_match < r->log.base || follower_bound < r->log.base)
         return true;
     if (last_possible_match > r->log.base)
         return false;
-    /* Only `log.base` itself can still match.  The follower's term there is not known, but is at
-     * most `conflict_term`, the highest term in its log up to `follower_bound`.  If even that term
-     * is below the leader's `base_term`, the entries differ.  Otherwise they may still match. */
+    /* Only the entry at `log.base` can still match.  `conflict_term` is the follower's term at
+     * `follower_bound`.  Terms never decrease along a log, so the follower's term at `log.base` is
+     * no higher.  If the leader's term there is higher, the two entries differ. */
     raft_term follower_term_max = msg->append_reply.conflict_term;
     bool must_differ_at_base = follower_term_max < r->log.base_term;
     return must_differ_at_base;
@@ -246,17 +250,19 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
      * date. */
     bool is_acknowledged_since = prev <= p->match || match_upper_bound < p->match;
     bool is_already_resending = p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent;
-    /* One lost append makes the follower refuse all later appends.  The leader moves `next` back
-     * for the first of those refusals, and ignores the rest. */
+    /* One lost append makes the follower refuse all later appends.  Only the first of those
+     * refusals should move `next` back.  So ignore a refusal if the leader has already moved `next`
+     * back. */
     bool has_gone_back = prev >= p->next || is_already_resending;
     bool is_stale = is_acknowledged_since || has_gone_back || p->state == PROGRESS_SNAPSHOT;
     if (is_stale) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    /* Find `agree`, the last index at which the two logs may still match.  The follower's entries
-     * up to the index `match_upper_bound` all have terms of at most `conflict_term`.  So the search
-     * skips back over the leader's entries with higher terms, which cannot match (paper §5.3). */
+    /* Find `agree`, the last index at which the two logs may still match.  The follower has
+     * reported that its term at `match_upper_bound` is `conflict_term`.  Up to that index, a
+     * leader's entry with a higher term cannot match.  So terms_find searches backward for the last
+     * entry whose term is at most `conflict_term` (paper §5.3). */
     raft_index agree = terms_find(&r->log, match_upper_bound, msg->append_reply.conflict_term);
     if (agree >= prev)
         agree = prev - 1;
@@ -265,8 +271,8 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
     if (p->state == PROGRESS_REPLICATE)
         progress_become_probe(p);
     p->probe_sent = false;
-    /* Do not raise `p->match` to `agree`.  `p->match` counts durable entries, and the follower may
-     * have the entry `agree` only in memory. */
+    /* Only `p->next` moves.  `p->match` must not rise to `agree`, because `p->match` is the last
+     * entry that is durable on the follower, and the entry `agree` may be only in its memory. */
     p->next = match_is_compacted(r, msg, agree) ? p->match + 1 : agree + 1;
     snapshot_if_needed(r, slot);
     if (p->state == PROGRESS_PROBE)
@@ -289,17 +295,18 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
     }
-    /* This reply may have completed a configuration change that removes a witness.  Unlike other
-     * removed servers, a witness loses its slot at once, so `slot` may now be out of range. */
+    /* This reply may have completed the removal of a witness (a voter without a log).  Unlike other
+     * removed servers, a witness loses its slot at once, so `slot` may now be out of range.  If
+     * `slot` now belongs to another server, replicating to that server does no harm. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);
 }
 
 /* Handles RAFT_UNREACHABLE: the connection to `peer` has failed.  The appends in flight to `peer`
- * are probably lost, and new ones would be lost too.  So the leader acts as if it had sent a probe
- * and were waiting for the reply (`probe_sent`), which stops all appends.  Once the peer answers a
- * heartbeat, retry_replication sends a real probe. */
+ * are probably lost, and new ones would be lost too.  So pause appends to `peer` by setting
+ * `probe_sent`, although no probe was sent.  Once the peer answers a heartbeat, retry_replication
+ * sends a real probe. */
 enum raft_status on_unreachable(struct raft *r, raft_id peer)
 {
     uint32_t slot = raft_slot(r, peer);
@@ -316,9 +323,9 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer)
     return RAFT_OK;
 }
 
-/* Handles the event RAFT_SENT: the latest append to `peer` was too large, so only the entries up to
- * index `last` were sent.  The leader continues as if the append had ended there.  It sends the
- * remaining entries when the peer next replies. */
+/* Handles the event RAFT_SENT: the caller of raft_step has sent the latest append to `peer` only up
+ * to index `last`, for example because of congestion or a size limit.  The leader continues as if
+ * the append had ended there.  It sends the remaining entries when the peer next replies. */
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last)
 {
     uint32_t slot = raft_slot(r, peer);

@@ -16,8 +16,9 @@ void replicate_to_all(struct raft *r);
  * leader's.  The repeated probe omits the entries, because they may be large. */
 void replicate_probe_again(struct raft *r, uint32_t slot);
 
-/* Checks whether any append to the follower was lost, by sending an empty append that continues
- * after the last entry sent.  The follower accepts it only if all earlier entries have arrived. */
+/* Sends the follower an empty append whose `prev` is the last entry sent to it.  The follower
+ * accepts it only if all earlier entries have arrived, so the reply will show whether an append was
+ * lost. */
 void replicate_check_for_loss(struct raft *r, uint32_t slot);
 
 /* Makes the leader acknowledge its own entries, with a message to itself.  That message is
@@ -42,7 +43,7 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 /* Handles the event RAFT_UNREACHABLE, which says that messages to `peer` may have been lost. */
 enum raft_status on_unreachable(struct raft *r, raft_id peer);
 
-/* Handles the event RAFT_SENT, which says that the last append to `peer` was too large, and that
+/* Handles the event RAFT_SENT, which says that the last append to `peer` was cut short, and that
  * the caller sent its entries only up to the index `last`. */
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last);
 

@@ -5,8 +5,8 @@
  * The leader only tells a follower that it needs a snapshot.  On the follower, the caller of
  * raft_step fetches the snapshot, and reports RAFT_INSTALLED when it is complete.
  *
- * The follower keeps handling appends, votes and elections during the download, instead of blocking
- * (pitfall B57 in docs/internals/TESTING.md). */
+ * The download does not block the follower, which keeps handling appends, votes and elections
+ * (docs/internals/TESTING.md lists blocking as pitfall B57). */
 #include "snapshot.h"
 
 #include "election.h"
@@ -75,13 +75,12 @@ void snapshot_if_needed_all(struct raft *r)
 void snapshot_offer(struct raft *r, uint32_t slot)
 {
     r->progress[slot].probe_sent = true;
-    /* The snapshot must reach `log.base`, because the leader can send only the entries after it.  A
-     * snapshot contains only committed entries, so make no offer while `log.base` is uncommitted.
+    /* The snapshot must include all entries up to `log.base`, because the leader can send only
+     * later ones.  A snapshot contains only committed entries, so make no offer while `log.base` is
+     * uncommitted.
      *
-     * That case is rare.  The core has room for the terms of only so many leaders, and when it runs
-     * out, it advances `log.base` as if the oldest entries were compacted.  After thousands of
-     * terms without a commit, `log.base` can thus pass the commit index (docs/internals/RAFT.md,
-     * "The term index"). */
+     * That is rare.  It takes thousands of terms without a commit, which overflow the fixed-size
+     * table of terms and push `log.base` forward (docs/internals/RAFT.md, "The term index"). */
     if (r->log.base > r->commit)
         return;
     struct raft_msg *msg = raft_message(r, RAFT_SNAPSHOT, r->slot_id[slot]);
@@ -117,21 +116,22 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 /* Returns true if a snapshot that ends at the entry `last` may replace this server's state. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
-    /* A server that has lost its state accepts any snapshot from which its log can continue.  The
-     * snapshot must therefore reach `log.base`, the last compacted entry.  `last_term` may exceed
-     * `r->term`: such a server ignores all messages, so its term may be out of date. */
+    /* A server that has lost its applied state (`stateless`) accepts any snapshot that ends at or
+     * after `log.base`, the last compacted entry.  An older snapshot would leave a gap before the
+     * log.  `last_term` may exceed `r->term`, because the server does not learn of new terms while
+     * it is stateless. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
     if (r->role == RAFT_LEADER)
         return false; /* A leader already has every committed entry. */
-    /* No entry has the term 0.  Nor can the offered snapshot end in a term above `r->term`: a
-     * leader has no entries beyond its own term, and this server adopted that term with the
-     * offer. */
+    /* No entry has the term 0.  Nor can `last_term` exceed `r->term`: a leader has no entries
+     * beyond its own term, and this server adopted the leader's term when the leader offered the
+     * snapshot. */
     if (last_term == 0 || last_term > r->term)
         return false;
-    /* Installing compares `last_term` with the term of this server's own entry at `last`.  That is
-     * impossible before `log.base`, where the terms are no longer known. */
+    /* Installing compares `last_term` with the term of this server's own entry at `last`.  Terms
+     * below the index `log.base` are no longer known, so reject a snapshot that ends there. */
     if (last < r->log.base)
         return false;
     /* A snapshot that is behind the commit index would undo committed entries (pitfall B51 in
@@ -168,8 +168,9 @@ enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_te
     r->update->save.base_term = last_term;
     r->update->save.keep = keep;
     members_install(r, last, members, keep);
-    /* The snapshot's configuration may have taken away this server's right to campaign
-     * (docs/internals/RAFT.md, "Compaction and snapshots"). */
+    /* The snapshot's configuration may have taken away this server's status as a voter.  If the
+     * server is campaigning but is no longer allowed to, end the campaign (docs/internals/RAFT.md,
+     * "Compaction and snapshots"). */
     if (r->role != RAFT_FOLLOWER && !may_campaign(r))
         become_follower(r, r->term, 0);
     if (r->leader != 0) {

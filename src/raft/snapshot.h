@@ -9,8 +9,9 @@
  * the followers that still need them. */
 enum raft_status on_compacted(struct raft *r, raft_index last);
 
-/* Handles the event RAFT_INSTALLED: makes the log begin after the snapshot's last entry, `last`.
- * Returns RAFT_INVALID if the snapshot must not be installed. */
+/* Handles the event RAFT_INSTALLED, by which the caller presents a fully fetched snapshot.  Makes
+ * the log begin after the snapshot's last entry, `last`.  Returns RAFT_INVALID if the snapshot is
+ * rejected, for example because it is outdated. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
                               const struct raft_members *members);
 

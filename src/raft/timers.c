@@ -2,9 +2,11 @@
  *
  * Raft needs "broadcastTime << electionTimeout" (paper §5.6), and a broadcast includes a write to
  * disk.  So each timeout is a multiple of the measured latency of the message that it waits for,
- * but never less than the configured timeout.  A wrong measurement cannot harm safety, because the
- * leader's lease uses only the configured timeout.  At worst it delays an election
- * (docs/internals/RAFT.md, "Timeouts"). */
+ * but never less than the configured timeout.
+ *
+ * A wrong measurement at worst delays an election.  It cannot harm safety, because the lease under
+ * which a leader serves reads uses only the configured timeout (docs/internals/RAFT.md,
+ * "Timeouts"). */
 #include "timers.h"
 
 /* On a slow network or disk, the election timeout is chosen at random between LATENCY_FACTOR_MIN
@@ -55,9 +57,9 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
 /* Returns the time at which the election timer expires.
  *
  * Each call computes the timeout from the latest measured latency, so the deadline can move while
- * the timer runs.  For a candidate that waits for votes, the latency includes a disk write, because
- * a vote must be saved.  While a slow write is in progress, the measured latency keeps rising, and
- * the candidate keeps waiting.
+ * the timer runs.  For a candidate that waits for votes, the latency includes the time that a
+ * majority of the voters needs for a disk write, because each must save its vote.  While their
+ * writes are in progress, the measured latency keeps rising, and the candidate keeps waiting.
  *
  * The random part of the timeout grows with the latency too.  Otherwise, on a slow network,
  * candidates would time out before they heard from each other, and would keep splitting the

@@ -82,9 +82,9 @@ void witness_save_if_due(struct raft *r)
 /* Runs before a witness answers a vote request.  The witness refuses a candidate whose log ends
  * before `mark`, the highest log position that a leader has reported.
  *
- * The copy of the mark on disk (`saved_mark`) may be older.  If that older mark would let this
- * candidate pass, the witness could vote for it after a restart.  So in that case, save the current
- * mark now (rule 5 in docs/internals/WITNESS.md). */
+ * The copy of the mark on disk (`saved_mark`) may be older.  If `mark` refuses this candidate but
+ * `saved_mark` would not, a restart could turn the refusal into a vote for a candidate that lacks
+ * committed entries.  So in that case, save `mark` now (rule 5 in docs/internals/WITNESS.md). */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
@@ -121,10 +121,10 @@ static bool has_majority_without_witness(const struct raft *r)
     return members_quorum_value(r, present) != 0;
 }
 
-/* Starts a catch-up round (modelled on thesis 4.2.1), which measures how long it takes until a
- * majority, not counting the witness, has stored the log up to `target`.  Such a majority has so
- * far stored the log up to `stored`.  If the round takes too long, decide_witness_use lets the
- * witness count towards commits. */
+/* Starts a catch-up round (as in Ongaro's thesis, 4.2.1), which measures whether commits are fast
+ * enough without the witness.  `stored` is the highest index that has a majority without the
+ * witness.  The round is finished when that index reaches `target`.  decide_witness_use checks how
+ * long the round takes. */
 static void start_catch_up_round(struct raft *r, raft_index stored, raft_index target)
 {
     struct witness_use *use = &r->witness;
@@ -160,11 +160,14 @@ static void decide_witness_use(struct raft *r, raft_index stored, raft_index com
             use->is_needed = true;
     } else if (is_round_finished) {
         raft_index lag = committable - stored;
-        /* As long as the witness counts towards commits, they do not wait for a slow voter.  Under
-         * heavy load, that voter may work steadily and still never reduce its lag.  If so, stop
-         * counting the witness.  Commits then wait for the slow voter, which throttles the
-         * clients. */
+        /* While commits count the witness's acknowledgement, they do not wait for a slow follower.
+         * Under heavy load, that follower may work steadily and still end a round with as large a
+         * backlog (`lag`) as it began with (`round_size`).  It would always lack committed entries,
+         * and could not take over as leader.  So stop using the witness, which slows the clients
+         * until the follower has caught up. */
         bool is_outpaced = use->is_steady && lag >= use->round_size;
+        /* If the voters with a log have finished the catch-up round within `timeout`, they can
+         * commit without the witness. */
         bool is_fast_enough = !is_late;
         if (is_fast_enough || is_outpaced)
             use->is_needed = false;
@@ -181,30 +184,35 @@ void witness_send_mark(struct raft *r, uint32_t slot)
     msg->mark.index = r->progress[slot].mark_sent;
 }
 
-/* Returns the "mark", the log index that the witness is to save and acknowledge, or 0 for none.
- * The witness will then vote only for candidates whose log reaches that index.
+/* Returns the log index (the "mark") to send to the witness, or 0 for none.  A witness is a voter
+ * that stores only its mark instead of entries, and votes only for candidates whose log reaches the
+ * mark.
  *
- * `committable` is the highest index that would have a majority if the witness acknowledged it.
- * The other voters of that majority already have the entry on disk. */
+ * `committable` is the highest index that would have a majority if the witness acknowledged it. */
 static raft_index choose_mark(const struct raft *r, raft_index committable)
 {
     if (r->witness.is_needed) {
-        /* The mark must not exceed `committable`, because later entries may exist only in memory.
-         * If a crash erased them everywhere, no candidate's log would reach the mark, and the
-         * witness could never vote again (docs/internals/WITNESS.md, rule 3). */
+        /* The mark must not exceed `committable`, because entries after that index may not be on
+         * any server's disk yet.  If a crash erased them everywhere, no candidate's log would reach
+         * the mark, and the witness could never vote again (docs/internals/WITNESS.md, rule 3). */
         return committable;
     }
-    /* Commits do not need the witness now, but an occasional mark tests that its disk still works.
-     * No-op and configuration entries are rare, so use the index of the latest one as the mark. */
+    /* Commits do not need the witness now.  Still make the witness save an index now and then, to
+     * test its disk.  Use the index of the latest no-op or configuration entry: such entries are
+     * rare, so the witness rarely has to write. */
     raft_index test_index = r->last_noop_or_config;
-    /* The witness will refuse to vote for candidates that lack this entry, so wait until the entry
-     * is committed.  From then on, Raft rules out those candidates anyway. */
+    /* Return 0 until the entry at `test_index` is committed.  A witness that has saved the index
+     * refuses to vote for candidates that lack the entry, which could block a failover.  Once the
+     * entry is committed, Raft rules out those candidates anyway. */
     return test_index <= r->commit ? test_index : 0;
 }
 
-/* Sends each witness (a voter without a log) its next "mark": a log index that the witness saves to
- * disk and then acknowledges.  From then on, the witness refuses to vote for a candidate whose log
- * ends before the mark. */
+/* Decides whether commits need a witness (a voter without a log), and sets `fewer_copies` while
+ * entries may be committed with its help.
+ *
+ * Also sends each witness its next "mark", a log index.  The witness saves only that index, but
+ * acknowledges it as if it had stored the entries.  From then on, the witness refuses to vote for a
+ * candidate whose log ends before the mark. */
 void witness_advance(struct raft *r)
 {
     struct witness_use *use = &r->witness;
@@ -217,8 +225,9 @@ void witness_advance(struct raft *r)
     raft_index committable = quorum_match_assuming(r, r->log.last);
     decide_witness_use(r, quorum_match_assuming(r, 0), committable);
     raft_index mark = choose_mark(r, committable);
-    /* The message carries only the index `mark`, and the witness assumes that the entry there is of
-     * the leader's current term.  So send the message only if that is true. */
+    /* The message to the witness contains the log index `mark`, but not the term of that entry.
+     * The witness assumes the leader's current term.  So send the index only if its entry really is
+     * of that term. */
     bool is_own_term = terms_at(&r->log, mark) == r->term;
     for (uint32_t i = 0; is_own_term && i < r->members.n; i++) {
         if (!slot_is_witness(r, i) || mark <= r->progress[i].mark_sent)

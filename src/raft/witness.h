@@ -14,21 +14,23 @@ void on_mark(struct raft *r, const struct raft_msg *msg);
  * witness votes only for candidates whose log reaches the heartbeat's commit index. */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
-/* Saves a witness's `mark` to disk if it has risen, but only if RAFT_MARK_SAVE_MS have passed since
- * the last save.  The mark is the newest log index and term that the witness knows of.  The witness
- * votes only for candidates whose log reaches the mark. */
+/* A witness (a voter that stores no log) votes only for candidates whose log reaches `r->mark`, the
+ * newest index and term that it knows of.  Saves that mark to disk if it has risen and the last
+ * save is at least RAFT_MARK_SAVE_MS old. */
 void witness_save_if_due(struct raft *r);
 
-/* Call on a witness before it answers a vote request.  Saves `r->mark` to disk if a restart could
- * otherwise turn a refusal into a vote.
+/* Call on a witness before it answers a vote request.  A witness refuses a candidate whose log ends
+ * before `r->mark`, the newest index and term that a leader has reported.  Saves `r->mark` to disk
+ * if the candidate fails that test, but would pass it with the older mark on disk.
  *
- * For example, `r->mark` is at index 9, but only 5 is on disk.  The witness refuses a candidate
- * whose log ends at 7, but after a restart it would vote for that candidate. */
+ * For example, the mark is at the committed index 9, but only 5 is on disk.  After a restart, the
+ * witness would vote for a candidate whose log ends at 7, and so lacks committed entries. */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg);
 
-/* Call on a leader after each event.  Decides whether a witness (a voter that stores no log) must
- * acknowledge new entries for them to reach a majority.  Then sends each witness the next log index
- * to acknowledge, if there is a new one. */
+/* Call on a leader after each event.  Decides whether commits need the help of a witness (a voter
+ * that stores no log).  If so, asks the witness to acknowledge the entries that would have a
+ * majority with its help.  If not, asks for an acknowledgement only occasionally, to test the
+ * witness's disk. */
 void witness_advance(struct raft *r);
 
 /* Sends the log index `progress[slot].mark_sent` to the witness in `slot`, in a RAFT_MARK message.

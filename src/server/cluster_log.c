@@ -4,8 +4,8 @@
  * lost majority, the progress of a learner.  If the node seems stuck, the log line includes a
  * command that helps.  The timer also reports to systemd whether the node can serve.
  *
- * The transport's events pass through this file on their way to the node, so that it sees when a
- * peer refuses this node.  Nothing here changes what the node does. */
+ * To notice when a peer refuses this node, this file also intercepts the transport's events, and
+ * passes them on to the node.  Nothing here changes what the node does. */
 #include "cluster_log.h"
 
 #include "loop.h"
@@ -64,8 +64,8 @@ struct cluster_log {
     uint64_t witness_logged_ms;
     /* When we last logged that other nodes have formed the cluster without this node, or 0. */
     uint64_t late_logged_ms;
-    /* The address of the node that log_first_start last advised the operator to restart as a
-     * cluster of one, or "" if there was no such advice. */
+    /* The address of the node that should restart as a cluster of one, according to the latest
+     * advice from log_first_start, or "".  It is kept to avoid repeated or conflicting advice. */
     char advised_addr[ADDRESS_MAX + 1];
 };
 
@@ -186,8 +186,9 @@ static uint64_t silence_limit_ms(const struct cluster_log *log)
 
 struct voter_count {
     uint32_t voters, seen, needed, witnesses;
-    /* The lowest raft address among the voters that we have heard from recently, not counting
-     * witnesses.  It is "" if there is no such voter. */
+    /* The raft address that sorts first (strcmp) among the voters that we have heard from recently,
+     * not counting witnesses.  It is "" if there is no such voter.  log_first_start advises
+     * starting the cluster from that node. */
     char lowest_addr[ADDRESS_MAX + 1];
     /* The raft addresses of the voters that this node has not heard from recently, separated by
      * commas. */
@@ -271,13 +272,13 @@ static void log_waiting(struct cluster_log *log, const struct node_status *statu
 }
 
 /* Logs advice for a new cluster that cannot start because some initial members are missing.  The
- * advice is to restart the running node with the lowest address as a cluster of one, and to make
- * the other nodes join that cluster. */
+ * advice is to restart one running node as a single-node cluster, and to let the others join it.
+ * The node with the lowest address is chosen. */
 static void log_first_start(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
-    /* If a peer of another cluster has refused this node, the operator has already been advised
-     * about that.  Give no second piece of advice. */
+    /* If a peer has refused this node's connection, on_refused is responsible for advising the
+     * operator.  Give no second piece of advice. */
     bool was_refused = log->process->refused_by != 0;
     if (now - log->waiting_since_ms < silence_limit_ms(log) || was_refused ||
         log->process->options.storage != STORAGE_LMDB)
@@ -285,9 +286,12 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
     count_voters(log, status, &count);
     if (count.seen == count.needed || count.lowest_addr[0] == '\0')
         return;
-    /* The advice is to start a cluster from the running node whose address sorts first, say A.
-     * While the operator restarts A, another node B sorts first.  Advising a start from B as well
-     * would create two clusters.  So advise again only if the new address sorts before A's. */
+    /* The advice names one node that should start the cluster alone, without the missing members.
+     * Suppose that we named A, which has the lowest address, and the operator stops A to restart
+     * it.  Now B has the lowest address, but naming B too would create two clusters.
+     *
+     * So change the advice only for an address lower than A's.  All nodes thus end up naming the
+     * same node, and the message tells the operator to use the most recently logged command. */
     bool has_advised = log->advised_addr[0] != '\0';
     if (has_advised && strcmp(count.lowest_addr, log->advised_addr) >= 0)
         return;

@@ -1,4 +1,4 @@
-/* damage.c - when the process finds its files damaged, restarts it with a full check of the files.
+/* damage.c - reacts to damaged files by restarting the process with a full check of the files.
  *
  * Any thread may find damage, in the middle of any work.  Nothing that was read from the damaged
  * file can be trusted then, so the process does not try to unwind.  It creates a marker file in the
@@ -27,8 +27,8 @@
 #include <unistd.h>
 
 /* When the process detects damaged data, it restarts to check its files.  If that check finds
- * nothing, and the same error keeps coming back, the process could restart forever.  So for this
- * long after such a false alarm, detecting damage makes the process exit instead of restarting. */
+ * nothing (a false alarm), and the same error keeps coming back, the process could restart forever.
+ * So within FALSE_ALARM_MS of a false alarm, detecting damage makes the process exit instead. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
 static const char OWN_PROGRAM[] = "/proc/self/exe";
@@ -39,9 +39,9 @@ static struct {
     char path[DATA_PATH_MAX];
     char **argv;
     char *doctor_command;
-    /* A process that finds damaged data normally restarts itself to check its files.  To prevent a
-     * loop of restarts, it exits instead if it finds the damage before this time
-     * (clock_monotonic_ms). */
+    /* The earliest time (clock_monotonic_ms) at which the process may restart itself to check its
+     * files.  If it finds damaged data before then, it exits instead, to prevent a loop of
+     * restarts. */
     _Atomic uint64_t restart_from_ms;
 #define RESTART_ALWAYS 0
 #define RESTART_NEVER UINT64_MAX

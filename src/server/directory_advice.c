@@ -157,8 +157,9 @@ struct stored_members {
     } peer_rows[MEMBERS_MAX];
 };
 
-/* Adds the address at the end of `line` to the list, unless it is there already.  The address is
- * validated, because it comes from a file that may be damaged, and ends up in a shell command. */
+/* Adds the address at the end of `line` to the list, unless it is there already.  Skips an invalid
+ * address: the line comes from a file that may be damaged, and the list goes into a shell command
+ * that is suggested to the operator. */
 static void add_address(struct stored_members *members, struct slice line)
 {
     struct address_list *list = &members->list;
@@ -216,11 +217,12 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Writes the other members' addresses to `out`, as a comma-separated value for --join.  Writes the
+/* Reads the members' addresses from the data directory `path`.  Writes them to `out`, without the
+ * address of the node that owns the directory, as a comma-separated value for --join.  Writes the
  * placeholder "ADDRESS" if the directory has no readable list of members.
  *
- * The log and the state each store such a list.  The state's list is read only if the log's list is
- * empty, or if `from_both` is set. */
+ * The log's database and the state machine's database each store such a list.  The state machine's
+ * list is read only if the log's list is empty, or if `from_both` is set. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
     struct stored_members members = { 0 };

@@ -21,13 +21,13 @@
  * Clients cannot delay `iteration_end` forever.  It runs after the client sockets that the last
  * poll found ready, but before those that become ready later.
  *
- * Peers could delay `iteration_end`, because libevent never gets to priority 1 while every poll
- * finds a peer socket ready.  Therefore `wake` also arms a priority-0 timer that calls node_run
- * after a millisecond.
+ * Busy peers could hold up `iteration_end`, because libevent never gets to priority 1 while every
+ * poll finds a peer socket ready.  Therefore `wake` also arms a priority-0 timer that calls
+ * node_run after a millisecond.
  *
- * Peers cannot starve the clients for long.  A peer may send only a limited amount before it must
- * wait for an answer, and only node_run sends answers.  So the peer sockets become idle between two
- * calls of node_run, and libevent gets to the clients. */
+ * Busy peers hold up the clients too, but not for long.  A peer may send only a limited amount of
+ * data before it must wait for an answer, and only node_run sends answers.  So between two calls of
+ * node_run, the peers run out of data that they may send, and libevent gets to the clients. */
 #include "loop.h"
 
 #include <holdfast/clock.h>
@@ -77,9 +77,10 @@ static uint64_t to_libevent_clock(uint64_t ms)
 static uint64_t next_run_deadline(const struct loop *loop, uint64_t now)
 {
     if (loop->run_requested) {
-        /* The node has new work, which the low-priority event `iteration_end` normally runs.  The
-         * timer is a fallback in case busy peer sockets keep that event waiting.  It must not fire
-         * at once: timers have priority over client sockets, and would starve them. */
+        /* The node has asked for a call of node_run.  Normally the low-priority event
+         * `iteration_end` makes that call, and the timer is a fallback in case busy peer sockets
+         * delay the event.  The timer must not fire at once, because its high priority would starve
+         * the client sockets. */
         return now + ITERATION_END_WITHIN_MS;
     }
     uint64_t deadline = node_deadline(loop->node);
@@ -91,12 +92,13 @@ static void arm_timer(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
     uint64_t deadline = next_run_deadline(loop, now);
-    /* The timer and `armed_ms` use libevent's clock, which stops while the machine is suspended.
-     * The node's clock runs on, so a suspend makes an armed timer late.  Convert the deadline to
-     * libevent's clock, so that the comparison below notices that. */
+    /* `deadline` is on the node's clock, which keeps running while the machine is suspended.
+     * libevent's clock stops, so after a suspend the armed timer would fire too late.  A suspend
+     * makes the converted deadline, `due`, earlier, so the check below arms the timer again. */
     uint64_t due = to_libevent_clock(deadline);
-    /* Leave a timer alone that will fire too early: on_timer then arms it again.  That is cheaper
-     * than moving the timer each time that the node postpones its deadline. */
+    /* If the timer is set to fire by `due` anyway, leave it alone.  If it fires too early, on_timer
+     * arms it again.  That is cheaper than moving the timer each time that the node postpones its
+     * deadline. */
     if (due >= loop->armed_ms)
         return;
     loop->timer_is_fallback = loop->run_requested;
@@ -113,8 +115,9 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* If the timer was armed only to make sure of the node_run above, it is no longer needed.  Mark
-     * it as not armed, because arm_timer never postpones an armed timer. */
+    /* The node has run, so a fallback timer for this run is no longer needed.  Mark the timer as
+     * not armed, so that arm_timer sets it to the node's next deadline.  arm_timer never moves an
+     * armed timer to a later time. */
     if (loop->timer_is_fallback)
         loop->armed_ms = TIMER_NOT_ARMED;
     arm_timer(loop);

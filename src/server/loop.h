@@ -27,8 +27,8 @@ struct loop {
     /* Calls node_run at the node's next deadline. */
     struct event *timer;
     /* Calls node_run after the sockets that are ready in this loop iteration have been served.
-     * Busy peer sockets could delay this event indefinitely, so `timer` is also armed as a
-     * fallback. */
+     * libevent runs this event only when no higher-priority event is ready, so busy peer sockets
+     * could starve it.  `timer` is therefore also armed, as a fallback. */
     struct event *iteration_end;
     struct event *storage; /* Fires when `storage_fd` becomes readable. */
     int storage_fd; /* An eventfd, to which a storage thread writes when it has finished a job. */
@@ -37,10 +37,8 @@ struct loop {
     bool run_requested;
     /* The time (clock_monotonic_ms) at which `timer` fires, or TIMER_NOT_ARMED. */
     uint64_t armed_ms;
-    /* True if `timer` was armed because the node has new work (`run_requested`), and false if it
-     * was armed for the node's deadline.  The event `iteration_end` normally runs the new work.
-     * The timer is the fallback in case busy sockets delay that event by more than a
-     * millisecond. */
+    /* True if `timer` is armed as a fallback for `iteration_end`: it calls node_run if that event
+     * has not done so within a millisecond.  False if `timer` is armed for the node's deadline. */
     bool timer_is_fallback;
 };
 

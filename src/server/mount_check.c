@@ -48,7 +48,7 @@ static bool is_within(const char *path, const char *folder)
 }
 
 /* Returns true if the kernel says that nothing is mounted on `folder`.  Kernels before 5.8 cannot
- * tell, and then we assume that the disk is mounted. */
+ * tell, and then the result is false. */
 static bool is_unmounted(const char *folder)
 {
     struct statx found;

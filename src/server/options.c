@@ -324,12 +324,11 @@ static void unset_bootstrap(struct options *out)
 }
 
 /* Returns the default number of HTTP threads: half of the processors, which leaves the other half
- * for the main thread and the threads that write to disk.  With one or two processors, it returns
- * 0.
+ * for the main thread and the threads that write to disk.  With one or two processors, returns 0,
+ * which means that the main thread handles HTTP itself.
  *
- * The result is at most four.  At least a fifth of each request's work runs on the main thread, and
- * the rest on an HTTP thread.  So four busy HTTP threads already keep the main thread fully
- * busy. */
+ * The result is at most four.  HTTP threads do at most four times as much work per request as the
+ * main thread, so four of them already keep the main thread fully busy. */
 uint64_t options_default_http_threads(uint64_t processors)
 {
     return processors <= 2 ? 0 : MIN(processors / 2, 4);

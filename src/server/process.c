@@ -122,8 +122,8 @@ static int refuse_start_for(enum err err, const char *sentence)
 
 /* ---- signals and shutdown */
 
-/* Makes the node refuse new requests.  Pending requests may still finish until STOP_GRACE_MS before
- * the shutdown deadline. */
+/* Makes the node refuse new requests, and gives pending requests time to finish.  The last
+ * STOP_GRACE_MS before the shutdown's deadline are reserved for sending the responses. */
 static void stop_serving(struct process *process)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -301,8 +301,8 @@ static int open_stores(struct process *process)
 static int refuse_move(const struct process *process)
 {
     const struct options *options = &process->options;
-    /* Suggest all addresses from --peers for --join.  Other members may have moved too, and the
-     * node needs an address that still works. */
+    /* The error message below suggests a value for --join.  List all addresses from --peers in it.
+     * Other members may have moved too, and the node needs an address that still works. */
     char others[MEMBERS_MAX * (ADDRESS_MAX + 1)] = "";
     for (uint32_t i = 0; i < options->peers.n; i++)
         text_append(others, sizeof others, ",", options->peers.at[i]);
@@ -381,8 +381,9 @@ static bool budget_descriptors(struct process *process)
     if (wanted == 0)
         wanted = (uint32_t)MIN(process->memory_bytes / MEMORY_PER_CONNECTION, CONNECTIONS_DEFAULT);
     struct descriptors *share = &process->descriptors;
-    /* Members may be added later.  So reserve descriptors for the peers of the largest possible
-     * cluster.  If the descriptor limit is too low for that, the loop below reduces `peers`. */
+    /* Members may be added later, so reserve descriptors for a cluster of at least VOTERS_MAX
+     * members.  If the descriptor limit is too low for that, the `while` loop below reduces
+     * `peers`. */
     uint32_t known_peers = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
     uint32_t peers = MAX(known_peers, VOTERS_MAX - 1);
     uint32_t threads = (uint32_t)process->options.http_threads;
@@ -668,9 +669,9 @@ static int check_former_data(struct process *process)
     enum err err = former_data_check(options, &process->config, why, &give_up);
     if (err == OK)
         return EXIT_STATUS_OK;
-    /* An operator in a hurry will paste the first shell command that the log suggests.  So first
-     * suggest the safe command, which fetches the data from the cluster, and only then the command
-     * that discards the data. */
+    /* The order of the log messages matters, because an operator in a hurry will paste the first
+     * shell command that they suggest.  So log the reason, then the safe command that fetches the
+     * data from the cluster, and last the shell command in `give_up`, which discards the data. */
     int status = err == ERR_LOCKED ? postpone_start(why) : refuse_start(why);
     if (err != ERR_LOCKED)
         server_advise_joining(process);

@@ -33,13 +33,13 @@ enum after_stop {
     /* The node was removed.  Move the data directory aside, restart, and join the cluster as a new
      * member. */
     AFTER_STOP_REJOIN,
-    /* The node ran with --donor: its only job was to pass a restored backup on to the other nodes,
-     * and it has now left the cluster.  Delete the data directory, restart, and stand by until a
-     * backup is needed again (bootstrap/donor.h). */
+    /* The node's only job was to pass a restored backup on to nodes that had lost their data
+     * (--donor).  It has done so, and has left the cluster.  Delete the data directory, restart,
+     * and stand by for the next disaster (bootstrap/donor.h). */
     AFTER_STOP_STAND_BY,
-    /* The node offered a restored backup to the other nodes (--donor), but that data may be
-     * outdated by now, for example because no node joined within an hour.  Move the data directory
-     * aside, and restart (bootstrap/donor.h). */
+    /* The node runs with --donor, and must stop offering its restored backup to the other nodes,
+     * for example because none has joined within an hour.  Move the data directory aside, restart,
+     * and wait until a backup is needed again (bootstrap/donor.h). */
     AFTER_STOP_WITHDRAW,
     /* Wait until `holdfast recover --running` has ended, and restart (release.h). */
     AFTER_STOP_RELEASE,
@@ -85,8 +85,9 @@ struct process {
 
     /* True if the data directory exists, and was last used with the same --raft-addr. */
     bool has_same_raft_addr;
-    /* The raft address in the data directory, or --raft-addr if the directory is still to be
-     * created.  `holdfast recover` stores "", which lets the node start at any address. */
+    /* The raft address that is recorded in the data directory, or --raft-addr if the directory is
+     * still to be created.  `holdfast recover` records "" there, which lets the node start at any
+     * address. */
     char stored_raft_addr[ADDRESS_MAX + 1];
     /* True if the node may start with a --raft-addr that differs from `stored_raft_addr`.  That
      * requires --join or --discover, with which the operator confirms that the node has really
@@ -108,19 +109,22 @@ struct process {
 
     /* A random number with which this process identifies itself while it has no data. */
     uint64_t nonce;
-    /* Identifies the disaster in which every node of the cluster lost its data (discovery_loss_id).
-     * 0 if this process has detected no such disaster.
+    /* Nonzero if this process has polled the nodes at startup, and all of them had lost their data.
+     * The value is the sum of their nonces, and so tells this loss from others (discovery_loss_id).
      *
-     * A node without data sends this id when it asks to join.  A node that offers a restored backup
-     * (--donor) checks that the sender means the same disaster.  A backup that was restored after
-     * an earlier disaster may be outdated. */
+     * A joining node sends its value to the donor, the node that offers a restored backup
+     * (--donor).  The donor refuses a value that differs from its own, because its backup may have
+     * been restored for an earlier loss. */
     uint64_t loss_id;
-    /* With --donor, the monotonic time at which this process began to offer a restored backup to
-     * the other nodes.  Not valid if `loss_id` is 0. */
+    /* If this node runs with --donor: the monotonic time at which it began to offer a restored
+     * backup to the other nodes.  Valid only if `loss_id` is nonzero. */
     uint64_t donor_started_ms;
-    /* With --donor, the monotonic time at which this node last let a join request through.  It
-     * begins as the start time of the process, because the previous process may have let one
-     * through just before.  It is reset to 0 when the node starts on a newly restored backup. */
+    /* With --donor, the monotonic time at which this node last passed a join request to the normal
+     * handler, or 0 if it has passed none since it began to offer its restored backup.  A restarted
+     * process cannot know the time, and uses its own start time.
+     *
+     * For DONOR_LOSS_AGE_MAX_MS after this time, a node may still be joining.  So during that
+     * period, a request with the wrong `loss_id` does not make this node withdraw the backup. */
     uint64_t donor_admitted_ms;
 
     /* The peer that has most recently refused this node's connection, or 0 if none has. */
@@ -128,8 +132,8 @@ struct process {
 
     /* This timer runs the checks of on_upkeep_timer once a second. */
     struct event *upkeep_timer;
-    /* The last time at which `upkeep_timer` saw that the node had a leader.  If the node has never
-     * had one, this is the time at which the timer first ran. */
+    /* The time since which the node has had no leader.  `upkeep_timer` sets this field to the
+     * current time on its first run, and on every run at which there is a leader. */
     uint64_t leaderless_since_ms;
     /* True once the node has looked for directories that --rejoin has set aside. */
     bool has_swept_old_directories;

@@ -104,9 +104,10 @@ static bool on_state_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Returns true if `identity` comes from restoring a backup as a cluster of several nodes.  The
- * nodes are restored separately and must agree on all ids, so the ids are not random.  Restoring
- * the same backup twice can therefore give two different clusters with identical ids. */
+/* Returns true if a different cluster may have the same cluster id and member ids as `identity`.
+ * That can happen if a backup was restored as a cluster of several nodes.  The nodes are restored
+ * separately and must agree on the ids, so the ids cannot be random.  Restoring that backup again
+ * can thus give the same ids. */
 static bool may_have_duplicate_ids(const struct identity *identity)
 {
     bool is_restored = identity->lineage.founded_ms != 0 && identity->recovered_at == 0;
@@ -132,14 +133,15 @@ static bool is_safe_to_delete(const char *path, const struct process *process,
     /* The directory of a witness holds no writes that could be lost. */
     if (identity.witness)
         return true;
-    /* A cluster that was restored from a backup may share its cluster id and member ids with
-     * another restore of that backup.  The check below could confuse the two, so keep the
-     * directory. */
+    /* Two clusters that were restored from the same backup can have the same cluster id and member
+     * ids, but different writes.  We then cannot tell whether the directory `path` belongs to the
+     * running cluster, so it is not safe to delete. */
     if (may_have_duplicate_ids(&identity))
         return false;
-    /* The cluster had all of the directory's acknowledged writes when it removed the node.  But it
-     * may have lost them since, for example by going back to a backup.  So delete the directory
-     * only if the running cluster still has the same history. */
+    /* When this node was removed, the cluster had every acknowledged write that is in `path`.  But
+     * the cluster may have lost those writes since, for example by going back to a backup.  So
+     * deleting `path` is safe only if the cluster still knows of the removal, has the same history
+     * id (`timeline`), and has reached the last revision in `path`. */
     bool cluster_remembers_removal =
         statemachine_was_removed(node_statemachine(process->node), identity.id);
     bool cluster_continues_old_history =

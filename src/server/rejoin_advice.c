@@ -133,8 +133,9 @@ void server_advise_joining(const struct process *process)
 {
     char others[PEER_LIST_MAX];
     if (process->options.peers.n == 0 || process->must_discover)
-        /* There is no cluster to fetch data from.  Either the node has no peers, or --discover has
-         * found only peers that have no data. */
+        /* There is no cluster to fetch data from.  Either the node has no peers, or it started with
+         * --discover.  The discovery has finished by now, and would have joined an existing
+         * cluster, had it found one. */
         return;
     list_others(process, others);
     log_and_free_command(
@@ -149,9 +150,10 @@ void server_advise_on_first_start(const struct process *process, const char *fir
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
-    /* A node that was restored from a backup already has data, which the operator must prepare
-     * before the restart.  The node that will start the cluster (`is_first`) turns its data into a
-     * cluster of one, with `recover`.  Every other node moves its data aside. */
+    /* The advice is to give up the planned cluster, whose members are not all running, and to form
+     * a new one.  A data directory that was restored from a backup still records the planned
+     * cluster, so it needs preparation.  On the node `first`, `recover` converts the data to a
+     * cluster of one.  On every other node, the directory is moved aside. */
     if (restored)
         preparation = is_first ? server_tool_command(recover, process->path)
                                : server_aside_command(process->path);
@@ -186,8 +188,9 @@ void server_warn_if_alone(const struct process *process)
     free(command);
 }
 
-/* Logs how to give this node a new, empty volume in Kubernetes.  The node does not discard its data
- * by itself, because that data may be the only good copy. */
+/* If the node seems to run in Kubernetes, logs how to give the node a new, empty volume.  Call this
+ * when the node cannot continue with its data directory.  The node does not discard its data by
+ * itself, because that data may be the only good copy. */
 static void advise_new_volume(const struct process *process)
 {
     bool is_probably_in_kubernetes = process->options.rejoin;

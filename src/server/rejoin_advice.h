@@ -1,5 +1,5 @@
-/* rejoin_advice.h - tells the operator, with a shell command in the log, how to bring this node
- * into a cluster when the node cannot get there by itself. */
+/* rejoin_advice.h - advises the operator when this node cannot enter a cluster by itself.  Each
+ * piece of advice is a log message with a shell command to run. */
 #ifndef SERVER_REJOIN_ADVICE_H
 #define SERVER_REJOIN_ADVICE_H
 
@@ -8,8 +8,9 @@
 struct process;
 
 /* Returns a shell command that moves the data directory aside, and starts this node as a new
- * member.  `join` is the value for --join, or NULL for the members that this node knows.
- * `replace` is the value for --replace, or NULL for none.  The caller frees the command. */
+ * member.  `join` is the value for --join, or NULL to use the addresses of the other members that
+ * this node knows.  `replace` is the value for --replace, or NULL for none.  The caller frees the
+ * command. */
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
 
 /* Call this when the cluster has permanently refused this node.  `why` is the reason.  Logs how to

@@ -13,9 +13,9 @@
 struct process;
 struct node_status;
 
-/* Returns true if `holdfast recover --running` has asked for the data directory, and the node has
- * been without a leader for long enough.  The caller must then close the node and call
- * release_wait_and_restart.  Call about once a second while the node runs. */
+/* Returns true if `holdfast recover --running` has asked the node to unlock its data directory, and
+ * the node has had no leader for several election timeouts.  The caller must then close the node
+ * and call release_wait_and_restart.  Call about once a second while the node runs. */
 bool release_is_due(struct process *process, const struct node_status *status);
 
 /* Waits until `holdfast recover --running` has finished with the data directory, and then restarts

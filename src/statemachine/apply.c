@@ -38,11 +38,11 @@
 #include <holdfast/statemachine_reads.h>
 
 /* Subtracts the cost of decoding a command and checking its permissions from `*work`, the budget of
- * processor time.  A large command pauses and resumes, so it runs in several turns.  It is decoded
- * in every turn, but its permissions are checked only in the first.
+ * processor time.  A large command pauses and resumes, and each stretch between pauses is a "turn".
+ * The command is decoded in every turn, but its permissions are checked only in the first.
  *
- * Call this at the end of a turn.  If it were called at the start, it could use up a small budget,
- * and the command would never make progress. */
+ * Call this at the end of a turn.  If called at the start, it could use up a small budget, and the
+ * command would never make progress. */
 static void spend_on_decoding(const struct command *command, bool is_first_turn, uint64_t *work)
 {
     enum { WORK_DECODE_STEP = 2 };
@@ -185,8 +185,8 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
     enum err err = OK;
     *done = false;
     /* The node may have restarted from a state that was flushed while an entry was half applied.
-     * The state then has uncommitted changes, although no transaction is running.  Roll them back,
-     * so that the entry can be applied again from its start. */
+     * The state then contains changes of that entry, although the entry is no longer running.  Roll
+     * them back, so that the entry can be applied again from its start. */
     if (!is_running(sm) && sm->mvcc.unfinished_changes > 0)
         return program_roll_back(sm, work);
     if (sm->awaits_jump)
@@ -259,9 +259,9 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
     else if (begins && command.as != 0)
         result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
     run->lease_clock_ms = max_u64(run->lease_clock_ms, statemachine_lease_clock(sm));
-    /* A KV_POP uses a cache to skip the jobs that workers have already taken.  Other requests may
-     * change that cache while the pop is paused, so a resumed pop must finish without it.  Clearing
-     * the flag is harmless otherwise: each new pop assigns `uses_claim_cache` afresh. */
+    /* This call may resume a search for free jobs in a queue (KV_POP with `dry_run`) that ran out
+     * of time.  Other requests may have changed the cache of claimed jobs (claim_cache.h) since, so
+     * finish that search without the cache.  A search that starts later sets this flag anew. */
     run->uses_claim_cache = false;
     if (result->err == OK)
         err = program_continue(sm, run, &command, work, result);

@@ -1,24 +1,28 @@
 /* charges.c - refuses the writes that would exceed one of the two limits on space
  * (docs/internals/SPACE.md).
  *
- * The first limit is the quota, which caps the size of the current keys and values.  The second is
- * the charge limit.  A write's "charge" is the most bytes that it can add to the state's file, and
- * the state keeps a running total of all charges.  The charge limit is the highest total for which
- * a majority of the members has promised disk space.  All these numbers are replicated, so every
- * node refuses the same writes.
+ * The *quota* limits the size of the current keys and values.
  *
- * A transaction is checked at each put, and is rolled back if the put does not fit.  Other commands
- * cannot be rolled back, so they are checked before they begin.
+ * The *charge limit* protects the disks.  A write's "charge" is the most bytes that it can add to
+ * the state's file.  The limit applies to the total of all charges ever made.  That total never
+ * falls: freeing space raises the limit instead.  Each member tells the leader how far the total
+ * may grow before its own disk is full.  The charge limit is the highest total that the leader and
+ * enough followers for a majority can store.
+ *
+ * All these numbers are replicated, so every node refuses the same writes.  A transaction is
+ * checked at each put, and is rolled back if the put does not fit.  Other commands cannot be rolled
+ * back, so they are checked before they begin.
  *
  * Clients must be able to empty a full store.  A delete has no charge, because the put that created
  * the key was also charged for its deletion.  But removing data can involve a small write:
  *
  *     - A delete that has an idempotency key stores its result.
- *     - A worker that takes a job from a queue may create a key to mark it as taken (a "claim").
+ *     - A client that takes a job from a queue (KV_POP) may create a key (a "claim") that keeps
+ *       other clients off the job while it is being processed.
  *
- * These writes may exceed the limits by a margin, called the overdraft.  They must never fill a
- * member's file completely, because that member could then no longer apply even a delete.  So the
- * overdraft stays within the space that the members keep in reserve. */
+ * These writes may exceed the charge limit by a margin, called the overdraft.  A claim may also
+ * exceed the quota.  Each member sets disk space aside for the overdraft, because a member with a
+ * completely full file could not apply even a delete. */
 #include "charges.h"
 
 #include "idempotency.h"
@@ -44,23 +48,27 @@ enum {
      * disk usage is at its limit.  Storing results may push the usage this many bytes over the
      * limit.  Every member keeps pages in reserve for this (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* The same margin for the results of deletes.  It is larger so that deletes, which free space,
-     * still work after other requests have used up RESULT_OVERDRAFT_BYTES. */
+    /* How far a delete may exceed the disk limit to store its result for retries.  It is larger
+     * than RESULT_OVERDRAFT_BYTES so that deletes, which free space, still work after other
+     * requests have used up that smaller margin. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
-    /* The most disk space that a member reserves for the results of future deletes.  A delete with
-     * an idempotency key stores its result for retries, and must work even on a full disk.  This
-     * much is enough for thousands of deletes whose results have not expired yet. */
+    /* The upper limit on extra disk space that lets clients delete every key of a full store, one
+     * by one.  Each delete with an idempotency key stores its result, so each member reserves space
+     * for one result per key.  This limit is enough for thousands of results.  Deletes may use that
+     * space in addition to DELETE_OVERDRAFT_BYTES. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
-    /* A worker that takes a job from a queue (KV_POP) may create a key, the "claim", that marks the
-     * job as taken.  Claims get this many extra bytes beyond the limits on space, so that workers
-     * can drain a queue even in a full store. */
+    /* Extra space that lets workers drain a job queue even in a full store.  A worker that takes a
+     * job (KV_POP) may create a key, the "claim", that marks the job as taken.  Claims may exceed
+     * the quota on data size by this many bytes.  They may exceed the disk limit by this many bytes
+     * plus delete_overdraft(). */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* The results of requests with an idempotency key are stored for retries.  While all stored
-     * results together fit into this many bytes, disk space is not checked at all.  So a delete
-     * with such a key works even if the disk usage is far over the cluster's limit.  The limit can
-     * drop that far when a voter fails, and the remaining majority includes a voter with a full
-     * disk. */
+    /* While all results that are stored for retries total at most this many bytes, storing one
+     * needs no check of disk space.  Deletes with an idempotency key thus work even if usage is far
+     * over the cluster's disk limit.
+     *
+     * Usage can be far over the limit after a voter fails.  The majority may then have to include a
+     * voter whose disk is full, which lowers the limit. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
@@ -75,8 +83,8 @@ static bool adds_rights(const struct command *command)
     return command->type == COMMAND_SET_ROLE || command->type == COMMAND_SET_TOKEN;
 }
 
-/* Returns the most bytes that the command can add to the state file for roles, tokens and leases.
- * Keys are not counted. */
+/* Returns an upper bound on the disk space for the roles, tokens and leases that the command
+ * stores.  Keys are not counted. */
 static uint64_t rows_charge(const struct command *command)
 {
     if (adds_rights(command))
@@ -92,8 +100,11 @@ static uint64_t rows_charge(const struct command *command)
 }
 
 /* Returns an estimate of how much the command adds to the state.  Assumes that each put creates a
- * new key, and that all branches of a transaction run.  Ignores KV_POP, whose writes
- * charges_check_claim checks separately. */
+ * new key, and that all branches of a transaction run.
+ *
+ * Of a transaction's operations, only KV_SET, KV_ADD and KV_APPEND count.  A pop, a touch or a
+ * revert can store data too.  Their writes are checked when they run (charges_check and
+ * charges_check_claim). */
 static struct growth growth_of(const struct command *command)
 {
     struct growth all = { .charge = rows_charge(command) };
@@ -140,9 +151,9 @@ static bool has_branch_that_only_deletes(const struct command *command)
 }
 
 /* Returns the disk space that the command is expected to need, in bytes.  When the cluster is full,
- * the leader refuses the command unless this is 0.  So return 0 for two kinds of command that
- * contain puts but may need no space:
- *   - A retry only returns the stored result of its first attempt.
+ * the leader refuses the command unless this is 0.  The estimate is therefore 0 in two cases where
+ * a command contains puts but may need no space:
+ *   - The command is a retry, and will just get the stored result of its first attempt.
  *   - A transaction such as "if the key exists, delete it, else create it" may take the branch
  *     that only deletes.  If it takes the other branch, the put is checked when it is applied. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
@@ -192,8 +203,9 @@ static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uin
     uint64_t total = sm->mvcc.charged + charge;
     if (charge == 0 || saturating_sub(total, sm->charge_limit) <= overdraft)
         return OK;
-    /* Report how many bytes this log entry needs, up to and including the refused write.  The
-     * leader proposes the entry again if that much disk space becomes available. */
+    /* A log entry may contain several writes.  Record in `needed_bytes` what this write and the
+     * entry's earlier writes need together.  The leader proposes the entry again if that much disk
+     * space becomes available. */
     uint64_t total_before_entry = sm->applied_charged;
     sm->needed_bytes = total - total_before_entry;
     return ERR_NO_SPACE;
@@ -201,7 +213,8 @@ static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uin
 
 /* Returns true if a put must be refused because it would take the data more than `overdraft` bytes
  * beyond the quota.  A put is never refused if it does not grow the data, or if earlier operations
- * of the same log entry have deleted as much as it adds. */
+ * of the same log entry have deleted as much as the put adds.  `sm->applied_data_bytes` is the size
+ * of the data before that entry. */
 static bool exceeds_quota(const struct statemachine *sm, struct growth growth, uint64_t overdraft)
 {
     uint64_t data = sm->mvcc.data_bytes + (uint64_t)growth.data_bytes;
@@ -223,10 +236,10 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 
-/* Checks that there is space to store the current command's result, of `size` bytes, for retries.
- * Returns ERR_IDEMPOTENCY_FULL if the cluster's disk usage would then be more than `overdraft`
- * bytes over its limit.  The check always passes if the command has no idempotency key, or if all
- * stored results fit into RESULTS_ALWAYS_STORED_BYTES. */
+/* The result of a command with an idempotency key is stored for retries.  Returns
+ * ERR_IDEMPOTENCY_FULL if storing a result of `size` bytes would take the cluster's disk usage more
+ * than `overdraft` bytes over `sm->charge_limit`.  The check always passes if the command has no
+ * idempotency key, or if all stored results fit into RESULTS_ALWAYS_STORED_BYTES. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||
@@ -243,10 +256,9 @@ enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t valu
 {
     if (!idempotency_can_store(sm, value_bytes))
         return ERR_IDEMPOTENCY_FULL;
-    /* Deletes must work even in a full store, so their results may exceed the disk limit by a
-     * larger overdraft.  The command has not run yet and might be a delete, so allow that
-     * overdraft.  A command that changes any key keeps it.  If a transaction changes no key,
-     * charges_end checks again with the smaller RESULT_OVERDRAFT_BYTES. */
+    /* Any command that has not run yet might delete keys, so give it the overdraft for deletes,
+     * which lets it store its result even in a full store.  If a transaction then changes no key at
+     * all, charges_end repeats the check with the smaller RESULT_OVERDRAFT_BYTES. */
     return check_result(sm, result_size_max(ops, value_bytes), delete_overdraft(sm));
 }
 
@@ -275,8 +287,9 @@ void charges_end(struct statemachine *sm, const struct command *command, bool ch
     if (result->err == OK && command->type != COMMAND_PROGRAM) {
         sm->mvcc.charged += rows_charge(command);
     } else if (!changed_keys && check_result_without_changes(sm, result) != OK) {
-        /* Storing this result for retries would take the space that keeps deletes working in a full
-         * store.  The command has changed no key, so it can still fail with nothing to undo. */
+        /* There is no space to store the result for retries, except in the reserve for deletes.  A
+         * command that has changed no key may not use that reserve, so fail it.  There is nothing
+         * to undo. */
         result->err = ERR_IDEMPOTENCY_FULL;
         result->n = 0;
     }

@@ -101,10 +101,10 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
     return slice_of(text, (size_t)size);
 }
 
-/* Updates the checksum of the cluster configuration.  The checksum goes into the digest by which
- * nodes compare their states.  A new cluster starts with a configuration that is in no log entry
- * (`configuration_index` is 0).  The checksum stays 0 until a log entry replaces that
- * configuration. */
+/* Updates the checksum of the cluster configuration.  Nodes compare this checksum, as part of the
+ * state's digest, to verify that applying the log gave them the same state.  So the checksum covers
+ * only a configuration that came from the log.  For a new cluster's initial configuration
+ * (`configuration_index` is 0), it is 0. */
 static void update_checksum(struct statemachine *sm, struct slice row)
 {
     uint16_t version = sm->configuration.members.version;

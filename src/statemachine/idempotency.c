@@ -8,13 +8,13 @@
  *
  * Large results have a memory budget of their own, so that they cannot crowd out the small ones.
  *
- * Windows are measured by a replicated clock.  The clock advances by the difference between the
- * time stamps of log entries, but only between entries of the same term.  So results do not expire
- * early if a new leader's wall clock is an hour ahead.
+ * Windows are measured by a clock that is part of the replicated state.  The clock advances by the
+ * difference between the time stamps of log entries, but only between entries of the same term.  So
+ * results do not expire early if a new leader's wall clock is an hour ahead.
  *
- * The state may be flushed to disk while an entry is only partly applied.  After a crash, the node
- * rolls back that entry's changes to user data, but not to TABLE_IDEMPOTENCY.  So this table is
- * changed only once the entry is complete, in idempotency_applied. */
+ * TABLE_IDEMPOTENCY is changed only once a log entry is fully applied.  The reason is that a
+ * half-applied entry can reach the disk, and crash recovery can roll back only user data, not this
+ * table. */
 #include "idempotency.h"
 
 #include "mvcc/tables.h"
@@ -44,8 +44,8 @@ struct saved_result {
     RB_ENTRY(saved_result) by_key, by_end;
     uint64_t owner, end_ms;
     struct blob *row;
-    /* True if the data for the client, such as values, exceeds IDEMPOTENCY_SMALL_DATA_MAX bytes.
-     * Large and small results have separate memory budgets. */
+    /* True if the `value` fields in the saved result total more than IDEMPOTENCY_SMALL_DATA_MAX
+     * bytes (see is_large()).  Large and small results have separate memory budgets. */
     bool is_large;
     uint8_t key_size;
     unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
@@ -93,8 +93,8 @@ static uint64_t expiry_clock_at(const struct saved_results *all, const struct re
 {
     const struct idempotency_clock *clock = &all->clock;
     /* Add the time since the clock's last update, but only within one term.  Time stamps from
-     * different terms may come from different leaders' clocks, and cannot be subtracted.  The time
-     * that is lost only makes results expire a little later. */
+     * different terms may come from different leaders' clocks, and cannot be subtracted.  Skipping
+     * the interval between two terms only makes results expire a little later. */
     bool runs = entry->term == clock->term && entry->time_ms > clock->stamp_ms;
     return clock->elapsed_ms + (runs ? entry->time_ms - clock->stamp_ms : 0);
 }
@@ -106,9 +106,9 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Sets the stored expiry clock to `now_ms`, which the caller has computed for `entry` with
- * expiry_clock_at.  The clock is replicated, so that all nodes drop a stored result at the same
- * entry. */
+/* Advances the clock by which the stored results of commands expire.  `now_ms` is the value of
+ * expiry_clock_at for `entry`.  The clock is replicated, so that all nodes drop an expired result
+ * while applying the same log entry. */
 static void advance_expiry_clock(struct statemachine *sm, const struct record *entry,
                                  uint64_t now_ms)
 {
@@ -146,8 +146,9 @@ static struct idempotency_row row_of(const struct saved_result *saved_result)
 static bool is_large(const struct command_result *result)
 {
     size_t bytes = 0;
-    /* The `value` of a KV_REVERT is a list of keys.  Do not count it, so that a revert works even
-     * if other clients have used up the budget for large results. */
+    /* Do not count the `value` in a KV_REVERT's result.  It only lists the reverted keys, and is
+     * capped at about REVERT_LISTED_BYTES.  If it counted, other clients could block a revert by
+     * using up the budget for large results. */
     for (uint32_t i = 0; i < result->n; i++)
         bytes += result->results[i].type != KV_REVERT ? result->results[i].value.size : 0;
     return bytes > IDEMPOTENCY_SMALL_DATA_MAX;
@@ -231,10 +232,10 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
     struct idempotency_row row = row_of(saved_result);
     struct command_result first;
     bool is_same_request = row.fingerprint == command->idempotency.fingerprint;
-    /* This entry is a retry, and must return `row.result`, the result of the first attempt.  But
-     * the leader gave the entry a cost class, which limits how much data it may return.  If the
-     * result is too large, fail and report the class that is needed.  The leader then proposes the
-     * command again in that class. */
+    /* A retry must return the saved result of the first attempt.  But the leader has proposed the
+     * retry with a cost class, `entry->cost`, and each class has a maximum result size.  If the
+     * saved result exceeds that size, fail and name a class that is large enough.  The leader then
+     * proposes the command again with that class. */
     if (is_same_request && is_too_large_for(entry->cost, command, row.result)) {
         bool is_moderate = !is_too_large_for(MODERATELY_EXPENSIVE, command, row.result);
         result->err = ERR_OVERLOADED;
@@ -313,9 +314,9 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     store(sm, new);
 }
 
-/* Returns how many expired results of idempotent writes may be dropped while `entry` is applied.
- * The limit is much higher for a compaction entry, because a stored result may contain an old value
- * that the compaction is meant to erase. */
+/* Returns how many expired results of idempotent writes may be dropped while `entry` is applied.  A
+ * compaction is meant to leave no trace of old values, but an expired result may still contain a
+ * copy of one.  So a compaction entry may drop many more results. */
 static int expired_limit(const struct record *entry)
 {
     bool compacts = entry->kind == RAFT_DATA && command_has_type(entry->payload, COMMAND_COMPACT);

@@ -43,7 +43,8 @@
 static const char IMPORT_ROW[] = "import";
 /* The changes within one revision are numbered 0, 1, 2 and so on; that number is the sub-revision
  * (kv_position.sub).  An import may add a change to an old revision, and needs a sub-revision that
- * is still unused there.  So it counts from this value, far above those of ordinary changes. */
+ * is still unused there.  So the import's sub-revisions start at this value, far above the ordinary
+ * ones. */
 #define IMPORT_SUB_FIRST (UINT64_C(1) << 31)
 #define IMPORT_SUBS_AVAILABLE ((UINT64_C(1) << 32) - IMPORT_SUB_FIRST)
 enum { ROW_MAX = 128 };
@@ -99,8 +100,9 @@ static uint64_t digest_of(struct slice key, const struct index_row *row)
     return import_digest(&item, row->value_checksum);
 }
 
-/* Updates the import's checksum and the key's lease after `key` has changed.  `before` and `after`
- * are the key's old and new metadata, or NULL if the key did not exist or was deleted. */
+/* Updates `sm->import.digest` and the key's lease after `key` has changed.  `before` is the key's
+ * old metadata, or NULL if the key is new.  `after` is its new metadata, or NULL if it was
+ * deleted. */
 static void note_change(struct statemachine *sm, struct slice key, const struct index_row *before,
                         const struct index_row *after)
 {
@@ -117,9 +119,11 @@ static uint32_t next_sub(struct statemachine *sm)
     return sub;
 }
 
-/* Makes a key match etcd's copy, `change`, without creating a new revision:
- *   1. If the key exists here, deletes it, as part of the latest revision.
- *   2. Puts etcd's value, as part of the revision `change->revision`.
+/* Makes a key match `change`, the key's state in etcd, without creating a new revision:
+ *   1. If this store has the key, deletes it.  The delete is recorded in the latest revision, so
+ *      that compaction finds and frees the old value.
+ *   2. Stores etcd's value under etcd's revision, `change->revision`.  The value becomes the
+ *      current one, even if its revision is older than that of the delete.
  * A `change->version` of 0 means that etcd does not have the key, so step 2 is skipped. */
 static enum err load_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
@@ -141,10 +145,10 @@ static enum err load_change(struct statemachine *sm, const struct kv_item *chang
     return err;
 }
 
-/* Replays one of etcd's changes as an ordinary put or delete.  The key's revision and version are
- * computed here, not copied from `change`.  They come out the same as in etcd if this store was an
- * exact copy of etcd before.  The import tool compares checksums (`sm->import.digest`) to make
- * sure. */
+/* Appends one of etcd's changes to the history, as an ordinary put or delete.  The key's revision
+ * and version are computed here, not copied from `change`.  They come out the same as in etcd if
+ * this store was an exact copy of etcd before this change.  The import tool compares checksums
+ * (`sm->import.digest`) to make sure. */
 static enum err append_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -211,9 +215,9 @@ static enum err append(struct statemachine *sm, struct slice changes, uint64_t t
             continue;
         mvcc_commit(&sm->mvcc);
         /* If etcd's revision only deleted keys that this store does not have, the commit has
-         * created no revision.  Jump to etcd's revision then, to keep the numbers equal.  The
-         * history lacks those deletes, so compact it too: a watch then gets ERR_COMPACTED instead
-         * of silently missing them. */
+         * created no revision.  In that case, jump to etcd's revision to keep the numbers equal.
+         * Also compact the history up to there, so that a watch gets ERR_COMPACTED instead of
+         * silently missing those deletes. */
         if (sm->mvcc.revision != change.revision)
             raise_revision_and_compact(sm, change.revision, time_ms);
     }

@@ -130,9 +130,8 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
 enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
                               struct kv_position *at, struct kv_page *out, uint64_t *work)
 {
-    /* An import from etcd copies all keys in bulk, as of `loaded_revision`.  The rows that it
-     * stores are not the changes that etcd made in that revision.  So a watch must not report them,
-     * and gets ERR_COMPACTED instead. */
+    /* An import from etcd stores a snapshot of all keys at `loaded_revision`.  The snapshot does
+     * not say what changed in that revision, so a watch that starts there gets ERR_COMPACTED. */
     if (at->revision > 0 && at->revision == sm->import.loaded_revision)
         return ERR_COMPACTED;
     return end_read(sm, mvcc_changes(&sm->mvcc, query, at, out, work));

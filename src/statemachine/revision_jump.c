@@ -47,13 +47,13 @@ static uint64_t revision_clock(uint64_t time_ms)
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* The restored cluster continues at the revision `target`.  The old cluster may have run on
-     * after the backup, and `target` must exceed every revision that it issued.  revision_clock
-     * turns the time into a revision, and rises faster than any cluster writes, so its current
-     * value is normally high enough. */
+    /* The restored cluster continues at the revision `target`, which must exceed every revision of
+     * the old cluster, including those made after the backup.  So base `target` on revision_clock,
+     * which converts a time to a revision and rises faster than any cluster's real revision. */
     uint64_t clock_when_saved = revision_clock(jump->latest.time_ms);
-    /* The saved revision may have been ahead of revision_clock, for example after a restore with
-     * --min-revision.  If it was 500 ahead then, stay 500 ahead now. */
+    /* The backup's latest revision may be higher than revision_clock's result for the same time,
+     * for example if the old cluster had itself been restored with --min-revision.  If the revision
+     * was 500 higher then, stay 500 higher now. */
     uint64_t lead_over_clock = saturating_sub(jump->latest.revision, clock_when_saved);
     uint64_t target = revision_clock(jump->now_ms) + lead_over_clock + 1;
     bool is_behind = jump->now_ms < jump->latest.time_ms || jump->now_ms < EPOCH_MS;
@@ -121,8 +121,9 @@ static enum err step_back(struct statemachine *sm, uint64_t *work)
     lease_undo_fn *undo_lease = sm->is_undoing_commits ? leases_undo_past_move : leases_undo_move;
     if (mvcc->unfinished_changes > 0)
         return mvcc_undo(mvcc, undo_lease, sm, work);
-    /* Leases that have lost their key may be removed only after the undo above, because undoing a
-     * delete attaches the key to its lease again. */
+    /* Remove the single-key leases that no longer have a key.  This must wait until the whole
+     * revision is undone, because undoing one of its deletes could give such a lease its key
+     * back. */
     if (leases_have_unused(sm))
         return leases_remove_unused(sm, 0, work);
     sm->is_undoing_commits = true;

@@ -47,15 +47,15 @@ static const char *const divergence_names[] = {
 /* The `meta` rows that hold the key count and the checksum of the state, as of the last fully
  * applied entry. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
-/* This row exists only if the last flush happened in the middle of an entry.  It holds the number
- * of changes that the entry had made by then. */
+/* This row exists only if the last flush happened in the middle of applying a log entry.  It holds
+ * the number of changes that the entry had made by then. */
 static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
 static const char BACKUP_ROW[] = "last_backup_ms";
 static const char PUTS_ROW[] = "puts_digest";
 /* This row holds the security settings of the node that last flushed the state: whether it required
- * client authentication, and TLS between peers (enum recorded_protection).  A missing row means
- * that it required neither. */
+ * client authentication, and whether it required TLS between peers (enum recorded_protection).  A
+ * missing row means that it required neither. */
 static const char PROTECTIONS_ROW[] = "protections";
 
 #define AT(member) offsetof(struct statemachine, member)
@@ -88,8 +88,9 @@ static uint64_t *number_at(struct statemachine *sm, unsigned i)
     return (void *)((char *)sm + NUMBERS[i].offset);
 }
 
-/* Recovers the sum of all row checksums from the digest that is stored in the `meta` row `name`.
- * `keys` is the key count that went into that digest. */
+/* Loads a digest of the state from the entry `name` in TABLE_META.  A digest is a sum of checksums,
+ * plus a hash of counters such as the number of keys.  This function sets *sum to the first part
+ * alone.  `keys` must be the number of keys that the digest was computed with. */
 static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
 {
     enum err err = tables_get_id(&sm->mvcc.tables, name, sum);
@@ -98,10 +99,11 @@ static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys
     return err;
 }
 
-/* A flush can happen in the middle of applying a log entry, and then stores only some of the
- * entry's puts and deletes.  This function loads their number, so that the next call of
- * statemachine_apply_part can roll them back.  It also loads the key count and the checksum of the
- * tables, both of which include those puts and deletes. */
+/* Sets `mvcc->keys` and `mvcc->tables.sum` to the key count and the checksum of the stored rows.
+ *
+ * Those rows include a half-applied log entry if the last flush happened in the middle of one.  The
+ * function then also loads how many puts and deletes the entry had made.  statemachine_apply_part
+ * later rolls them back, in order to apply the entry again from its start. */
 static enum err load_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -233,16 +235,18 @@ static void put_meta(struct statemachine *sm)
 
 /* ---- loading and freeing */
 
-/* Replaces the `meta_digest` that was read from disk with one computed from the loaded counters and
- * configuration.  A value that was loaded wrongly then shows up when nodes compare digests. */
+/* Recomputes `meta_digest` from the loaded counters and configuration, where that is possible.
+ * This way, an incorrectly loaded value changes the digest, and nodes notice when they compare
+ * digests. */
 static void recompute_meta_digest(struct statemachine *sm)
 {
     /* After a flush in the middle of a log entry, the counters include part of that entry.  The
      * digest must cover only complete entries, so keep the stored one. */
     if (sm->mvcc.unfinished_changes > 0)
         return;
-    /* A restore removes the cluster configuration, which the digest covers.  Keep the stored
-     * digest, so that the restored state can still be checked against the backup. */
+    /* A restore from a backup removes the cluster configuration, which is an input of the digest.
+     * A recomputed digest would thus differ from the backup's, although no data is damaged.  So
+     * keep the stored digest. */
     bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
     if (is_restored)
         return;
@@ -390,9 +394,10 @@ bool statemachine_has_unflushed(const struct statemachine *sm)
 
 bool statemachine_needs_flush_now(const struct statemachine *sm)
 {
-    /* Tombstones in the write buffer slow down reads, and a flush removes them.  So ask for a flush
-     * once reads have spent about 50 ms (a million work units) on stepping over tombstones.  The
-     * limit on what one transaction may read does not help, because it ignores tombstones. */
+    /* Tombstones in the write buffer slow down reads, and a transaction's limit on reading time
+     * (PROGRAM_READ_MAX, about 500 ms) does not count them.  A flush removes them.  So ask for a
+     * flush once all reads since the last flush have together spent about 50 ms on skipping
+     * tombstones. */
     enum { TOMBSTONE_SCAN_WORK_MAX = PROGRAM_READ_MAX / 10 };
     return sm->divergence_unsaved || sm->urgent ||
            sm->mvcc.tombstone_scan_work > TOMBSTONE_SCAN_WORK_MAX;

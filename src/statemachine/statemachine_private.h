@@ -35,12 +35,13 @@
 
 #include <endian.h>
 
-/* The most bytes that the gets and lists of an ordinary (NOT_EXPENSIVE) log entry may return in
- * total.  A read that would exceed this limit is handled in one of two ways:
- *   - A get that is marked `deferrable` returns a position in the history instead of the value.
- *     The node that received the client's request then reads the value at that position.
- *   - Otherwise the entry changes nothing.  The leader proposes it again as an expensive write
- *     (enum write_cost), which may return more. */
+/* The most bytes that the gets and lists in an ordinary (NOT_EXPENSIVE) transaction may return in
+ * total.  What happens to a read that would exceed this limit depends on its `deferrable` flag,
+ * which the etcd API sets on its gets:
+ *   - With the flag, the get returns a position in the history (struct kv_position) instead of the
+ *     value.  The node that received the client's request then reads the key at that position.
+ *   - Without the flag, the transaction changes nothing.  The leader retries it in a new log entry,
+ *     with a higher limit (enum write_cost). */
 enum { INLINE_BYTES_MAX = 64 * 1024 };
 
 /* Returns the size limit for the data that the gets and lists of one log entry return, given how
@@ -61,8 +62,9 @@ static inline bool exceeds_result_limit(enum write_cost cost, size_t bytes)
  * header is larger than this. */
 enum { RESULT_HEAD_BYTES = 64 };
 
-/* The estimated processor time to change one lease, token or stored result, in units of about 50
- * ns.  It covers two lookups: one for the stored row, and one for its copy in memory. */
+/* The estimated processor time, in units of about 50 ns, to change one record: a lease, a token, or
+ * a result that is saved for retries.  Such a record is kept both in a table and in memory, so a
+ * change takes two lookups. */
 enum { WORK_RECORD = 2 * WORK_LOOKUP };
 
 struct member {
@@ -81,12 +83,14 @@ struct import_state {
     /* A checksum of all keys and their values.  To verify the import, the import tool computes the
      * same checksum from etcd. */
     uint64_t digest;
-    /* The revision at which the import last copied etcd's keys in bulk.  A bulk copy records its
-     * own puts and deletes in this revision, and they are not the changes that etcd made there.  So
-     * watches must not read this revision. */
+    /* The etcd revision at which the import made its latest bulk copy of the keys.  Watches must
+     * not report this revision's changes: they come from the copying, and differ from etcd's own
+     * changes in that revision. */
     uint64_t loaded_revision;
-    /* An imported key keeps its revision from etcd, and needs a unique position within that
-     * revision (kv_position.sub).  The next key gets IMPORT_SUB_FIRST + `subs_used`. */
+    /* How many sub-revisions (kv_position.sub) the import has handed out, over all revisions.  An
+     * imported key keeps its revision from etcd, and needs a number that is unique within that
+     * revision.  The next one is IMPORT_SUB_FIRST + `subs_used`, far above those of ordinary
+     * changes. */
     uint64_t subs_used;
     /* True if the imported keys exactly match those that etcd had at this state's current
      * revision. */
@@ -129,8 +133,8 @@ struct statemachine {
     uint64_t last_backup_ms;
     struct import_state import;
     uint64_t charge_limit, quota;
-    /* The result of meta_digest_of after the last completely applied entry: a checksum of `quota`
-     * and other values that must be equal on all nodes. */
+    /* A checksum of `quota` and other values that must be equal on all nodes (see meta_digest_of),
+     * as of the last completely applied entry. */
     uint64_t meta_digest;
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
@@ -138,13 +142,13 @@ struct statemachine {
     bool is_flushing;          /* True while the store writes a batch of changes to the disk. */
     raft_index sealed_applied; /* The applied index that the flush in progress makes durable. */
     raft_index durable;
-    /* Two earlier values of `mvcc.swept`, the revision up to which compacted versions have been
-     * deleted.  The flush in progress is writing `sealed_swept`.  The last completed flush wrote
+    /* Saved values of `mvcc.swept`, the revision up to which compacted versions have been deleted.
+     * The flush in progress is writing `sealed_swept`, and the last completed flush wrote
      * `durable_swept`. */
     uint64_t sealed_swept, durable_swept;
-    /* Two earlier values of the totals of used and reserved disk space.  `sealed_charges` dates
-     * from the start of the flush in progress, and `durable_charges` from the start of the last
-     * completed flush. */
+    /* Saved results of charges_now(), which reports the used and reserved disk space.
+     * `sealed_charges` dates from the start of the flush in progress, and `durable_charges` from
+     * the start of the last completed flush. */
     struct charges sealed_charges, durable_charges;
     struct state_job job;
     /* This node's security settings: a bit mask of PROTECTED_BY_AUTH and PROTECTED_BY_PEER_TLS. */
@@ -174,9 +178,13 @@ struct statemachine {
      * send keepalives during an election, so this time does not count against their leases. */
     uint64_t entry_election_ms;
     struct program_run *run;
-    /* These four fields keep the values that mvcc.keys, mvcc.tables.sum, mvcc.charged and
-     * mvcc.data_bytes had before the entry began. */
+    /* The key count (mvcc.keys) and the checksum of the rows (mvcc.tables.sum) before the entry
+     * began.  While the entry is half applied, the hash that nodes compare is computed from these
+     * saved values instead of the current ones. */
     uint64_t applied_keys, applied_sum;
+    /* The values of mvcc.charged (worst-case disk usage) and mvcc.data_bytes (size of the keys and
+     * values) before the entry began.  Subtracting them from the current values gives the entry's
+     * own usage so far. */
     uint64_t applied_charged, applied_data_bytes;
     /* A lower bound on the space that the entry needs in the state file.  0 unless the entry was
      * refused for lack of disk space. */
@@ -184,14 +192,14 @@ struct statemachine {
     /* A copy of the command's idempotency fields.  The slices in it point into the log entry. */
     struct idempotency idempotency;
     uint64_t idempotency_owner;
-    /* If the current entry is a retry of a command that was already applied, this holds a reference
-     * to the stored result of the first attempt.  Otherwise it is NULL.  The reference is needed
-     * because the slices in `results` point into the stored result. */
+    /* A reference that keeps a stored result alive while the slices in the field `results` (below)
+     * point into it.  NULL unless the current entry is a retry of an already applied command, which
+     * is answered with the stored result of the first attempt. */
     struct blob *replayed;
     struct kv_op ops[PROGRAM_OPS_MAX];
-    /* Scratch space for the per-operation results of a command, for example when a retry is
-     * answered by decoding the stored result of the first attempt.  A running transaction keeps its
-     * results in `run` instead. */
+    /* Scratch space for the per-operation results of commands other than transactions, and for
+     * decoding the stored result that answers a retry.  A running transaction keeps its results in
+     * the field `run` instead. */
     struct kv_result results[PROGRAM_OPS_MAX];
 };
 

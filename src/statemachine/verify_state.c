@@ -1,20 +1,17 @@
-/* verify_state.c - reads the whole state, and checks that its parts agree with each other.
+/* verify_state.c - reads the whole state, and checks that its tables and counters agree.
  *
  * Nodes also compare digests (checksums) of their states.  But a digest is updated as entries are
- * applied, so it cannot show that the store still holds what was applied.  This check can.
+ * applied, so it does not notice later damage to the store.  Reading the store does.
  *
- * The changes of each key must form one chain of links, which starts at the key's row in TABLE_KEYS
- * (or TABLE_DELETED):
+ * The changes (puts and deletes) of each key must form one chain of links, which starts at the
+ * key's row in TABLE_KEYS or TABLE_DELETED:
  *
  *     the key's row -> latest change -> previous change -> ...
  *
- * Links only lead backward, and each key has only one row.  So the chains are intact if exactly one
- * link points to each change.
- *
- * Following the links would read the file in random order, so the check keeps a sum instead.  Each
- * change is identified by a checksum of its key, revision and sub-revision.  The check adds that
- * checksum when it reads the change, and subtracts it when it reads a link to the change.  The sum
- * must end at 0. */
+ * Following the links would read the file in random order.  So the check instead verifies that
+ * exactly one link points to each change.  It computes a checksum of each change's key and position
+ * in the history.  It adds that checksum to a sum when it reads the change, and subtracts it when
+ * it reads a link to the change.  The sum must end at 0. */
 #include "auth/auth_store.h"
 #include "lease/lease_store.h"
 #include "mvcc/mvcc.h"
@@ -40,12 +37,14 @@ struct check {
      * before it.  A mismatch means that a change is missing. */
     uint64_t expected_offset;
     uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
-    /* The sum of the checksums of all changes, minus the checksum of the target of each link.  A
-     * key's row links to the key's latest change, and each change links to the one before.  So an
-     * intact history has exactly one link to each change, and the balance ends at 0. */
+    /* A sum that ends at 0 if exactly one link points to each change.  Each change adds its
+     * change_checksum, and each link subtracts the checksum of its target.  A change links to the
+     * previous change of its key.  The link to a key's newest change is in TABLE_KEYS if the key
+     * exists, and in TABLE_DELETED otherwise. */
     uint64_t link_balance;
-    /* The checksums of the rows that TABLE_VERSIONS should have according to the history, minus the
-     * checksums of the rows that it really has.  The balance must end at 0. */
+    /* A sum that ends at 0 if TABLE_VERSIONS, an index of the history, has the right rows.  Each
+     * change that should be indexed (change_row_is_indexed) adds the checksum of its expected row.
+     * Each row found in the table subtracts its checksum. */
     uint64_t versions_balance;
     /* Verifies TABLE_LEASE_KEYS in the same way. */
     uint64_t lease_keys_balance;
@@ -66,8 +65,11 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
     }
 }
 
-/* Records that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  A lease always
- * outlives its keys, so this returns ERR_CORRUPT if the lease is missing. */
+/* Records that TABLE_LEASE_KEYS should have a row that binds `key` to `lease`, by adding that row's
+ * checksum to `lease_keys_balance`.  Each row found in that table subtracts its checksum, so a
+ * missing row leaves the balance nonzero.
+ *
+ * Returns ERR_CORRUPT if the lease is missing or claims to have no keys. */
 static enum err expect_binding(struct check *check, uint64_t lease, struct slice key)
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
@@ -87,9 +89,9 @@ static uint64_t change_checksum(const struct check *check, struct slice key, str
                                 bool is_put)
 {
     unsigned char buf[POSITION_SIZE];
-    /* The callers sum these checksums to detect missing changes.  But compaction may remove a
-     * delete that a later put still links to, and that is no damage.  So a compacted delete counts
-     * as 0, and the sum is the same with or without it. */
+    /* The caller adds this checksum to `link_balance` for the change itself, and subtracts it for a
+     * link to the change, so that the sum ends at 0.  But compaction may remove a delete to which
+     * the key's next put still links.  So return 0 for a compacted delete, to keep the sum at 0. */
     bool is_compacted_delete = !is_put && at.revision <= check->sm->mvcc.horizon;
     return is_compacted_delete ? 0 : row_checksum(is_put, position_encode(at, buf), key);
 }
@@ -156,10 +158,11 @@ static enum err check_version_row(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* Adds the checksum of `change` to `link_balance`, and subtracts the checksum of the key's previous
- * change, to which `change` links.  In an intact history, exactly one link points to each change,
- * so the balance ends at 0.  The link to a key's newest change is in TABLE_KEYS or TABLE_DELETED,
- * and is subtracted when those tables are read. */
+/* Records `change`, and its link to the key's previous change, in `link_balance`.  Each change adds
+ * its own checksum to that sum, and each link subtracts the checksum of its target.  If all links
+ * are intact, the two cancel out, and statemachine_verify finds a sum of 0.
+ *
+ * The link to a key's newest change is subtracted elsewhere, by check_key or check_deleted. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -175,9 +178,10 @@ static enum err check_link(struct check *check, const struct change_row *change)
         /* Only the put that creates a key has version 1, and only that put replaces no value. */
         return change->replaces == (change->version != 1) ? OK : ERR_CORRUPT;
     }
-    /* `change` is compacted, so the key's previous change may be gone.  Only a previous change that
-     * is a put, and is still stored, has added its checksum to `link_balance`.  So subtract
-     * `previous_checksum` only in that case. */
+    /* `change` is in the compacted part of the history, so the key's previous change may be gone.
+     * The previous change has added `previous_checksum` to `link_balance` only if it is a put that
+     * is still stored.  So subtract the checksum only in that case.  Compaction has finished
+     * removing the predecessors of all changes below `mvcc->swept`. */
     bool previous_is_put = change->replaces;
     bool previous_was_removed = change->at.revision < mvcc->swept;
     if (!previous_is_put || previous_was_removed)
@@ -233,8 +237,10 @@ enum err statemachine_verify(struct statemachine *sm)
     statemachine_count_leases(sm, &leased_keys);
     bool totals_agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
                         check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid;
-    /* An expired key may be deleted before its row in TABLE_LEASE_KEYS is.  `orphaned_bindings`
-     * accounts for those leftover rows. */
+    /* Each key with a lease has added a checksum to `lease_keys_balance`, and its row in
+     * TABLE_LEASE_KEYS has subtracted the same checksum.  But an expired key can leave its row
+     * behind for a while.  `orphaned_bindings` is what such rows have subtracted, so add it
+     * back. */
     bool leases_agree =
         check.lease_keys_balance + orphaned_bindings == 0 && check.leased_keys == leased_keys;
     bool history_is_intact = check.expected_offset == mvcc->offset && check.link_balance == 0 &&

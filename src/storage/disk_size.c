@@ -69,20 +69,20 @@ static uint64_t read_number(int directory, const char *name)
     return size > 0 ? strtoull(text, NULL, 10) : 0;
 }
 
-/* Reads one limit of a btrfs quota group.  If that limit is set and leaves less free space than
- * *size shows, replaces *size by the quota's figures.
- *
- * btrfs adds newly written blocks to the quota's usage only at its next commit.  Until then it
- * counts them as reserved, in the file `rsv_data`, so this function adds that figure to the usage.
- *
- * The space that btrfs reserves for metadata is not added.  btrfs reserves far more than it needs,
- * and releases that space before it refuses a write. */
+/* Applies one of a btrfs quota group's two limits, on referenced or on exclusive bytes.  If the
+ * limit is set and leaves less free space than *size shows, overwrites *size: the total becomes the
+ * limit, and `free_bytes` becomes the space left under the limit. */
 static void apply_limit(int qgroup, const char *limit_name, const char *usage_name,
                         struct disk_size *size)
 {
     uint64_t limit = read_number(qgroup, limit_name);
     if (limit == 0)
         return;
+    /* btrfs adds newly written blocks to the quota's usage only at its next commit.  Until then
+     * they appear in `rsv_data`, so count them as used.
+     *
+     * Do not count the space reserved for metadata.  btrfs reserves far more than it needs, and
+     * releases that space before it refuses a write. */
     uint64_t uncommitted = read_number(qgroup, "rsv_data");
     uint64_t free_bytes = saturating_sub(limit, read_number(qgroup, usage_name) + uncommitted);
     if (free_bytes < size->free_bytes)

@@ -30,7 +30,7 @@ enum {
 };
 
 static bool is_shared;
-/* `n_freeing` counts the files that files_close_paced has not finished freeing.  `n_waiters`
+/* `n_freeing` counts the files whose disk blocks files_close_paced is still freeing.  `n_waiters`
  * counts the threads that wait for those files in files_free_now. */
 static atomic_uint n_freeing, n_waiters;
 
@@ -192,8 +192,9 @@ uint64_t files_unshared_bytes(const char *file)
     return saturating_sub(all, shared);
 }
 
-/* Returns true if the disk has at least twice `file_size` free.  A replacement for the file would
- * then fit with space to spare, so there is no hurry to free the file's blocks. */
+/* Returns true if the disk has at least twice `file_size` free, so that a new file of that size
+ * would fit with space to spare.  There is then no hurry to free the blocks of a deleted file of
+ * that size. */
 static bool is_space_ample(int fd, off_t file_size)
 {
     return disk_size_of(fd).free_bytes >= 2 * (uint64_t)file_size;
@@ -229,8 +230,8 @@ void files_close_paced(int fd)
     bool close_frees_file = fstat(fd, &file) == 0 && file.st_nlink == 0 && is_only_user(fd);
     bool needs_space_now =
         close_frees_file && !is_space_ample(fd, file.st_size + DISK_RESERVE_BYTES);
-    /* The disk needs the space now, so truncate the file and sync.  After a plain close, XFS would
-     * free the blocks only later, and btrfs would report them as free later still. */
+    /* If the space is needed at once, truncate the file and sync.  After a plain close, XFS would
+     * be slow to free the blocks, and btrfs even slower to report them as free. */
     if (needs_space_now && ftruncate(fd, 0) == 0)
         syncfs(fd);
     if (close_frees_file && !needs_space_now && file.st_size >= LARGE_FILE_BYTES &&

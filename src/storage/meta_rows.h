@@ -18,11 +18,11 @@
 #define META_RECOVERED_AT "recovered at "
 #define META_RECOVERED_FROM " from cluster "
 
-/* After a restore or a recovery, this row holds the id of the cluster that the data first came
- * from.
- *
- * In the log's `meta` table, the row also holds the time of the restore or recovery.  The state's
- * `meta` table has the row too, so that backups include the id. */
+/* The log and the state each have a `meta` table.  After a restore or a recovery, both tables have
+ * a row with this key.  It holds the id of the original cluster, from before any restore or
+ * recovery.
+ *   - The log's row also holds the time of the latest restore or recovery.
+ *   - The state's row exists so that backups include the id. */
 #define META_LINEAGE "lineage"
 
 /* This row exists only in the log of a witness, a member that votes but stores no data. */

@@ -40,9 +40,9 @@ static void write_some(struct writer *writer, struct job_list *jobs)
     writer->work(writer->arg, jobs, &done);
     bool lacks_space = STAILQ_EMPTY(&done);
     if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0) {
-        /* The writer is closing, so give up on the jobs that lack space, and put them on `done`
-         * unwritten.  That is safe: only writer_close will collect them, and its caller must not
-         * assume that the jobs it gets back were written. */
+        /* The wait ended with QUEUE_CLOSED, so the writer is closing.  Give up on the jobs that
+         * lack space, and put them on `done` unwritten.  That is safe: only writer_close will
+         * collect them, and writer_close does not promise that the jobs it returns were written. */
         STAILQ_CONCAT(&done, jobs);
     }
     job_queue_add_all(&writer->completed, &done);

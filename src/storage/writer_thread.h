@@ -12,8 +12,8 @@
 struct writer;
 
 /* Runs on the writer thread.  It takes one or more jobs from the front of `jobs`, carries them out,
- * and appends them to `done` in order.  If the first job lacks disk space, it leaves `jobs`
- * unchanged and `done` empty, and the thread soon calls it again. */
+ * and appends them to `done` in order.  If the first job lacks disk space, the callback leaves
+ * `jobs` unchanged and `done` empty, and is soon called again. */
 typedef void writer_work_fn(void *arg, struct job_list *jobs, struct job_list *done);
 /* Runs on the writer thread, a few times a second while there are no jobs, and after
  * writer_request_idle. */

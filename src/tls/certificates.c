@@ -1,8 +1,8 @@
 /* certificates.c - builds OpenSSL contexts that authenticate with X.509 certificates.
  *
  * It loads our certificate and private key, the certificate authority (CA) and the revocation list,
- * and explains the usual mistakes in those files.  After a reload, it can verify the other side of
- * an open connection again. */
+ * and explains the usual mistakes in those files.  When those files have been reloaded, it can
+ * check the certificates of already open connections against the new CA and revocation list. */
 #include "certificates.h"
 
 #include "context.h"
@@ -76,10 +76,10 @@ static bool load_identity(SSL_CTX *context, const struct tls_files *files, char 
     return false;
 }
 
-/* OpenSSL calls this during certificate verification.  It ignores two errors about the certificate
- * revocation list (CRL): an expired CRL is still used, and a CA without a CRL is taken to have
- * revoked nothing.  Otherwise every connection would be refused until a new CRL was installed, and
- * the cluster would stop. */
+/* OpenSSL calls this during certificate verification.  The callback ignores two errors about the
+ * certificate revocation list (CRL): an expired CRL is still used, and a CA without a CRL is taken
+ * to have revoked nothing.  Otherwise every connection would be refused until a new CRL was
+ * installed, and the cluster would stop. */
 static int on_verified(int good, X509_STORE_CTX *verification)
 {
     int error = X509_STORE_CTX_get_error(verification);

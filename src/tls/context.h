@@ -13,10 +13,10 @@ bool tls_reject(char *why, const char *begin, const char *path);
 
 /* Creates an OpenSSL context for accepting connections if `server` is true, and otherwise for
  * opening them.  Applies only the general settings.  The caller adds the authentication, by
- * certificates or by a shared key.
+ * certificates or by a shared key.  On failure, returns NULL with the reason in `why`.
  *
- * If `files` is for the client port, the context also offers HTTP/2, and may accept TLS 1.2.  On
- * failure, returns NULL with the reason in `why`. */
+ * Links between nodes (files->is_peer_link or files->cluster_key is set) require TLS 1.3.  Any
+ * other context also offers HTTP/2, and takes its lowest TLS version from files->min_version. */
 SSL_CTX *context_new(const struct tls_files *files, bool server, char *why);
 
 static inline bool path_is_set(const char *path)

@@ -29,8 +29,9 @@ struct tls {
     /* The files' sizes, mtimes and so on at the last attempt to load them.  tls_reload compares
      * against these to detect a change. */
     struct stamps loaded;
-    /* What the previous call of tls_reload saw.  Changed files are loaded once two calls in a row
-     * see the same stamps, because the files may still be being written. */
+    /* The files' sizes, mtimes and so on at the previous call of tls_reload.  A changed file may
+     * still be being written, so it is loaded only after two calls in a row have seen the same
+     * values. */
     struct stamps seen;
 };
 

@@ -122,8 +122,9 @@ static void extend(struct chain_reader *reader, const struct entry_block *block,
         extent->begin_ms = max_u64(extent->begin_ms, block->time_ms);
     }
     while (entry_block_next(&rest, &entry)) {
-        /* A restore cannot undo entries that the full backup includes.  So the earliest time that
-         * can be restored, `begin_ms`, is at least the time of the backup's last entry. */
+        /* A restore starts from the full backup, and cannot undo entries.  So the earliest time
+         * that can be restored, `begin_ms`, is at least the time of the last entry that the full
+         * backup includes. */
         if (entry.index == reader->backup->index)
             extent->begin_ms = max_u64(extent->begin_ms, entry.time_ms);
         extent->end_ms = entry.time_ms;
@@ -183,10 +184,12 @@ static void read_blocks(struct chain_reader *reader, const struct chain_file *fi
     extent->torn_bytes = file->last == 0 ? rest.size : 0;
 }
 
-/* Reads the files that begin at the log index `from` or later.  Normally returns 0.
+/* Reads the log entries in `files`, skipping each file whose first log index is below `from`.
+ * Normally returns 0.
  *
- * A running backup may finish the file N.open, and so rename it, after `files` was listed.  The
- * function then returns N.  The caller must list the folder again, and continue from N. */
+ * A running backup may have renamed a file since `files` was listed, say from 100.open to
+ * 100-199.entries.  The function then returns that file's first index, 100.  The caller must list
+ * the folder again, and continue from that index. */
 static raft_index read_files(struct chain_reader *reader, const struct chain_file *files, size_t n,
                              raft_index from)
 {
@@ -312,9 +315,9 @@ static int open_file(struct chain_writer *writer)
     return code;
 }
 
-/* Finishes the file N.open by renaming it, and at once creates the next .open file.  An intact
- * backup therefore always ends with an .open file.  If a reader finds none, it knows that files are
- * missing at the end. */
+/* Finishes the current file by renaming it, say from 100.open to 100-199.entries, and then creates
+ * the next one, 200.open.  An intact backup therefore ends with an .open file.  If a reader finds
+ * none, files may be missing at the end. */
 int chain_writer_finish_file(struct chain_writer *writer)
 {
     int code = open_file(writer);
@@ -350,9 +353,9 @@ int chain_writer_append(struct chain_writer *writer, struct slice bytes, raft_in
                       fdatasync(writer->fd) == 0;
     code = is_written ? check_linked(writer->fd) : errno;
     if (code != 0) {
-        /* After a failed flush, the kernel may have dropped the block's data, so a second flush
-         * could succeed without saving it.  Close the file instead.  The next attempt then reopens
-         * the file, cuts the block off, and writes the block again. */
+        /* After a failed fdatasync, the kernel may have dropped `bytes`, so a second fdatasync
+         * could succeed without saving them.  So on any failure, close the file.  The next attempt
+         * reopens it, cuts off the failed write, and writes `bytes` again. */
         close_file(writer);
         return code;
     }

@@ -219,9 +219,9 @@ int backup_file_fail(const struct backup_file *backup, enum err err)
 
 /* ---- Reading only the beginning of a backup */
 
-/* Fills in the struct backup_position `arg` from the rows of `meta`.  The
- * table `meta` comes first in a backup.  So at the first row of another table, this callback
- * returns ERR_NOT_FOUND to stop the decoder. */
+/* Fills in `arg`, a struct backup_position, from the rows of the table `meta`.  That table comes
+ * first in a backup.  So at the first row of another table, this callback returns ERR_NOT_FOUND to
+ * stop the decoder. */
 static enum err take_position(void *arg, const struct stream_row *row)
 {
     struct backup_position *position = arg;

@@ -128,8 +128,9 @@ static bool describe(const char *folder, const struct dirent *entry, struct stor
     *out = (struct stored_backup){ 0 };
     name_of(entry, out->name);
     bool has_file = find_file(path, folder, out->name, "");
-    /* A backup consists of a file and, optionally, a folder of log entries.  To list the backup
-     * only once, count the folder only if the file is lost. */
+    /* A backup consists of a file and, optionally, a subfolder of log entries.  To list the backup
+     * only once, skip the subfolder if the file exists.  Also skip it if UNFINISHED_MARKER shows
+     * that the file's download has not finished. */
     if (is_entries_folder(entry) &&
         (has_file || find_file(path, folder, out->name, UNFINISHED_MARKER)))
         return false;

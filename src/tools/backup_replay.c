@@ -36,8 +36,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The replay deletes the compacted key versions whenever they add up to this many bytes.  Otherwise
- * the replayed state could need far more disk space than it did on the cluster's nodes. */
+/* Compaction only marks old key versions as obsolete.  The replay deletes (sweeps) them whenever
+ * they add up to this many bytes.  Otherwise the replay could need far more disk space than the
+ * cluster's nodes did. */
 enum { SWEEP_BYTES = 32 * 1024 * 1024 };
 
 struct replay {
@@ -119,11 +120,11 @@ static bool replay_block(void *arg, const struct entry_block *block)
     if (replay->err != OK || block->end.index < base)
         return replay->err == OK;
     if (entry_block_is_complete(block) && block->digest != 0) {
-        /* `block->digest` is the checksum that the cluster's state had after this block.  Compare
-         * it with the checksum of the replayed state.
+        /* Compare the replayed state's checksum with `block->digest`, which was reported by the
+         * node that supplied this block.
          *
-         * A match clears an earlier mismatch.  A replay that has gone wrong never matches again, so
-         * the earlier block's digest must have come from a damaged node. */
+         * A mismatch means that either the replay or that node was wrong.  A wrong replay would
+         * never match again, so a later match clears `digest_differs`. */
         replay->digest_differs = block->digest != statemachine_digest(sm);
         if (!replay->digest_differs)
             replay->last_match = block->latest;

@@ -113,8 +113,8 @@ static struct moment first_in_file(const struct backup_file *file)
     return statemachine_resolve(file->sm, when, 0, &first) == OK ? first : (struct moment){ 0 };
 }
 
-/* A callback for chain_read that finds the block of log entries with the cluster's first write.
- * Copies that block's latest revision and time to *arg, and returns false to stop the reading. */
+/* A callback for chain_read that stops at the first complete block of log entries after which the
+ * store has been written to.  Sets *arg to the revision and time at the end of that block. */
 static bool find_first_write(void *arg, const struct entry_block *block)
 {
     if (!entry_block_is_complete(block) || block->latest.revision <= EMPTY_STORE_REVISION)
@@ -123,8 +123,9 @@ static bool find_first_write(void *arg, const struct entry_block *block)
     return false;
 }
 
-/* Finds the oldest and the newest write that the backups in `folder` can restore.  Leaves *first
- * and *last unchanged if no backup has a write. */
+/* Sets *first and *last to the earliest and the latest point (revision and time) that can be
+ * restored from the backups in `folder`.  The caller must zero both beforehand.  They stay zero if
+ * all backups are of a store that was never written to. */
 static void find_folder_range(const char *folder, struct moment *first, struct moment *last)
 {
     struct stored_backup *backups = NULL;
@@ -216,9 +217,9 @@ static bool is_before(struct when when, uint64_t revision, uint64_t time_ms)
 /* Returns true if a chain (a full backup plus the log entries after it) extends to `when`, the
  * point to be restored.  The caller has checked that the chain does not begin after `when`.
  *
- * `is_newest_intact` is true if this is the newest chain and it is undamaged.  No backup has later
- * data, so that chain is accepted for "now", and for any time after its end.  The caller
- * refuses a time in the future. */
+ * `is_newest_intact` is true if this is the newest chain and it is undamaged.  Such a chain has the
+ * latest data available, so it is accepted for "now", and even for a time after its end.  The
+ * caller separately refuses a time that has not come yet. */
 static bool reaches(struct when when, const struct chain_extent *extent, bool is_newest_intact)
 {
     if (when.kind == WHEN_REVISION)
@@ -264,21 +265,23 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     if (when.kind == WHEN_REVISION && position->timeline != search->newest_timeline)
         return CHAIN_SKIPPED;
     bool begins_later = is_before(when, position->revision, position->time_ms);
-    /* The restored cluster must not reuse any revision number that occurs in the folder.  So read
-     * the newest log entries to find the highest revision, even if they come after --at. */
+    /* The restored cluster must not reuse a revision number from any backup, even from one made
+     * after the point to be restored.  So read this backup's log entries even if `begins_later`,
+     * unless a newer backup has already supplied the highest revision. */
     bool needs_highest_revision = source->newest.revision == 0;
     if (!begins_later || needs_highest_revision)
         chain_read(source->folder, backup, NULL, NULL, &extent);
     if (extent.newest.revision > source->newest.revision)
         source->newest = extent.newest;
-    /* The backup of a cluster that has just restarted empty has no write to date it.  Its
-     * `begin_ms` is 0, so it seems to cover every time.  Skip it, or the search, which goes from
-     * newest to oldest, would stop here and miss the older backups that have the data. */
+    /* A cluster that has lost its data starts again empty.  A backup of an empty cluster has no
+     * timestamp, so its `begin_ms` is 0, and it seems to cover any requested time.  Search on past
+     * such a backup, because an older one may have the data. */
     bool is_undated = when.kind == WHEN_TIME && !begins_later && extent.begin_ms == 0;
     if (begins_later || is_undated || is_before(when, 0, extent.begin_ms)) {
-        /* If no log entries cover --at, try_history will read old versions of the keys from
-         * `next_backup`, which should be from after --at.  An undated backup may be from before
-         * --at, so take it only if there is no other candidate yet. */
+        /* Remember this backup in case no backup covers the point to be restored.  try_history then
+         * looks for that point in the old key versions that this backup contains.  That works only
+         * if the backup was made after the point.  With `is_undated` this is uncertain, so prefer
+         * any other backup. */
         if (!is_undated || search->next_backup == NULL)
             search->next_backup = backup;
         return CHAIN_SKIPPED;
@@ -299,8 +302,8 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     source->replays = extent.end.index > position->index;
     if (is_future(when, extent.end_ms))
         return TIME_REFUSED;
-    /* Refuse a time at which the store was still empty.  If there are log entries to replay, they
-     * may contain the first write, so backup_source_replay decides after applying them. */
+    /* Refuse a requested time that is before the store's first write.  If there are log entries to
+     * replay, the first write may be among them, so leave this check to backup_source_replay. */
     if (!source->replays && is_before_first_write(source))
         return TIME_REFUSED;
     if (when.kind == WHEN_NOW || (when.kind == WHEN_TIME && when.value > extent.end_ms))
@@ -308,9 +311,10 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     return CHAIN_CHOSEN;
 }
 
-/* Returns true if the cluster may have lost its data after the requested time, and restarted empty.
- * The history in a later backup then begins with that empty store.  So it shows no keys at the
- * requested time, even if the cluster had some. */
+/* Returns true if the cluster may have lost all its data and started again empty, at some time
+ * after the point to be restored (--at).  The caller must then not roll a later backup back to that
+ * point.  Such a backup knows nothing of the lost keys, so the result would wrongly be an empty
+ * store. */
 static bool suggests_lost_data(const struct search *search)
 {
     if (search->err != OK)
@@ -322,9 +326,10 @@ static bool suggests_lost_data(const struct search *search)
     return had_data && was_rebuilt_from_scratch;
 }
 
-/* Call this if no saved log entries cover --at.  A full backup made after --at can serve instead,
- * because it also contains old versions of the keys (MVCC).  If those versions go back far enough,
- * selects that backup as the source and returns true. */
+/* Call this if the saved log entries do not reach the point to be restored (--at).  A full backup
+ * made after that point can serve instead, because it also contains old versions of the keys
+ * (MVCC).  If those versions go back far enough, selects that backup as the source and returns
+ * true. */
 static bool try_history(struct search *search)
 {
     struct backup_source *source = search->source;
@@ -356,9 +361,10 @@ static enum err refuse(struct search *search)
                  search->at != NULL ? search->at : "now");
     if (search->before_gap.last_write.revision != 0) {
         char revision[TEXT_NUMBER_MAX];
-        /* Suggest an --at for the last write that can be restored.  If the cluster has since
-         * restarted empty, with a new `timeline`, then --at=REVISION would mean a revision of the
-         * new timeline.  So suggest a time in that case. */
+        /* Suggest a value of --at that restores the last saved write.  Normally that is its
+         * revision.  But if the cluster has since been rebuilt from scratch, its revision numbers
+         * have started over, and --at=REVISION would refer to the new ones.  So suggest a time in
+         * that case. */
         bool was_rebuilt = search->before_gap.timeline != search->newest_timeline;
         const char *at = was_rebuilt
                              ? TIME_TEXT(search->before_gap.end_ms)
@@ -373,8 +379,8 @@ static enum err refuse(struct search *search)
     return search->err != OK ? search->err : ERR_BAD_REQUEST;
 }
 
-/* Returns true if backup `i` is the newest one with its timeline, the id that changes when a
- * cluster is rebuilt from scratch.  Backup `i` must be readable. */
+/* Returns true if no newer readable backup has the same timeline id as backup `i`.  That id changes
+ * when a cluster is rebuilt from scratch.  Backup `i` must be readable. */
 static bool is_newest_of_timeline(const struct search *search, size_t i)
 {
     const struct stored_backup *backups = search->backups;
@@ -472,8 +478,8 @@ static enum err open_file(struct backup_source *source, const char *path, const 
         return err;
     if (is_future(source->when, source->newest.time_ms) || is_before_first_write(source))
         return backup_source_refuse_time(source);
-    /* The backup ends before --at, so it lacks any changes that the cluster made in between.  Only
-     * warn, because there may have been none. */
+    /* If --at names a time after the backup's last write, the backup lacks any changes between that
+     * write and that time.  Only warn, because there may have been none. */
     if (source->when.kind == WHEN_TIME && source->revision == source->newest.revision)
         fprintf(stderr,
                 "holdfast: %s ends at revision %s; it lacks any changes between that and "

@@ -134,9 +134,9 @@ static bool read_token(struct connect *connect, char *why)
     return line[0] != '\0' || reject(why, "%s holds no token", connect->token_file);
 }
 
-/* Checks that the private key file at `path` can be used.  The client library loads the key itself,
- * so the contents are discarded here.  The file is read only so that secret_file_read checks it,
- * and describes any problem in `why`. */
+/* Checks that the private key file at `path` is readable, is not too large, and has permissions
+ * that secret_file_read accepts.  If not, returns false and describes the problem in `why`.  The
+ * contents are discarded, because the client library loads the key itself. */
 static bool check_key(const char *path, char *why)
 {
     char *text = memory_new(KEY_FILE_MAX + 1);

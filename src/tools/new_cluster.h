@@ -20,8 +20,8 @@ struct new_cluster_flags {
     /* True if --again was given.  Restore then replaces a data directory that an earlier restore
      * has created, provided that no node has started on it. */
     bool again;
-    /* True if --running was given.  If the node is running, recover then asks it to close its data
-     * directory and to pause until recover exits. */
+    /* True if --running was given.  `holdfast recover` then asks a running node to close its data
+     * directory, and to pause until the command exits. */
     bool running;
     bool yes; /* True if recover should not ask for confirmation. */
 };

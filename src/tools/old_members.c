@@ -1,5 +1,5 @@
-/* old_members.c - asks the members of a cluster whether a recovery is needed, with the requests and
- * the parsers of `holdfast doctor`. */
+/* old_members.c - asks the members of the old cluster, which `holdfast recover` would replace,
+ * whether a recovery is needed.  Reuses the requests and the parsers of `holdfast doctor`. */
 #include "old_members.h"
 
 #include "doctor/doctor_cluster.h"
@@ -34,8 +34,11 @@ struct old_members {
 
 /* ---- the decision */
 
-/* Returns true if `node` would help to elect a leader once it can reach the other members.  A node
- * with an alarm may be damaged, and a node with `waits_for` is refused by the witness. */
+/* Returns true if `node` counts toward a majority that could elect a leader.
+ *
+ * A node does not count if `node->alarms` is set, because it may be damaged.  Nor does it count if
+ * `node->waits_for` is set.  Such a node has missed a write that only unavailable voters may have,
+ * and the cluster's witness refuses to vote for a node without that write. */
 static bool can_vote(const struct observed_node *node)
 {
     bool has_data = node->witness || node->last.term != 0;

@@ -14,9 +14,8 @@
 /* A scan ends its read transaction after this time, so that a running node can reuse the pages that
  * it has freed meanwhile. */
 enum { TXN_US_MAX = 50 * 1000 };
-/* If the scan has an `after_txn` callback, its caller buffers output until the read transaction
- * ends.  The scan ends the transaction after reading this many bytes, which keeps that buffer
- * small. */
+/* A scan with an `after_txn` callback also ends its read transaction after reading this many bytes.
+ * Output is buffered until that callback runs, so the limit keeps the buffer small. */
 enum { TXN_BYTES_MAX = 1024 * 1024 };
 
 /* Tracks how long a scan's current read transaction has been open, and how many bytes it has
@@ -95,8 +94,8 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
         err = begin_txn(&log.txn);
         if (err != OK)
             break;
-        /* Forget the term of the entry that we read last.  A running node may have replaced that
-         * entry since our previous LMDB transaction. */
+        /* Forget the term of the entry that we read last, because a running node may have replaced
+         * that entry since our previous LMDB transaction.  The term is read again below. */
         log.term = 0;
         /* The node may also have compacted its log.  `base` is the index of the last dropped
          * entry. */

@@ -181,8 +181,9 @@ static int fail(enum err err, const char *path, const char *name, const char *me
     return EXIT_STATUS_CORRUPT;
 }
 
-/* If a node is running in the data directory `path`, asks it to close its files until this process
- * exits.  Prints an error and returns false if the node keeps them open. */
+/* If a node is running in the data directory `path`, asks the node to close its files, and waits
+ * until it has.  The request stays in force as long as `holdfast recover` runs.  Prints an error
+ * and returns false if the node keeps its files open. */
 static bool pause_node(const char *path)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -194,18 +195,20 @@ static bool pause_node(const char *path)
     return err == OK || print_failure("%s", message);
 }
 
-/* If a node runs in `path`, pauses it and checks that its cluster is lost.  Prints an error and
- * returns false if the pause or the check fails. */
+/* If a node runs in `path`, makes it close its files, and checks that its cluster has no leader and
+ * cannot elect one.  Prints an error and returns false if either step fails. */
 static bool take_from_lost_cluster(const char *path, const struct options *options)
 {
     char message[STORAGE_MESSAGE_MAX];
     struct directory_scan scan;
+    /* A node may be running even though the scan has failed, so call pause_node.  The same call is
+     * harmless if no node runs: it then returns at once. */
     if (directory_scan(path, &scan, message) != OK || !scan.running)
         return pause_node(path);
     struct old_members *members = old_members_list(path, options->http_addr);
-    /* Pause first, and only then ask the other members whether they have a leader.  The node pauses
-     * only after several election timeouts without a leader.  By then, a leader that has lost its
-     * majority has stepped down. */
+    /* The order matters: pause_node also acts as a delay.  It blocks until our node has had no
+     * leader for several election timeouts, or fails if that takes too long.  After that delay, a
+     * leader without a majority has stepped down, so the other members no longer report it. */
     bool is_lost = members != NULL && pause_node(path) && old_members_are_lost(members);
     old_members_free(members);
     return is_lost;

@@ -1,5 +1,6 @@
-/* restore.c - `holdfast restore` turns a backup, or one moment of a folder of backups, into the
- * data directory for one node of a new cluster.
+/* restore.c - `holdfast restore` creates the data directory for one node of a new cluster.  The
+ * data comes from a backup file, or from a folder of backups, in which the operator can choose a
+ * point in time.
  *
  * The operator runs the command separately for each node, so the nodes cannot negotiate a cluster
  * id.  Instead, each run computes the id from the members' addresses, a checksum of the data, and
@@ -75,8 +76,9 @@ static uint64_t checksum_of(uint64_t seed, uint64_t a, uint64_t b, uint64_t c)
     return checksum(seed, slice_of(bytes, sizeof bytes));
 }
 
-/* Fills in the restored cluster's identity, and `revision` and `latest` in restore->point.  `sm`
- * holds the backup's state, after any log entries have been replayed. */
+/* Fills in the restored cluster's identity.  Also sets `revision` and `latest` in restore->point,
+ * because the new cluster id depends on them.  `sm` holds the backup's state, after any log entries
+ * have been replayed. */
 static void choose_identity(struct restore *restore, const struct statemachine *sm)
 {
     const struct backup_source *source = restore->source;
@@ -87,11 +89,11 @@ static void choose_identity(struct restore *restore, const struct statemachine *
     identity->lineage = lineage_next((struct lineage){ .origin = source->file.origin },
                                      point->latest.time_ms, clock_wall_ms());
     /* `data_hash` goes into the new cluster's id, so that restores of different data get different
-     * ids.  For a single backup file, the file's checksum identifies the data.  A restore from a
-     * folder may also replay log entries, so add the applied index and the digest of the resulting
-     * state.  Add the folder's newest revision too, because the new cluster's first revision is
-     * computed from it. */
+     * ids.  For a single backup file, the file's checksum identifies the data. */
     uint64_t data_hash = source->file.info.checksum;
+    /* A restore from a folder of backups may also replay log entries, so hash the replayed state's
+     * applied index and digest.  Hash the folder's latest revision too, because it determines the
+     * revision at which the new cluster starts. */
     if (source->folder != NULL)
         data_hash = checksum_of(data_hash, statemachine_applied(sm), statemachine_digest(sm),
                                 point->latest.revision);
@@ -122,9 +124,9 @@ static enum err replay_entries(void *arg, struct state_store *state, struct raft
     return OK;
 }
 
-/* Returns true if both the disk and LMDB's map have room for the node's reserves: free space beyond
- * its data.  Otherwise prints an error.  LMDB needs new pages even for a delete, so a node without
- * reserves would start, but could never free any space. */
+/* Returns true if both the disk and LMDB's map have the free space that a node must keep in
+ * reserve.  Otherwise prints an error.  LMDB needs new pages even for a delete, so without that
+ * free space the node could never delete data to make room. */
 static bool has_reserves(const struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
@@ -164,11 +166,13 @@ static int compare_ttls(const void *one, const void *other)
     return (a->ttl_ms < b->ttl_ms) - (a->ttl_ms > b->ttl_ms);
 }
 
-/* Chooses a time to live for each lease that a key had at the revision being restored, and that has
- * ended since.  Call this before statemachine_restore, which brings those leases back.
+/* Rolling the state back to `restore->point` revives leases that have ended since, and whose time
+ * to live is no longer known.  This function chooses a time to live for each.  Call it before the
+ * rollback (statemachine_restore).
  *
- * An ended lease's time to live is no longer known.  So each of its keys suggests one: that of the
- * key's current lease, or a default.  The longest suggestion wins, so that no key expires early. */
+ * A key of such a lease may have been put again since, with a new lease.  The new lease's time to
+ * live then serves as an estimate.  A key that is now deleted or has no lease gives a default
+ * instead.  The longest estimate among a lease's keys wins, so that no key expires early. */
 static enum err choose_ttls(struct restore *restore)
 {
     struct restore_point *point = &restore->point;
@@ -196,7 +200,8 @@ static enum err edit_state(void *arg, struct state_store *state)
 {
     struct restore *restore = arg;
     /* `replay_sm` has applied the backup's log entries, if there were any.  Freeing it is safe now:
-     * data_directory_restore has closed its store, so no write to disk still reads its buffers. */
+     * data_directory_restore has closed the store that `replay_sm` wrote to, so no background flush
+     * still reads `replay_sm`'s write buffers. */
     statemachine_free(restore->replay_sm);
     restore->replay_sm = NULL;
     enum err err = statemachine_new(state, &restore->rollback_sm);
@@ -358,8 +363,9 @@ static int open_backup(const char *path, struct restore *restore)
                                                                                : EXIT_STATUS_USAGE;
 }
 
-/* If `path` is the unused result of an earlier restore, deletes it if `again` is set, and otherwise
- * refuses it.  Any other directory is left to data_directory_announce_restore. */
+/* Checks whether `path` is left from an earlier restore, and was never used by a node.  Such a
+ * directory is deleted if `again` is set, and refused with a usage error if not.  For any other
+ * directory, does nothing and returns EXIT_STATUS_OK. */
 static int clear_earlier_restore(const char *path, bool again)
 {
     char message[STORAGE_MESSAGE_MAX];

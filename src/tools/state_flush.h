@@ -1,9 +1,9 @@
-/* state_flush.h - writes a state machine's buffered changes to its store, for commands that change
- * a state without running a node.
+/* state_flush.h - writes a state machine's buffered changes to its store, for commands that edit
+ * the stored data without running a node.
  *
- * On a full disk the store would wait for space forever, so these functions return ERR_NO_SPACE
- * instead.  The unfinished flush then still points into the state machine's memory.  So close the
- * store before freeing the state machine. */
+ * On a full disk, these functions return ERR_NO_SPACE instead of waiting for space forever.  After
+ * that error, close the store before freeing the state machine, because the store's unfinished
+ * write still uses the state machine's memory. */
 #ifndef TOOLS_STATE_FLUSH_H
 #define TOOLS_STATE_FLUSH_H
 

@@ -1,5 +1,5 @@
-/* error_codes.c - the table of the numbers by which nodes send errors to each other.  Nodes of
- * different releases must agree on them, so a number is never changed or reused. */
+/* error_codes.c - the table of the numbers that stand for errors in messages between nodes.  Nodes
+ * of different releases must agree on them, so a number is never changed or reused. */
 #include "error_codes.h"
 
 #include <stddef.h>

@@ -1,7 +1,7 @@
-/* kv_page.c - encodes and decodes items (keys with their values) and changes of keys.
+/* kv_page.c - encodes and decodes items (a key with its value) and changes (a put or a delete).
  *
- * A change is encoded as an item, with version 0 if it is a delete.  A flag says whether a second
- * item follows, for the version of the key that the change replaced. */
+ * A change is encoded as an item, whose `version` field is 0 for a delete.  If the item's flags
+ * include FLAG_PREVIOUS_FOLLOWS, the next item is the same key as it was before the change. */
 #include "cursor.h"
 
 #include <holdfast/blob.h>

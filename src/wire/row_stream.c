@@ -4,9 +4,13 @@
  * buffer at most one block.  The layout, with sizes in bytes:
  *
  *       header    "HOLDFAST", version (8), disk space needed (8), checksum (8)
- *       block     size of the body (4), table (4), body: rows, checksum (8)
+ *       block     size of the body (4), table number (4), body, checksum (8)
+ *       body      a sequence of rows
  *       row       size of the key (2), size of the value (4), key, value
- *       trailer   a block of table 255, with the body: number of rows (8), digest (8), zeros */
+ *
+ * The trailer is a block with the table number 255.  Its body holds the number of rows (8) and the
+ * state's digest (8), a hash of its contents.  Zeros then pad the body, so that the stream's size
+ * is a multiple of ROW_STREAM_ALIGNMENT. */
 #include <holdfast/row_stream.h>
 
 #include <holdfast/blob.h>
@@ -261,8 +265,8 @@ static uint64_t piece_size(const struct row_stream *stream, struct slice start)
     return BLOCK_HEADER_SIZE + body_size + CHECKSUM_SIZE;
 }
 
-/* Compares the first bytes of the stream with ROW_STREAM_MAGIC.  This comes before any checksum, so
- * that the error for an unrelated file says that it is not a backup. */
+/* Compares the first bytes of the stream with ROW_STREAM_MAGIC.  This check runs before any
+ * checksum is verified, so that an unrelated file is reported as not being a backup. */
 static enum err check_magic(struct row_decoder *decoder, struct slice bytes)
 {
     uint64_t at = decoder->stream.offset + decoder->stream.size;

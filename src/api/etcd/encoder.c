@@ -1,9 +1,9 @@
 /* encoder.c - writes responses piece by piece, as protobuf or as JSON.
  *
- * KeyValue and Event messages make up most of the bytes that a node sends, so for speed this file
- * encodes their protobuf by hand.  It does the same for the leading fields of a WatchResponse,
- * because they must be encoded separately for every watcher.  protobuf-c encodes all other
- * messages, and message_json.c writes the JSON.
+ * For speed, this file encodes the protobuf of two things by hand:
+ *   - KeyValue and Event messages, which make up most of the bytes that a node sends;
+ *   - a WatchResponse's `header`, `watch_id` and `fragment`, which are encoded for every watcher.
+ * protobuf-c encodes all other messages, and message_json.c writes the JSON.
  *
  * In protobuf, a field is a tag (its number and wire type) followed by a varint, which is either
  * the value or the length of the bytes that follow.  Fields that are zero or empty are left out.

@@ -18,8 +18,8 @@ struct rpc_error error_of(enum err err, const char *message)
         [OK] = ETCD_OK,
         [ERR_UNAUTHENTICATED] = ETCD_ERROR(UNAUTHENTICATED, "invalid auth token"),
         [ERR_FORBIDDEN] = ETCD_ERROR(PERMISSION_DENIED, "permission denied"),
-        /* Only one kind of etcd request can fail a condition: a put with `ignore_value` or
-         * `ignore_lease`, which requires that the key exists. */
+        /* Only one kind of etcd request can end in ERR_CONDITION_FAILED: a put with `ignore_value`
+         * or `ignore_lease`, which requires that the key exists. */
         [ERR_CONDITION_FAILED] = ETCD_ERROR(INVALID_ARGUMENT, "key not found"),
         [ERR_OUT_OF_RANGE] =
             ETCD_ERROR(OUT_OF_RANGE, "mvcc: required revision is a future revision"),

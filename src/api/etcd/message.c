@@ -1,4 +1,5 @@
-/* message.c - decodes protobuf requests, and translates their key ranges.
+/* message.c - decodes protobuf requests, and turns their `key` and `range_end` into a struct
+ * key_range.
  *
  * protobuf-c is not safe for hostile input: it recurses and allocates without a limit, and accepts
  * any number for an enum.  So this file first walks over the bytes to check them, and passes only
@@ -12,8 +13,9 @@
 
 enum { VARINT = 0, FIXED64 = 1, DELIMITED = 2, FIXED32 = 5 }; /* These are protobuf's wire types. */
 
-/* An unknown field counts as this many fields toward MESSAGE_FIELDS_MAX, so a message may have
- * about 32 unknown fields. */
+/* protobuf-c needs much memory to store an unknown field.  So one unknown field counts as
+ * UNKNOWN_COST fields toward MESSAGE_FIELDS_MAX.  A message can thus have about 32 unknown
+ * fields. */
 enum { UNKNOWN_COST = MESSAGE_FIELDS_MAX / 32 };
 
 void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type)
@@ -126,8 +128,9 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
             *fields_left -= UNKNOWN_COST;
             continue;
         }
-        /* Refuse a second occurrence of a field that is not repeated.  protobuf-c would merge the
-         * occurrences in quadratic time, and no real client sends them. */
+        /* Refuse a second occurrence of a field, unless the field is declared `repeated`.
+         * protobuf-c would merge the occurrences in quadratic time, and no real client sends
+         * them. */
         uint64_t bit = UINT64_C(1) << (field - type->fields);
         if ((seen & bit) != 0 && field->label != PROTOBUF_C_LABEL_REPEATED)
             return false;

@@ -35,11 +35,12 @@
 #define ELECTION "v3electionpb.Election/"
 
 /* The columns are the gRPC method, its path in the JSON gateway ("" if it has none), the request's
- * message type, the handler, the latency class, and the required authorization (enum route_needs).
+ * message type, the handler, the class for latency metrics, and the required authorization (enum
+ * route_needs).
  *
- * With KEYS in the last column, the handler starts before the client has been checked.  The node
- * checks the client's identity and permissions when the handler submits its first operation, and
- * only for the keys in that operation.  So use KEYS only if the first operation names every key
+ * With KEYS in the last column, the handler starts before the client has been checked.  The
+ * client's identity and permissions are checked when the handler submits its first read or write,
+ * and only for the keys named there.  So use KEYS only if that first read or write names every key
  * that the method touches. */
 static const struct method methods[] = {
     METHOD(KV "Range", "/kv/range", range_request, range, READ, KEYS),

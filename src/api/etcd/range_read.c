@@ -1,9 +1,9 @@
 /* range_read.c - reads the keys of a RangeRequest from the node, page by page, all at one revision.
  * A first pass measures the size of the response, and a second pass fetches the items.
  *
- * The node lists keys only in key order, and a range may not fit into memory.  So any other order
- * is produced in batches: each scan of the whole range keeps just the items that come next in the
- * sort order (sorter.h).
+ * The node lists keys only in key order, and a range may not fit into memory.  So for any other
+ * order, a pass may scan the whole range several times.  The first scan keeps the first N items in
+ * sort order, the second scan keeps the next N, and so on (sorter.h).
  *
  * See range_read.h, and "Large responses" in docs/internals/ETCD_API.md. */
 #include "range_read.h"
@@ -206,8 +206,8 @@ static void read_page(struct call *call, enum detail detail, uint64_t wanted,
     submit(call, finish);
 }
 
-/* Moves the result of read_page into `out`, and advances the scan.  Returns false if the read
- * failed, which ends the call. */
+/* Moves the result of read_page into `out`, and advances the scan.  If the read failed, fails the
+ * call with that error and returns false. */
 static bool take_page(struct call *call, struct list_result *out)
 {
     struct range_read *range = call->rpc->read;
@@ -338,9 +338,9 @@ static void fetch_by_key(struct call *call)
 static void scan_for_batch(struct call *call);
 static void fetch_sorted(struct call *call);
 
-/* Starts to collect the next batch of a sorted response.  The batch holds up to `limit` items, and
- * continues the sort order after `range->last`, the item that was sent last.  Finding those items
- * takes a scan of the whole key range. */
+/* Starts to collect the next batch of a sorted response: up to `limit` items that follow
+ * `range->last` in the requested sort order.  That order differs from key order, so each batch
+ * needs a new scan from the range's first key. */
 static void begin_batch(struct call *call, uint64_t limit)
 {
     struct range_read *range = call->rpc->read;
@@ -367,9 +367,9 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* Computes `range->bytes`, the size of the response, when the client has asked for a sort order.
- * The items are sorted in batches of limited size.  This function runs when a batch is ready,
- * and starts the next batch if the sizes of more items are needed. */
+/* One step in computing `range->bytes`, the size of a sorted response.  The sorter's memory is
+ * bounded, so it sorts the items one batch at a time.  Counts the batch just sorted, if necessary.
+ * Then starts the next batch, or calls range->done if the size is now known. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;
@@ -410,8 +410,9 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
-/* Counts the sorter's items against the client's memory limit, and discards some if necessary.
- * Returns false if they still take too much memory, in which case the call must fail. */
+/* Counts the batch of items in range->sorter against the client's memory limit.  If they exceed it,
+ * shrinks the batch.  Returns false if the smaller batch still takes too much memory, in which case
+ * the call must fail. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (update_reservation(call, range))
@@ -423,9 +424,9 @@ static bool may_keep_batch(struct call *call, struct range_read *range)
     /* Until the response's size is known, nothing has been sent, so the call can simply fail. */
     if (!range->measured)
         return false;
-    /* The client is already receiving the response, so avoid failing now.  Even above the memory
-     * limit, let the call keep the minimum that it needs: RANGE_PAGE_BYTES of items in the
-     * sorter, and as much again for the items that are being sent. */
+    /* The memory limit is still exceeded, but the client is already receiving the response.  So
+     * continue if the call holds no more memory than it needs to make progress: RANGE_PAGE_BYTES
+     * for the sorter, and as much again for the items that are being sent. */
     return range->reserved_bytes <= 2 * (size_t)RANGE_PAGE_BYTES;
 }
 
@@ -537,10 +538,10 @@ static void check_revision(struct call *call)
 void range_allow_stale(struct call *call)
 {
     call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
-    /* An etcd client sees its own writes even in a serializable read, because an etcd member
-     * answers a write only after applying it.  But a Holdfast follower may answer a write before it
-     * has applied the write itself.  So make the read wait until this node has applied the latest
-     * write that this worker thread has answered. */
+    /* etcd's clients expect to see their own writes even in a serializable read.  But a Holdfast
+     * follower may acknowledge a write before applying it.  So make the read wait for the latest
+     * revision that this worker thread has acknowledged.  A connection stays on one worker, so that
+     * covers the connection's earlier writes. */
     if (call_node_status(call)->leader != 0)
         call->parameters.min_revision = call->worker->written_revision;
 }

@@ -35,9 +35,9 @@ struct range_read {
      * read. */
     const Etcd__RangeRequest *request;
     struct key_range keys;
-    /* The point in the history (kv.h) at which the whole range is read, even if that takes several
-     * reads.  The caller may leave it zero.  The first read then sets it to the request's revision,
-     * or to the latest revision if the request names none. */
+    /* The point in the store's history at which all pages of the range are read.  It may lie
+     * between two changes of one transaction.  If the caller leaves `view` zero, the first read
+     * sets it to the request's revision, or to the latest revision if the request names none. */
     struct kv_position view;
 
     /* ---- The results of measuring */
@@ -48,9 +48,9 @@ struct range_read {
     uint64_t n, bytes;
     /* True if the request's limit has cut off further items. */
     bool more;
-    /* The revision for the response's header.  Valid only if the caller has not chosen the
-     * revision to read at.  A caller that chooses one, by setting `range->view`, must fill in
-     * the header itself. */
+    /* The revision for the response's header.  It is set only if the first read chooses `view`, the
+     * point in history to read at.  A caller that supplies its own `view` must also choose the
+     * header's revision. */
     uint64_t revision;
 
     /* The current page, which holds the next `n_items` items of the response.  Read them with
@@ -65,8 +65,8 @@ struct range_read {
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
-    /* The buffer for the items that were last fetched from the node.  It stays empty if nothing has
-     * to be fetched, because a transaction has already read the requested key. */
+    /* The buffer for the items that were last fetched from the node.  It stays empty if the items
+     * were passed to range_measure_known, which does not copy them. */
     struct kv_page page;
     /* Holds the item that was sent last.  The next page continues after that item. */
     struct kv_page last;
@@ -74,8 +74,8 @@ struct range_read {
      * range. */
     struct blob *after;
     struct sorter sorter;
-    /* range_measure may add up the size of a sorted response in several batches.  `n_measured`
-     * is the number of items that it has added so far. */
+    /* The number of items whose sizes have been summed so far, for a sorted response.  The sorter's
+     * memory is bounded, so such a response may be measured in several batches. */
     uint64_t n_measured;
     size_t batch_at; /* The byte offset in sorter.items of the next sorted item to return. */
 };
@@ -100,8 +100,8 @@ void range_fetch(struct call *call, struct range_read *range, void (*done)(struc
 void range_page_sent(struct call *call, struct range_read *range);
 /* Frees the current page without sending it, to save memory.  range_fetch can read it again. */
 void range_drop_page(struct call *call, struct range_read *range);
-/* Frees the range's buffers.  Their size still counts against the client's memory limit, until
- * rpc_release or the end of the call.  May be called on any thread. */
+/* Frees the range's buffers, but does not release the bytes reserved for them with rpc_reserve.
+ * rpc_release or the end of the call does that.  May be called on any thread. */
 void range_clear(struct range_read *range);
 
 #endif

@@ -107,8 +107,8 @@ struct range_read *response_add_range(struct call *call, struct response_part *p
 
 /* ---- Encoding a piece */
 
-/* Returns true if this part of the response needs no more items from the node: each item has been
- * sent already, or is in the page of results that is in memory. */
+/* Returns true if this part of the response needs no more reads from the store: each item has been
+ * sent already, or is among the `n_items` items that are in memory. */
 static bool is_in_memory(const struct response_part *part)
 {
     return part->range == NULL || part->range->n_sent + part->range->n_items == part->range->n;
@@ -161,9 +161,9 @@ static void encode_piece(struct encoder *encoder, const void *arg)
     }
 }
 
-/* Call after each write to the stream.  Advances response->current to the first part of the
- * response that is not completely sent.  If a part is the result of a range read, frees the page
- * of key-value pairs that was just sent. */
+/* Call after each stream_write of the response.  That write has sent the nested messages (parts)
+ * from response->current on, stopping at the first key that was not in memory.  Frees the keys that
+ * were sent, and advances response->current to the first part that is unfinished. */
 static void piece_sent(struct call *call)
 {
     struct response *response = call->rpc->state;
@@ -277,11 +277,11 @@ static void on_measured(struct call *call)
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
     bool has_more = find_unmeasured(response);
-    /* Computing the range's encoded size has left its first page of keys in memory.  Keeping the
-     * page saves reading it again for sending, but a transaction may have thousands of ranges.
-     * Drop the page in either of two cases:
-     *   - The earlier ranges already keep more than RANGE_PAGE_BYTES.
-     *   - The client is over its memory limit, and more ranges have yet to be measured. */
+    /* range_measure has computed this range's encoded size, and has left the first page of keys in
+     * memory.  Keeping the page saves a second read, but a transaction may have thousands of
+     * ranges.  So drop the page in either of two cases:
+     *   - The earlier ranges already keep more than RANGE_PAGE_BYTES in memory.
+     *   - The client is over its memory limit, and further ranges will need memory too. */
     if (response->kept_bytes > RANGE_PAGE_BYTES || (has_more && range->is_over_memory_limit))
         range_drop_page(call, range);
     response->kept_bytes += range->reserved_bytes;

@@ -55,9 +55,9 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    /* event_free must run on the worker's thread.  That is safe although free_rpc can also run
-     * on the node's thread: it does so only for a call that ended during a request to the node,
-     * and then `rpc->timer` is NULL. */
+    /* event_free must run on the HTTP worker's thread.  free_rpc may instead run on the Raft node's
+     * thread, if the call was abandoned with call->op in flight.  But `rpc->timer` is NULL in that
+     * case, so event_free is not reached. */
     if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)
@@ -169,9 +169,9 @@ static void fail_with(struct call *call, const struct failure *failure)
     struct rpc_error error = error_of(err, failure->problem->message);
     if (err == ERR_UNAUTHENTICATED)
         error = rpc_identity_error(call);
-    /* If ERR_FORBIDDEN did not come from the node, the cross-origin check (cross_origin.c) has
-     * refused the request.  Keep that check's message, because it names the flag that would allow
-     * the request. */
+    /* An ERR_FORBIDDEN that did not come from call->op came from the cross-origin check
+     * (cross_origin.c).  Keep that check's message, because it names the command-line flag that
+     * would allow the request. */
     if (err == ERR_FORBIDDEN && call->op.err != ERR_FORBIDDEN)
         error.text = failure->problem->message;
     rpc_fail(call, error);
@@ -407,8 +407,8 @@ void rpc_begin(struct call *call, const struct method *method)
     call->dialect = &etcd;
 }
 
-/* Decodes the next JSON message.  --max-request-size limits the message's size in protobuf, and not
- * its longer JSON text, so that gRPC and JSON accept the same requests. */
+/* Decodes the next JSON message.  The limit --max-request-size applies to the size that the message
+ * would have as protobuf, so that gRPC and JSON accept the same requests. */
 static void *decode_json(struct call *call, struct arena *arena, struct problem *problem)
 {
     void *message =

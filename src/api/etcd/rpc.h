@@ -53,8 +53,8 @@ struct rpc {
     /* If not NULL, this hook is called when the call is freed, to release the memory that `state`
      * refers to.  The hook may run on any thread. */
     void (*clear_state)(void *state);
-    /* True if the call's write has changed keys.  If the call then fails, the client gets a
-     * timeout, which means "outcome unknown".  Another error would suggest that nothing was
+    /* True if the call's write has changed keys.  If the call then fails, the error is reported as
+     * a timeout, which means "outcome unknown".  Any other error would suggest that nothing was
      * written. */
     bool has_changed_keys;
     /* The timer with which rpc_defer schedules the callback `deferred`.  NULL if no callback is
@@ -68,9 +68,10 @@ struct rpc {
     /* The state of the latest read of a key range (range_read.c).  NULL before the first such
      * read. */
     struct range_read *read;
-    /* gRPC needs the size of a response in advance.  For a sorted key range, computing that size
-     * may take several scans of the keys (range_read.c).  This is the deadline for those scans,
-     * shared by all ranges of a transaction.  It is 0 until the first range is read. */
+    /* The deadline for computing the response's size, which gRPC needs in advance.  For a large
+     * sorted response, that can take many scans of the key range.  The call fails if a scan other
+     * than a range's first runs past this time.  All ranges of a transaction share the deadline.  0
+     * until the first range is read. */
     uint64_t measuring_deadline_ms;
     struct rpc_stream *stream; /* The state of a streaming call, or NULL before stream_open. */
 };
@@ -120,7 +121,7 @@ Etcd__Header rpc_header_in_term(const struct call *call, uint64_t revision, uint
  * the message, as it does in all of etcd's responses. */
 Etcd__Header **rpc_header_slot(void *response);
 /* Sends `response` and ends the call.  If the response has no header, it gets a header with the
- * revision of the call's write, or else the node's revision. */
+ * revision of the call's write, or with the node's revision if the call wrote nothing. */
 void rpc_reply(struct call *call, void *response);
 /* Sends a response and ends the call.  The callback `encode` writes the response, and `size` is its
  * size as protobuf.  Returns false if the node's output buffers are full.  Nothing has been
@@ -132,8 +133,8 @@ void rpc_reply_done(struct call *call);
 /* Records the call's status code and duration in the metrics.  Does nothing if they have already
  * been recorded for this call. */
 void rpc_count_end(struct call *call, enum grpc_code code);
-/* Ends the call with this error.  For a streaming call, this function only records the error.  The
- * error is sent, and the stream closed, in a later iteration of the event loop. */
+/* Fails the call with this error.  A unary call ends at once, so do not use `call` afterwards.  A
+ * streaming call sends the error and closes in a later iteration of the event loop. */
 void rpc_fail(struct call *call, struct rpc_error error);
 /* Returns the error that etcd sends to an unauthenticated client.  It depends on whether the
  * request had a client certificate, a token, or no credential at all. */

@@ -26,8 +26,8 @@ struct stream_events {
     bool is_unary;
 };
 
-/* Turns the call into a stream.  If the node is stopping, the call ends before this function
- * returns, and events->closed runs as usual. */
+/* Turns `call` into a stream.  If the node is stopping, this function also runs events->closed and
+ * ends `call` before it returns. */
 void stream_open(struct call *call, const struct stream_events *events);
 /* Closes the stream with the status OK, in a later iteration of the event loop. */
 void stream_finish(struct call *call);
@@ -37,9 +37,10 @@ void stream_wake(struct call *call);
  * for a handler that polls. */
 void stream_wake_after(struct call *call, unsigned ms);
 
-/* Returns the client's next message; the first call returns `rpc->request`.  The message is valid
- * until this function is called again.  Returns NULL if no message is available yet, or if the
- * stream must pause its input.  Try again in the next `ready` callback. */
+/* Returns the client's next message, starting with the one in `call->rpc->request`.  A message is
+ * valid until the next stream_receive.  Returns NULL if no message is available yet, or if input is
+ * paused, for example because the client has left too many responses unread.  Try again in the next
+ * `ready` callback. */
 void *stream_receive(struct call *call);
 /* Returns true if the client has finished sending, and stream_receive has returned all of its
  * messages. */
@@ -71,8 +72,8 @@ void stream_encode_close(struct encoder *encoder);
 struct call *stream_child(struct call *call, size_t ctx_size);
 /* Cancels the child's request to the node, if one is in flight, and frees the child. */
 void stream_end_child(struct call *call, struct call *child);
-/* Returns true if one of the stream's child calls has a watch in flight, and so counts against
- * the node's limit on the number of watches (BUDGET_WATCHES). */
+/* Returns true if one of the stream's child calls has a watch in flight.  Such a watch counts
+ * against the node's limit on the number of watches (BUDGET_WATCHES). */
 bool stream_has_watches(const struct call *call);
 
 #endif

@@ -1,7 +1,10 @@
-/* sorter.c - selects the items that sort first, in a buffer of bounded size.
+/* sorter.c - selects the first `limit` items in a sort order, using a bounded number of bytes.
  *
- * New items are appended unsorted.  When the buffer is full, it is sorted and its second half is
- * discarded.  From then on, an item that sorts after the last kept item is discarded at once. */
+ * New items are appended unsorted.  When the buffer is full, it is sorted and cut to `limit` items.
+ * After a cut, an item that sorts after the last kept item is discarded at once.
+ *
+ * A cut keeps fewer than `limit` items if they would fill more than about half of the buffer's
+ * bytes.  To get the missing items, the caller must scan its keys again (sorter.h). */
 #include "sorter.h"
 
 #include <holdfast/blob.h>

@@ -11,9 +11,9 @@
  *
  * A write with `prev_kv` becomes a read followed by the write.
  *
- * The state machine executes a read itself only if it is for a single small key.  For any other
- * read, it just reports which version of the store the read must see.  range_read.c reads the keys
- * from that version while the response is being sent. */
+ * The state machine itself reads only the current values of single keys, up to INLINE_BYTES_MAX
+ * per transaction.  For any other read, it just reports the point in the store's history that the
+ * read must see.  range_read.c reads the keys at that point while the response is being sent. */
 #include "txn_compiler.h"
 
 #include "message.h"
@@ -150,11 +150,10 @@ static bool covers(const struct write *write, struct slice key)
                                            : slice_equal(write->op->key, key);
 }
 
-/* Compares the key ranges of two writes.  Returns true if the range of `write` extends to a higher
- * key than the range of `earlier`, or if `earlier` is NULL.  If both ranges end at the same key,
- * the result is unspecified.
+/* Returns true if the key range of `write` ends at a higher key than that of `earlier`, or if
+ * `earlier` is NULL.  For equal ends, either result is possible.
  *
- * The range of `write` must not begin at a lower key than the range of `earlier`. */
+ * `earlier` must come first in key order: its range begins at or before that of `write`. */
 static bool ends_later(const struct write *write, const struct write *earlier)
 {
     const struct kv_op *op = write->op;
@@ -167,8 +166,8 @@ static bool ends_later(const struct write *write, const struct write *earlier)
     return is_unbounded || !covers(earlier, op->end);
 }
 
-/* Returns true if a key is put by one RequestOp of a transaction, and put or deleted by another.
- * Sorts `writes` by their first keys. */
+/* Returns true if a key is put by one request (etcd's RequestOp) of a transaction, and put or
+ * deleted by another.  Sorts `writes` by key, using the lower bound for a range of keys. */
 static bool writes_twice(struct write *writes, size_t n)
 {
     /* Each write covers one key or a range of keys.  Of the writes visited so far, `furthest` is
@@ -313,8 +312,8 @@ static const struct kv_result *next_result(struct cursor *at)
     return result;
 }
 
-/* Adds `message` to the response, in the field `field` of the ResponseOp `parent`.  If `parent` is
- * NULL, `message` becomes the outermost message instead. */
+/* Adds `message` to the response, as the field named `field` of the enclosing message `parent`.  If
+ * `parent` is NULL, `message` becomes the outermost message instead. */
 static struct response_part *add_message(struct cursor *at, struct response_part *parent,
                                          const char *field, void *message)
 {
@@ -324,10 +323,10 @@ static struct response_part *add_message(struct cursor *at, struct response_part
     return response_add(at->call, parent, field, message);
 }
 
-/* Consumes the result of one read operation from `at`.  Adds the key-value pairs in that result to
- * the response, as the field `field` of `part`.
+/* Takes the transaction's next result, which is that of a read, and advances the cursor `at`.  Adds
+ * the key-value pairs in that result to the response, as the field `field` of `part`.
  *
- * `request` gives the filters, order and limit.  Pass NULL to add all pairs, as for `prev_kv`. */
+ * `request` gives the filters, order and limit.  Pass NULL to add all pairs. */
 static void add_read(struct cursor *at, struct response_part *part, const char *field,
                      const Etcd__RangeRequest *request)
 {

@@ -253,15 +253,17 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_close(out, '}');
     }
     json_close(out, ']');
-    /* After `holdfast restore` or `holdfast recover`, a member's address may be in use by a second
-     * cluster.  That cluster is "newer" if it was restored or recovered from our data. */
+    /* A node of another cluster (`cluster->other`) may answer at the address of one of our members,
+     * because `holdfast restore` and `holdfast recover` create a new cluster that may reuse old
+     * addresses.  `is_newer` means that we are the old cluster, and the other one was created from
+     * our data. */
     if (cluster->other.raft_addr[0] != '\0')
         json_text(out, cluster->other.is_newer ? "newer_cluster_at" : "other_cluster_at",
                   cluster->other.raft_addr);
 }
 
-/* If most members lose their disks, they may restart as a new, empty cluster.  Lists the
- * "survivors": the nodes that did not lose their disks, and still have the old cluster's data. */
+/* Lists the "survivors" that this node knows of.  A survivor is a member that still has its data
+ * after most other members have lost their disks and restarted as a new, empty cluster. */
 static void write_survivors(struct json *out, const struct node_cluster *cluster)
 {
     if (cluster->n_survivors == 0)
@@ -474,8 +476,8 @@ static void status_done(struct call *call)
  * the whole state.  Other clients could use the hash to test guesses about keys that they may not
  * read.
  *
- * So the OP_STATUS request asks for that permission.  If the client lacks it, the node fails the
- * request but still fills in the status, and status_done sends everything except the digest. */
+ * So if the client has a token or certificate, the node is asked to check that permission.  The
+ * request does not fail if the permission is missing: status_done just leaves out the digest. */
 void info_status(struct call *call)
 {
     if (call->op.credential.kind == CREDENTIAL_TOKEN ||

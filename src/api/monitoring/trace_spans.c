@@ -26,8 +26,8 @@ void spans_begin(struct call *call)
                  &call->trace, call->trace_parent);
 }
 
-/* Adds a child span for each stage of a write.  `took_us` is the duration of the whole write.  The
- * tracer expects each time as microseconds before now. */
+/* Adds a child span for each stage of a write.  `took_us` is the duration of the whole write, which
+ * has just ended.  The tracer expects a span's start and end as microseconds before now. */
 static void add_stages(struct tracer *tracer, const struct trace_context *of,
                        const struct write_timing *timing, uint64_t took_us)
 {
@@ -37,7 +37,8 @@ static void add_stages(struct tracer *tracer, const struct trace_context *of,
     uint64_t since_proposal_us = took_us - timing->queue_us;
     uint64_t since_commit_us = took_us - until_commit_us;
     /* A majority of followers is enough to commit an entry, so the request can finish before the
-     * leader's own log write does.  In that case, end the "log" span now. */
+     * leader's own log write does.  In that case, end the "log" span now, that is, 0 microseconds
+     * ago. */
     bool is_logged = timing->log_us > 0 && timing->log_us < since_proposal_us;
     uint64_t since_logged_us = is_logged ? since_proposal_us - timing->log_us : 0;
     tracer_add_child(tracer, of, "queue", took_us, since_proposal_us);

@@ -28,9 +28,9 @@
 
 /* ---- The response */
 
-/* Writes the result of a list.  A list with a delimiter groups keys into folders such as "a/b/",
- * and returns each folder as an item with revision 0.  The folders go into "prefixes", and the real
- * keys into "kvs". */
+/* Writes the result of a list operation.  With a delimiter, the result also has common prefixes
+ * such as "a/b/", which are the items with revision 0.  These go into "prefixes", and the real keys
+ * into "kvs". */
 static void write_listed(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;

@@ -19,9 +19,9 @@ struct cJSON;
  * it decodes base64 in place. */
 bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem);
 
-/* A faster batch_read that needs no cJSON tree.  It handles only sets, gets and deletes without
- * escapes, conditions or base64.  Returns false for any other body, valid or not, and the caller
- * then uses batch_read.  Keys and values point into `body`. */
+/* A faster batch_read that needs no cJSON tree.  It accepts only the operations "set", "get" and
+ * "delete", in a body that has no JSON escapes, conditions or base64.  Returns false for any other
+ * body, valid or not, and the caller then uses batch_read.  Keys and values point into `body`. */
 bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n);
 
 /* Parses one operation of a batch or, if `of_txn` is set, of a transaction.  Conditions such as

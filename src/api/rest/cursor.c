@@ -1,6 +1,6 @@
-/* cursor.c - encodes and decodes the cursor of a list (cursor.h has the format).  The cursor's
- * checksum detects damage but is not secret.  A client can forge a cursor, so treat its content as
- * untrusted input. */
+/* cursor.c - encodes and decodes the pagination cursor of a list request (cursor.h has the format).
+ * The cursor's checksum detects damage, but uses no secret key.  A client can forge a cursor, so
+ * treat its content as untrusted input. */
 #include "cursor.h"
 
 #include <holdfast/base64.h>

@@ -2,7 +2,7 @@
  *
  * The response is either JSON or the raw value, and its ETag is the key's revision.  If the key has
  * a lease, the JSON includes the lease's remaining time to live.  Only the leader knows that time,
- * so the handler asks for it in a second request. */
+ * so after reading the key, the handler asks the leader. */
 #include "kv_response.h"
 
 #include "../call.h"

@@ -13,9 +13,10 @@ struct kv_item;
  * NULL, also writes the time to live of the key's lease. */
 void kv_write_item(struct json *out, const struct kv_item *item, bool with_value,
                    const struct key_lease *lease);
-/* Writes the keys of the encoded `items` as JSON arrays.  Keys that are valid text go into the
- * array `name`, and any others, in base64, into `name_b64`.  With `only_prefixes`, writes only the
- * common prefixes that a list with ?delimiter= has produced. */
+/* Writes the keys of `items` as JSON arrays.  `items` is a list result in the format of
+ * kv_items_next.  The parameter `name` names the array of keys that are valid text, and `name_b64`
+ * names the array of all other keys, in base64.  With `only_prefixes`, writes only the common
+ * prefixes that a list with ?delimiter= has produced. */
 void kv_write_keys(struct json *out, const char *name, const char *name_b64, struct slice items,
                    bool only_prefixes);
 /* Answers a GET with the key and value in call->op.get.item.  If the key has a lease, this function

@@ -30,8 +30,8 @@
 
 /* ---- Showing and revoking one lease */
 
-/* Parses the lease id from the path /leases/{lease}, which must end with `suffix`.  If the path is
- * invalid, sends the error response and returns false. */
+/* Parses the lease id from a path of the form /leases/{lease}<suffix>, where `suffix` is "" or, for
+ * example, "/keepalive".  If the path is invalid, sends the error response and returns false. */
 static bool read_id(struct call *call, const char *suffix, uint64_t *id)
 {
     struct slice rest = call_path_rest(call);
@@ -84,8 +84,8 @@ static void reply_lease(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Continues the request after the leader has returned the lease's remaining time.  The next step is
- * to read a page of the lease's keys. */
+/* The second step of a GET of one lease.  Saves the lease's remaining time, which the leader has
+ * just returned, and reads a page of the lease's keys. */
 static void read_keys(struct call *call)
 {
     struct lease_query *query = call->ctx;
@@ -151,10 +151,10 @@ static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_m
 static void on_renewed(struct call *call)
 {
     const struct keepalive_op *keepalive = &call->op.keepalive;
-    /* If `replayed` is set, the client has retried POST /leases.  Its first attempt created the
-     * lease, and the retry only renews it.  If that renewal fails, the outcome "not applied" would
-     * wrongly tell the client that no lease was created.  So report the outcome as unknown, unless
-     * ERR_NO_LEASE shows that the lease is gone. */
+    /* A retried POST /leases (`replayed`) also ends here: its first attempt created the lease, and
+     * the retry renews it (see on_granted).  If the renewal fails, the error response must not say
+     * "not applied", because the client would conclude that no lease was created.  So make an error
+     * say "outcome unknown", unless ERR_NO_LEASE shows that the lease is gone. */
     if (call->replayed && call->op.err != ERR_NO_LEASE)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))

@@ -8,12 +8,14 @@
  * With ?limit=N, the N oldest entries hold the lock, which makes it a semaphore.  N is not stored,
  * so a client must also pass ?limit=N to GET /locks/{lock}.
  *
- * Requests with the same Idempotency-Key share one lease and one entry, so a retry keeps the
- * client's place in the queue.  Revoking the lease would delete the entry, on which another of
- * these requests may rely.  So a request that fails never revokes a shared lease that has an entry.
+ * Requests with the same Idempotency-Key share one lease and one entry, so that a retry keeps the
+ * client's place in the queue.  After an error, the node usually revokes the request's lease, which
+ * deletes the entry.  But it spares a shared lease that has an entry, because a retry may need
+ * both.
  *
- * To stop waiting, a client repeats its request with the same Idempotency-Key, but without ?wait=.
- * The client then gets the lock if its turn has come, and otherwise its entry is removed. */
+ * To give up its place, a client repeats its request with the same Idempotency-Key, but without
+ * ?wait=.  The client then gets the lock if its turn has come, and otherwise its entry is
+ * removed. */
 #include "locks.h"
 
 #include "../call.h"
@@ -56,7 +58,8 @@ struct lock_request {
     struct slice value;
     size_t n_read, n_oldest, oldest_max;
     /* The `n_oldest` oldest entries of the lock's queue, oldest first.  The first `waiter.limit`
-     * entries hold the lock, and the others wait. */
+     * entries hold the lock, and the others wait.  That limit is 1 unless the lock is a
+     * semaphore. */
     struct candidate {
         uint64_t position; /* The create revision of the entry's key, which orders the queue. */
         uint64_t lease;
@@ -136,17 +139,16 @@ static void read_holder(struct call *call)
  * has stored, so that the error can name the holder. */
 static void refuse(struct call *call)
 {
-    /* If one of the following reads were denied, the hook `on_denied` would try to clean up this
-     * client's place in the lock's queue.  The client has already left the queue, so remove the
-     * hook. */
+    /* The client has already left the lock's queue.  So clear `on_denied`, which would try to
+     * remove the client again if the read of the queue below is denied. */
     call->on_denied = NULL;
     ((struct lock_request *)call->ctx)->n_oldest = 0;
     lock_queue_scan(call, keep_oldest, read_holder);
 }
 
-/* Ends the waiter's lease in the background, and returns true.  If the request has an idempotency
- * key, does nothing and returns false, because a retry of the request may be using the same
- * lease. */
+/* Ends the lease that was created for this lock request, in the background, and returns true.  But
+ * all requests with the same idempotency key share one lease, which a retry may be using.  So if
+ * the request has such a key, does nothing and returns false. */
 static bool end_unshared_lease(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -179,8 +181,8 @@ static void await_retry(struct call *call);
 static void dequeue_unless_retried(struct call *call)
 {
     if (call->op.cancelled) {
-        /* The server has cancelled await_retry's watch early, for example to free resources for
-         * other clients.  Our client may still reconnect, so keep its key and restart the watch. */
+        /* The wait for the retry was cut short, for example because this node is short of resources
+         * (evict_calls.c).  The client may still retry, so keep its key and wait again. */
         await_retry(call);
         return;
     }
@@ -263,12 +265,15 @@ static void grant_lease(struct call *call)
     call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
 
-/* Implements a try-lock (a request with neither ?wait= nor an Idempotency-Key), once the lock's
- * queue has been read.  If the lock is taken, refuses the request without writing to the Raft
- * log.  Otherwise creates a lease, as the first step of taking the lock. */
+/* Runs after the lock's holders and waiters have been listed.  If the lock is free, creates a lease
+ * as the first step of taking the lock.  Not used for a request with ?wait=, which queues anyway,
+ * or with an Idempotency-Key, whose earlier attempt may be the holder. */
 static void grant_lease_if_free(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
+    /* The lock admits `limit` holders.  If the queue already has that many entries, other clients
+     * hold the lock, and read_holder fails the request with an error that names the holder.
+     * Nothing is written to the Raft log. */
     if (lock->n_oldest >= lock->waiter.limit)
         read_holder(call);
     else if (!call_op_failed(call))
@@ -276,14 +281,13 @@ static void grant_lease_if_free(struct call *call)
 }
 
 /* Called if access is denied at any step of taking the lock.  The attempt may already have created
- * a key or a lease.  The client might not be allowed to remove them, so the node does that itself.
- *
- * Write access to the lock's prefix is all that a client needs to take the lock.  So a 403 response
- * names that permission as the missing one, no matter which step was denied. */
+ * a key or a lease.  The client may not be permitted to remove them, so the server does. */
 static void on_denied(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
     char needed[AUTH_WHY_MAX + 1];
+    /* Whichever step was denied, the 403's message says that write access to the lock's prefix is
+     * needed.  That one permission is enough for all steps. */
     auth_describe_prefix(ACCESS_WRITE, waiter->prefix, needed);
     if (call->op.err == ERR_FORBIDDEN)
         op_set_why(&call->op, needed);
@@ -368,10 +372,10 @@ static void reply_state(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Reads the stored value of each client in the lock's queue (`lock->oldest`), and then sends the
- * response.  The values are read one at a time, with this function as the callback of each read.  A
- * single list request with values would be simpler, but would also read unrelated data under the
- * lock's prefix. */
+/* Reads the value of each queue entry in `lock->oldest`, and then sends the response.  The values
+ * are read one at a time, with this function as the callback of each read.  A single list request
+ * with values would be simpler, but would also read the values of other keys that happen to start
+ * with the lock's prefix. */
 static void read_values(struct call *call)
 {
     struct lock_request *lock = call->ctx;
@@ -423,8 +427,8 @@ static void reply_released(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Releases a lock by deleting the client's key from the lock's queue.  Runs after call->op has
- * tried to read that key.
+/* Releases a lock by deleting the client's key from the lock's queue.  This is the callback of a
+ * read of that key, whose result is in call->op.
  *
  * If the key is missing, but the request carries an Idempotency-Key, an earlier attempt may have
  * released the lock already.  The delete is then submitted anyway, so that the client gets the

@@ -51,18 +51,17 @@ static void close_prefixes_longer_than(struct prefix_tally *tally, size_t size)
     }
 }
 
-/* Returns the running total of keys and bytes as it was just before the first key with a given
- * prefix.  The prefix is the first `size` bytes of the previous key, `tally->last`.
+/* Returns the running totals of keys and bytes as they were just before a prefix's first key.  The
+ * prefix is the first `size` bytes of `tally->last`, the key counted most recently.
  *
- * `tally->stack` holds the prefixes of that key at which the keys so far have branched: "/a/b/1"
- * and "/a/b/2" branch at "/a/b/".  The result is meaningful only for a prefix that is not on the
- * stack. */
+ * The result is valid only for a new prefix, which is not yet on `tally->stack`. */
 static struct tally_sum total_before_prefix(const struct prefix_tally *tally, size_t size)
 {
+    /* In the simple case, `tally->last` is the first key with this prefix. */
     struct tally_sum before = tally->before_last;
-    /* Suppose that the prefix is "/a/", and that "/a/b/" is on the stack.  The keys have not
-     * branched at "/a/", so every key under "/a/" so far is also under "/a/b/".  Both prefixes
-     * thus have the same first key, so reuse the total that was saved for "/a/b/". */
+    /* But if longer prefixes are on the stack, earlier keys have this prefix too.  For example,
+     * "/a/" is first needed when "/a/c" follows "/a/b/1" and "/a/b/2".  Its first key is that of
+     * "/a/b/", so use the totals that were saved for "/a/b/". */
     for (size_t i = tally->depth; i > 0 && tally->stack[i - 1].size > size; i--)
         before = tally->stack[i - 1].before;
     return before;

@@ -75,9 +75,9 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->reverted_to);
-    /* We know only the time of the revision that this attempt chose as its target.  A retried
-     * request gets the stored result of its first attempt, whose target may have been different.
-     * In that case, omit the time. */
+    /* Send `time_ms` only if it is the time of the revision that was really restored.  A retry gets
+     * the stored result of the original request.  But a target such as "an hour ago" may by now
+     * mean a different revision (`reverting->op.as_of`), and `time_ms` belongs to that one. */
     bool is_time_known = result->reverted_to == reverting->op.as_of;
     if (is_time_known)
         reply_write_time(&out, "time", reverting->time_ms);
@@ -99,9 +99,9 @@ static void on_revision_examined(struct call *call)
 
 /* Sends the error for a revert that names a compacted or a future revision.
  *
- * The error should tell the client which revisions are available, but a failed write does not
- * report that.  A failed read does.  So this function tries to read at the same revision, which
- * fails too, and sends the read's error. */
+ * The error should tell the client which revisions are available, but the node reports those only
+ * for a failed read, and a revert is a write.  So this function tries to read at the same revision,
+ * which fails too, and sends the read's error. */
 static void fail_revision(struct call *call)
 {
     const struct reverting *reverting = call->ctx;

@@ -49,8 +49,9 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_COUNT] = { "count", JSON_ANY },
 };
 
-/* A transaction's condition is a JSON object such as {"key":"a","version":3}.  For each field like
- * "version", this table gives the property of the key to compare, and the field's JSON type. */
+/* A transaction's condition is a JSON object such as {"key":"a","version":3}.  Here "version" is
+ * the aspect of the key that is compared.  This table maps each JSON member that names an aspect to
+ * that aspect, and to the JSON type of the member's value. */
 static const struct {
     enum kv_aspect aspect;
     enum json_type type;
@@ -111,9 +112,9 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     return true;
 }
 
-/* Adds the comparisons for one member such as "revision".  A bare value, as in "revision":5, tests
- * for equality.  An object, as in "revision":{"gte":5,"lt":9}, gives one comparison for each
- * relation. */
+/* Adds the comparisons for one JSON member of a condition, such as "revision".  A bare value, as in
+ * "revision":5, tests for equality.  An object, as in "revision":{"gte":5,"lt":9}, gives one
+ * comparison for each relation. */
 static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *any)
 {
     struct json_member_spec specs[RELATIONS];
@@ -143,8 +144,8 @@ static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *
                                where);
 }
 
-/* Reads the key or the prefix to compare into r->op.  Exactly one of "key", "key_b64", "prefix" and
- * "prefix_b64" must be given. */
+/* Initializes r->op with the key or prefix that the condition tests.  Exactly one of "key",
+ * "key_b64", "prefix" and "prefix_b64" must be given. */
 static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
 {
     unsigned given = MEMBERS, n = 0;

@@ -92,8 +92,8 @@ static void reply(struct call *call, uint64_t revision, const struct slice *next
 
 /* ---- Listing the ranges that the client may read */
 
-/* Sets *query to list the first range at or after `from` that the client may read.  Returns false
- * if no such range is left under the requested prefix. */
+/* Finds the first readable range of keys at or after `from`, and fills *query to list it.  Returns
+ * false if no such range is left under the requested prefix. */
 static bool find_range(struct call *call, struct slice from, struct list_query *query)
 {
     struct usage *usage = call->ctx;
@@ -153,7 +153,8 @@ static void on_page(struct call *call)
 }
 
 /* Sets `usage->rights` to the client's permissions.  `client_auth` lists the client's token and
- * roles.  May take over the contents of `client_auth`, and leave it empty. */
+ * roles.  Unless the client has full access, `usage` takes over the contents of `client_auth`,
+ * which is then empty. */
 static void take_rights(struct usage *usage, struct auth_list *client_auth)
 {
     const struct auth_role *roles[TOKEN_ROLES_MAX] = { auth_root_role() };

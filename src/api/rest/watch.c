@@ -3,8 +3,8 @@
  *
  * The handler asks the node for the changes after a position in the history, and sends them to the
  * client.  It asks for the following changes only when the client has read the previous ones.  So
- * nothing queues up for a slow client, and other clients are not affected.  The struct call lives
- * as long as the response. */
+ * nothing queues up for a slow client, and other clients are not affected.  All these requests to
+ * the node use one `struct call`, which exists until the response ends. */
 #include "watch.h"
 
 #include "../call.h"
@@ -60,9 +60,9 @@ struct watching {
 
 /* ---- Formatting changes once for all watches that get the same page */
 
-/* Returns a new reference to the text that `encode` produces from the changes in call->op.  The
- * text is cached, and reused by other watches with the same format.  So `encode` must produce the
- * same text for all watches that have the same page of changes and the same format. */
+/* Returns a new reference to the text that `encode` produces from the changes in call->op.  Watches
+ * that get the same changes share one struct change_page, which caches the text for each format.
+ * So the result of `encode` must depend only on the changes and the format. */
 static struct blob *shared_text(struct call *call, struct blob *(*encode)(void *call))
 {
     const struct watching *watching = call->ctx;
@@ -212,15 +212,14 @@ static void on_changes(struct call *call)
         fail(call);
     } else if (changes->size == 0 && watching->partial_revision != 0 &&
                next_revision == watching->partial_revision) {
-        /* The node reads a large revision in pages, and part of this revision has been sent.
-         * The latest page has no changes to the watched keys, and is not the revision's last
-         * page.  There is nothing to send, so ask for the next page. */
+        /* The node is still reading `partial_revision`, a large revision, page by page.  The latest
+         * page has no changes to the watched keys, so send nothing and ask for the next page. */
         continue_stream(call);
     } else if (changes->size == 0 && watching->partial_revision == 0) {
         send_text(call, watch_format_heartbeat(&watching->format, next_revision - 1, false));
     } else {
         /* Watches that get the same changes can share one formatted text.  But if a revision is
-         * split over several pages, formatting reads or updates this watch's own
+         * split over several pages, format_lines uses or updates this watch's own
          * `partial_revision`, so the text cannot be shared. */
         bool can_share = watching->partial_revision == 0 && has_whole_revisions(call);
         struct blob *text = can_share ? shared_text(call, format_lines) : format_lines(call);
@@ -243,8 +242,8 @@ static void on_listed(struct call *call)
     }
     uint64_t revision = call->op.read.seen_revision;
     watching->watch.next = kv_view_at(revision);
-    /* Later pages are read at the first page's revision.  The data at that revision never changes,
-     * so a stale read is enough. */
+    /* Later pages of keys are read at the first page's revision.  This node already has that
+     * revision, and the data at a given revision never changes, so a stale read is enough. */
     call->parameters.consistency = CONSISTENCY_STALE;
     struct blob *text = watch_format_initial(&watching->format, &page->items, revision);
     if (page->more) {
@@ -327,8 +326,8 @@ static bool open_stream(struct call *call, const char *type)
  * everything up to `revision` has been sent. */
 static void force_heartbeat(struct watching *watching, uint64_t revision)
 {
-    /* Pretend that the client still expects more changes of `revision`.  watch_format_changes will
-     * find none, and will send a heartbeat to say that the revision is complete. */
+    /* Pretend that the client was told to expect more changes of `revision`.  watch_format_changes
+     * will find none, and will send a heartbeat to say that the revision is complete. */
     watching->partial_revision = revision;
 }
 
@@ -346,8 +345,8 @@ static void begin_stream(struct call *call)
         on_listed(call);
         return;
     }
-    /* The stream must begin with a heartbeat, which gives the client a revision to resume from.
-     * Without changes, on_changes sends a heartbeat by itself.  With changes, force a heartbeat
+    /* The stream must begin with a heartbeat, which gives the client a revision to resume from.  If
+     * the first read found no changes, on_changes sends one anyway.  Otherwise force a heartbeat
      * for the revision just before the first change. */
     if (call->op.watch.changes.size > 0)
         force_heartbeat(watching, watch_revision_at(&call->op.watch.changes, 0) - 1);
@@ -392,9 +391,10 @@ static void on_polled(struct call *call)
     } else if (call->op.watch.changes.size > 0 || watching->watch.next.sub == 0) {
         reply_polled(call);
     } else {
-        /* The long poll timed out while the node was partway through the changes of a large
-         * revision.  Finish searching that revision before replying.  Otherwise the client's next
-         * request would have to search the revision again from its beginning. */
+        /* The long poll timed out while the node was scanning a large revision for changes to the
+         * watched keys.  A nonzero `next.sub` shows that the scan stopped inside the revision.  If
+         * we replied now, the client's next request would scan that revision again from its
+         * beginning.  So let the scan continue, but do not wait for future changes. */
         watching->watch.no_wait = true;
         call_watch(call, &watching->watch, on_polled);
     }
@@ -405,8 +405,8 @@ static void on_polled(struct call *call)
 static void start_watch(struct call *call);
 
 /* Returns true if the client resumes a watch that began before the cluster was rebuilt from
- * scratch.  A rebuilt cluster reuses the old revision numbers for different changes.  It has a new
- * `timeline` id, so that this can be detected. */
+ * scratch.  The new cluster reuses the old revision numbers for different changes, but its
+ * `timeline` id differs from the one that the client sends. */
 static bool is_on_other_timeline(const struct call *call)
 {
     return call->parameters.timeline != 0 &&
@@ -438,9 +438,9 @@ static void on_caught_up(struct call *call)
                     (unsigned long long)call->node_status.revision);
 }
 
-/* Runs when the watch's first op, call->op, has come back from the node.  That op checks the
- * client's permission, and does not wait for changes.  This function decides how the response
- * continues. */
+/* Runs after the watch's first read of changes, which checks the client's permission and does not
+ * wait for future changes.  Nothing has been sent to the client yet.  Begins the stream or, for a
+ * long poll (?wait=), replies with the changes or starts to wait for some. */
 static void on_first_changes(struct call *call)
 {
     struct watching *watching = call->ctx;

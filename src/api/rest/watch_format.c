@@ -133,9 +133,9 @@ struct blob *watch_format_changes(const struct watch_format *format, const struc
 {
     struct json out;
     json_init(&out);
-    /* If `*partial` is not 0, the client has received only part of that revision, marked with
-     * "more": true.  If `changes` has nothing more of that revision, send a heartbeat to tell
-     * the client that the revision is complete. */
+    /* If `*partial` is not 0, the previous JSON line stopped where a read ended, possibly inside
+     * revision `*partial`, and said "more": true.  If that revision turns out to have no further
+     * changes, send a heartbeat to tell the client that the revision is complete. */
     bool client_expects_more = *partial != 0;
     if (client_expects_more && watch_revision_at(changes, 0) != *partial)
         write_heartbeat(&out, format, *partial, false);

@@ -14,17 +14,18 @@ struct watch_format {
     bool server_sent;
     bool previous;  /* If true, each change includes the value that it replaced. */
     bool keys_only; /* If true, changes are sent without their values. */
-    /* The id of the cluster's sequence of revisions.  A cluster that is rebuilt from scratch reuses
-     * the revision numbers, but has a new id.  A client sends the id back when it resumes a
-     * watch. */
+    /* The id of the cluster's history.  A cluster that is rebuilt from scratch reuses the revision
+     * numbers, but has a new id.  A client sends the id back when it resumes a watch, and is
+     * refused if the id has changed. */
     uint64_t timeline;
 };
 
-/* The id of the server-sent event which reports that a watch's changes were compacted away.
+/* The event id that a browser gets when its watch fails with ERR_COMPACTED.
  *
  * A browser reconnects automatically, and sends the id of the last event to resume the watch.  With
- * an ordinary id (REVISION@TIMELINE), the browser would run into the same error again.  This id
- * makes the server start over: it sends all current keys, and then the changes that follow. */
+ * an ordinary id (REVISION@TIMELINE), the browser would get ERR_COMPACTED again.  A watch that
+ * resumes with this id starts over: the server sends all current keys, and then the changes that
+ * follow. */
 #define WATCH_ID_LIST_AGAIN "0"
 
 /* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
@@ -47,25 +48,25 @@ struct blob *watch_format_initial(const struct watch_format *format, const struc
  * sent.  With `synced`, the line also says that the listing for ?initial is complete. */
 struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t revision,
                                     bool synced);
-/* Returns the last line of a watch stream that has failed with the code `err`.  The line's content
- * is `error_json`.  If `server_sent` is true, the line is a server-sent event that tells the
- * browser to reconnect after `retry_after_s` seconds (at least 1). */
+/* Returns the last line of a watch stream that has failed.  The line's content is `error_json`.  If
+ * `server_sent` is true, the line is a server-sent event that tells the browser to reconnect after
+ * `retry_after_s` seconds (at least 1).  After ERR_COMPACTED, the event's id is
+ * WATCH_ID_LIST_AGAIN.  The browser reconnects with that id, and so gets all current keys again. */
 struct blob *watch_format_end(bool server_sent, struct slice error_json, enum err err,
                               uint64_t retry_after_s);
-/* Initialises `out` with the JSON response to a long poll.  `next_revision` is the revision at
- * which the watch's next read will start.
+/* Initialises `out` with the JSON response to a long poll.  `next_revision` is the first revision
+ * that was not read completely, so `changes` may end with a part of it.
  *
- * Returns true if the response is complete except for its closing brace, which the caller adds.
- * Such a response has only whole revisions: if `changes` ends with the first part of
- * `next_revision`, that part is left out.
+ * Normally writes the complete revisions, leaves out that part, and returns true.  The caller must
+ * add the closing brace.
  *
- * Returns false if `changes` holds only the first part of one large revision.  The caller must
- * then get the rest of the response from watch_format_poll_part. */
+ * If `changes` holds nothing but that part, writes it and returns false.  The JSON is then
+ * unfinished, and watch_format_poll_part supplies the rest of the revision. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
-/* Returns the next piece of a long poll's response, after watch_format_poll has stopped in the
- * middle of the large revision `revision`.  `changes` holds that revision's next changes.  With
- * `is_last`, the text also closes the JSON document. */
+/* Returns the next piece of a long poll's response that watch_format_poll has left unfinished in
+ * the middle of `revision`.  `changes` holds more changes of `revision`.  With `is_last`, the piece
+ * also closes the JSON document. */
 struct blob *watch_format_poll_part(const struct watch_format *format,
                                     const struct kv_page *changes, uint64_t revision, bool is_last);
 /* Writes the JSON members of one change, such as "type", "key" and "value", into an open object.

@@ -41,9 +41,9 @@
 
 enum {
     FULL_LINE_MAX = 2 * 1024 * 1024,
-    /* The most bytes that all keys together may take in an audit line with truncated keys
-     * (AUDIT_SHORT_KEYS).  Each operation of the request gets an equal share.  Even in the largest
-     * transaction, with 10,240 operations, a share is 153 bytes. */
+    /* The most bytes that all keys together may take in an audit line of the form AUDIT_SHORT_KEYS,
+     * which truncates keys.  Each operation of the request gets an equal share.  That still leaves
+     * 153 bytes for each of the 10,240 operations of the largest transaction. */
     SHARED_KEY_BYTES = 1536 * 1024,
     BRIEF_KEY_BYTES = 128,
     /* An AUDIT_BRIEF line lists at most this many operations of a transaction, or permissions of a
@@ -66,8 +66,8 @@ static bool is_auditable(const struct call *call, int status)
     const struct route *route = call->route;
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
-    /* Audit POST /watch/cookie, where a browser exchanges its token for a cookie.  It is the only
-     * route that both requires an identity and sets a cookie. */
+    /* A browser signs in with POST /watch/cookie, which exchanges its token for a cookie.  No other
+     * route both sets a cookie and requires an identity, so this test identifies that route. */
     bool is_browser_sign_in = call->cookie != NULL && route->needs == NEEDS_IDENTITY;
     if (is_browser_sign_in)
         return true;
@@ -496,8 +496,8 @@ void audit_response(struct call *call, int status)
     bool failed_without_credential = call->op.credential.kind == CREDENTIAL_NONE && status != 200;
     bool is_unauthenticated = call->is_anonymous || failed_without_credential;
     if (call->dialect != NULL && is_unauthenticated && status != 429)
-        /* etcd's API answers an unauthenticated client with various statuses, such as 400.  Log all
-         * of them as 401, so that they count as refusals. */
+        /* etcd's API (`call->dialect`) answers an unauthenticated client with various statuses,
+         * such as 400.  Use 401 for all of them, so that the audit log treats them as refusals. */
         status = 401;
     http_request_peer(call->http, call->address);
     if (is_auditable(call, status))

@@ -35,8 +35,8 @@ struct audit_line {
     bool has_lease;
 };
 
-/* Adds `bytes`, which is a key or a name, to the audit line as the JSON member `name`.  The text is
- * truncated to `line->key_bytes_max`. */
+/* Adds a JSON member to the audit line.  `name` is the member's name, and `bytes` is its text, such
+ * as a key or a path.  The text is truncated to `line->key_bytes_max`. */
 void audit_bytes(struct audit_line *line, const char *name, struct slice bytes);
 /* Adds the JSON member "lease", unless `lease` is 0 or the line already has that member. */
 void audit_lease(struct audit_line *line, uint64_t lease);

@@ -107,9 +107,10 @@ static bool refuse_anonymous(const struct call *call, struct problem *problem)
     const struct route *route = call->route;
     const char *advice =
         "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE ...";
-    /* etcd serves /version, the member list and /metrics without a credential, so tools that were
-     * written for etcd may send none.  When refusing one of these paths, also log the advice, so
-     * that the operator learns how to let such a tool in. */
+    /* etcd serves /version and the member list (our NEEDS_DISCOVERY routes) and /metrics without a
+     * credential, so tools that were written for etcd may send none.  For these routes, write
+     * `advice` to the log as well as to the response, so that the operator learns how to let such a
+     * tool in. */
     if (route != NULL && route->needs == NEEDS_DISCOVERY) {
         advice = "send a token, or start the node with --open-discovery";
         call_log_default_refusal(call, REFUSAL_DISCOVERY, advice);
@@ -205,8 +206,9 @@ static void on_authorized(struct call *call)
         call->route->handle(call);
 }
 
-/* Call this after a request has failed authentication.  If the route also serves anonymous clients
- * (NEEDS_OPTIONAL), marks the call as anonymous and returns true. */
+/* Call this after a request has failed authentication.  If the request may continue anonymously,
+ * marks the call as anonymous and returns true.  That requires a route that serves anonymous
+ * clients (NEEDS_OPTIONAL).  A call gets this second chance only once. */
 static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
@@ -214,21 +216,21 @@ static bool admit_anonymous(struct call *call)
     /* Authentication has failed, so if the request has a token, that token is wrong. */
     bool is_rest_with_wrong_token =
         !is_etcd_call(call) && http_request_header(call->http, "Authorization") != NULL;
-    /* Refuse a wrong token.  Serving a request anonymously clears its 429 below, so a client
-     * that keeps guessing tokens would never be slowed down.  (For etcd, the route's handler
-     * refuses a wrong token.) */
+    /* Do not treat a REST request with a wrong token as anonymous.  A client could then keep
+     * guessing tokens without being locked out (status 429).  An etcd call may pass here, because
+     * its handler refuses the wrong token itself. */
     if (is_rest_with_wrong_token)
         return false;
     call->is_anonymous = true;
-    /* The client's address may be blocked because it has sent too many wrong tokens.  It may still
-     * use this route anonymously, so clear the refusal. */
+    /* Anonymous access stays open to an address that is locked out for sending wrong tokens.  So
+     * cancel the status 429 that refuse_credential may have prepared for such an address. */
     call->is_over_limit = false;
     call->retry_after_s = 0;
     return true;
 }
 
-/* Returns true if the client's address has recently sent too many wrong tokens.  A valid token from
- * that address still works. */
+/* Returns true if the client's address has recently sent too many wrong tokens.  A further wrong
+ * token in a REST request then gets status 429 instead of 401.  A valid token still works. */
 static bool is_locked_out(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -239,10 +241,11 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Gives a denied etcd Watch a second try: waits until this node has caught up with the leader, and
- * then checks the credential again.  Returns true if it has started the second try.
+/* Gives an etcd Watch a second try after its credential was rejected: waits until this node has
+ * caught up with the leader, and then checks the credential again.  Returns true if it has started
+ * the second try.
  *
- * A lagging node may deny a new user that it does not know yet.  Most clients retry after such a
+ * A lagging node may not know a new user yet, and so deny access.  Most clients retry after such a
  * denial, but etcd's clients give up on a Watch. */
 static bool retry_with_latest_state(struct call *call)
 {
@@ -275,9 +278,8 @@ static void handle_auth_error(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    /* The denied op is either the permission check that precedes the route's handler, or an op
-     * that the handler has submitted.  Only the permission check has on_authorized as
-     * `call->finish`. */
+    /* The denied op came either from the route's handler, or from the permission check that
+     * precedes the handler.  Only that check sets `call->finish` to on_authorized. */
     bool handler_has_run = call->finish != on_authorized;
     /* An etcd handler must not run twice, because its first run consumes the request message. */
     bool etcd_handler_has_run = call->rpc != NULL && handler_has_run;
@@ -303,8 +305,9 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     }
     call->on_auth_error = handle_auth_error;
-    /* Set `need.identity` even if authentication is off.  Someone may enable authentication
-     * during a long call, and the node must then check the call's identity. */
+    /* Set this even while authentication is off, when it has no effect.  Someone may enable
+     * authentication while the call is still running (a watch, for example).  The node then checks
+     * the identity for the call's later ops. */
     call->op.need.identity = true;
     if (!call_auth_is_enabled(call))
         return true;
@@ -315,10 +318,10 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
-    /* Watch is the only etcd method whose route admits anonymous clients.  But its handler then
-     * refuses them, so Watch does need a credential. */
+    /* Watch is the only etcd method whose route is NEEDS_OPTIONAL. */
     bool is_etcd_watch =
         call->route != NULL && call->route->needs == NEEDS_OPTIONAL && is_etcd_call(call);
+    /* Despite that route, Watch refuses anonymous clients when authentication is mandatory. */
     bool normally_needs_credential =
         is_etcd_watch || (call->route != NULL && call->route->needs != NEEDS_OPTIONAL);
     /* Count the requests that succeed only because of --optional=auth.  The count shows the
@@ -375,9 +378,10 @@ void call_dispatch(struct call *call)
     bool may_do_everything =
         kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE;
     bool needs_no_check = may_do_everything || call->is_anonymous || is_public_route(call);
-    /* With NEEDS_KEYS, the node checks the credential later, when it executes the handler's read or
-     * write.  But if the client's address has recently sent too many wrong tokens, check the
-     * credential first, so that further wrong tokens never reach the handler. */
+    /* For a route that reads or writes keys (NEEDS_KEYS), the credential is normally checked later,
+     * as part of that read or write.  But if the client's address has recently sent too many wrong
+     * tokens, check the credential first, so that further guesses are refused before the handler
+     * does any work. */
     bool can_check_later = !needs_no_check && needs == NEEDS_KEYS && !is_locked_out(call);
     if (needs_no_check || can_check_later) {
         call->route->handle(call);

@@ -12,12 +12,12 @@
 
 struct call;
 
-/* Reads the client's credential and applies the rate limits.  Returns false if the request must
- * be refused, with the error (401 or 429) in `problem`.
+/* Reads the client's credential and applies the rate limits.  Returns false if the request must be
+ * refused, with the error (401 or 429) in `problem`.
  *
- * The rate limits also apply to a request from a web page that is not allowed.  For such a
- * request, put the error into `problem` and pass false as `origin_ok`.  The function then
- * returns false, and replaces that error only if a rate limit is exceeded too. */
+ * Pass false as `origin_ok` if the request has failed the Origin check, with that check's error
+ * already in `problem`.  The request still counts against the rate limits.  The function then
+ * returns false, and overwrites `problem` only if a rate limit is exceeded. */
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
 /* Parses a bare token, without the "Bearer " prefix, into `credential`.  Returns false, with the
  * reason in `why`, if the token is malformed or is an expired login token. */
@@ -29,9 +29,10 @@ void call_explain_denial(const struct call *call, struct problem *problem);
 /* Runs the handler of the call's route if the client has the permission that the route needs.
  * Otherwise answers 401 or 403. */
 void call_dispatch(struct call *call);
-/* Logs a warning with `advice` when a request was refused only because of a secure default setting.
- * Many clients retry without showing the error, so the log may be the only place where the operator
- * sees it.  Each worker thread logs each `kind` at most once a minute. */
+/* Logs a warning with `advice` when a request was refused only because of a secure default, such as
+ * the absence of --open-discovery.  Many clients retry silently, so the log may be the only place
+ * where the operator sees the refusal.  Each worker thread logs each `kind` at most once a
+ * minute. */
 void call_log_default_refusal(const struct call *call, enum default_refusal kind,
                               const char *advice);
 

@@ -26,8 +26,8 @@ struct unprotected_calls {
 /* Records that the call is served without TLS or without a credential.  The call counts as open
  * until unprotected_calls_end. */
 void unprotected_calls_begin(struct call *call, enum protection protection);
-/* Stops counting the call as an open call that lacks TLS or a credential.  It is safe to use this
- * function twice, or on a call that was never counted. */
+/* Removes the call from the count of calls in progress that lack TLS or a credential.  It is safe
+ * to use this function twice, or on a call that was never counted. */
 void unprotected_calls_end(struct call *call);
 /* Writes the object "optional" of GET /status.  If TLS is optional for clients, the object reports
  * how many requests came without TLS.  If authentication is optional, it reports how many came

@@ -3,12 +3,12 @@
  *
  * The page first sends its token to POST /watch/cookie, which returns the token in a cookie that
  * scripts cannot read.  Browsers also send that cookie to other servers on the same host, so the
- * token in it is encrypted (src/admission/sealed_token.c).  Nodes store nothing, so the cookie is
- * valid on every node that accepts the token.
+ * token in it is encrypted (src/admission/sealed_token.c).  Nodes keep no record of the cookie, so
+ * the cookie is valid on every node that accepts the token.
  *
- * A browser also adds cookies to requests that hostile pages cause.  That is harmless here.  The
- * cookie is accepted only for server-sent events, which change nothing, and only after the page's
- * origin has been checked (cross_origin.c).
+ * A browser also sends the cookie when a hostile page makes the request.  That is harmless here.
+ * The cookie is accepted only for server-sent events, which change nothing, and only after the
+ * page's origin has been checked (cross_origin.c).
  *
  * The cookie has no Path attribute, so the browser derives the path from the request's URL.  It
  * then sends the cookie only below /watch, even behind a proxy that adds a path prefix. */
@@ -39,9 +39,9 @@ enum { COOKIE_NAME_MAX = 32 };
 /* Writes the cookie's name to `out`, and returns `out`.  The name depends on the web page's origin,
  * so that two web applications neither share nor overwrite each other's cookie.
  *
- * Pages that this node serves itself always count as having the origin "".  For those pages a
- * browser sends the Origin header with a POST but not with a GET, and both requests must get the
- * same cookie name. */
+ * For a page that this node serves itself, a browser sends the Origin header with a POST but not
+ * with a GET.  Both requests must get the same name, so a missing Origin and the node's own origin
+ * both count as "". */
 static const char *name_for(const struct http_request *request, char out[COOKIE_NAME_MAX])
 {
     const char *origin = http_request_header(request, "Origin");

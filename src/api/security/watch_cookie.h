@@ -10,8 +10,8 @@ struct http_request;
 void watch_cookie_post(struct call *call);
 void watch_cookie_delete(struct call *call);
 
-/* Returns a new blob with the encrypted token from the cookie that POST /watch/cookie has set.
- * Returns NULL if the request has no such cookie. */
+/* Returns a new blob with the client's encrypted authentication token, taken from the cookie that
+ * POST /watch/cookie has set.  Returns NULL if the request has no such cookie. */
 struct blob *watch_cookie_read(const struct http_request *request);
 
 #endif

@@ -118,8 +118,8 @@ static const char *our_names_for(const char *name, size_t size)
     return NULL;
 }
 
-/* Some flags of etcdctl have no equivalent flag in our subcommand.  For such a flag `name`, returns
- * advice on what to do instead.  Returns NULL for any other name. */
+/* Some flags of etcdctl have no equivalent flag in our subcommand `command`.  For such a flag
+ * `name`, returns advice on what to do instead.  Returns NULL for any other name. */
 static const char *advice_for(const char *command, const char *name)
 {
     static const struct {
@@ -177,9 +177,9 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
     bool is_valid_abbreviation = n == 1 && !found->needs_full_name;
     if (!is_valid_abbreviation)
         return NULL;
-    /* If the user has typed the full name of a flag of etcdctl or of another subcommand, do not
-     * take it for an abbreviation.  For example, --to is a flag of `revert`, so it never stands for
-     * --token-file. */
+    /* A name is not an abbreviation if it is the full name of a flag of etcdctl or of another
+     * subcommand.  our_names_for knows those names.  For example, --to is a flag of `revert`, so it
+     * never stands for --token-file. */
     bool is_foreign_flag = our_names_for(name, size) != NULL;
     return is_foreign_flag ? NULL : found;
 }
@@ -263,9 +263,9 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             return unknown(flags, groups, command, argv[i], why);
         if (value == NULL && flag->argument == NULL)
             value = "true";
-        /* Take the value from the next word, unless that word is a flag.  For example, etcdctl's
-         * --prefix takes no value, so its users may type "--prefix --count".  That must be an
-         * error, and not set the prefix to "--count". */
+        /* Take the value from the next word, unless that word is a flag.  For example, "--prefix
+         * --count" must fail for lack of a value, and not set the prefix to "--count".  Users may
+         * well type that, because in etcdctl, unlike here, --prefix takes no value. */
         if (value == NULL && i + 1 < *argc && !is_flag(flags, groups, argv[i + 1])) {
             i++;
             value = argv[i];

@@ -89,9 +89,8 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
     const char *high = text[size] == '-' ? text + size + 1 : text + size;
     const char *unit = high + strspn(high, number);
     if (strspn(text, number) < size || strpbrk(unit, number) != NULL)
-        /* Normally the first number takes the unit of the second, as in "150-300ms".  Here it must
-         * not, because the first number has its own unit, or because the second duration has
-         * several units, as in "1m30s". */
+        /* Normally the minimum borrows the maximum's unit, as in "150-300ms".  Borrow nothing if
+         * the minimum has its own unit, or if the maximum has several units, as in "1m30s". */
         unit = "";
     if (snprintf(low, sizeof low, "%.*s%s", (int)size, text, unit) >= (int)sizeof low ||
         !text_read_duration(slice_text(low), low_ms) ||

@@ -156,8 +156,9 @@ static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
         uint64_t digit = (uint64_t)(fraction_digits[i - 1] - '0');
         fraction_ns = howmany(fraction_ns + unit * digit, 10);
     }
-    /* Convert `number` directly to milliseconds, because it could overflow in nanoseconds.  Every
-     * unit is either a divisor or a multiple of a millisecond. */
+    /* Convert `number` directly to milliseconds, because its value in nanoseconds could overflow.
+     * Every unit is a divisor or a multiple of a millisecond, so the ratio of `unit` and NS_PER_MS
+     * is exact. */
     uint64_t whole_ms, rest_ns = 0;
     if (unit < NS_PER_MS) {
         uint64_t units_per_ms = NS_PER_MS / unit;

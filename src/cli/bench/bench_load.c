@@ -1,9 +1,9 @@
 /* bench_load.c - the clients of a benchmark: threads that send one request after another.
  *
- * The clients take the numbers of their requests from one counter.  Without --rate, each client
- * sends its next request as soon as the previous one is answered.  With --rate, each request is due
- * at a fixed time, and its latency counts from that time even if it is sent late.  So a stall of
- * the cluster shows in all the requests that it delayed. */
+ * Each request gets a sequence number from a counter that all clients share.  Without --rate, each
+ * client sends its next request as soon as the previous one is answered.  With --rate, the sequence
+ * number fixes the time at which a request is due, and the latency counts from that time even if it
+ * is sent late.  So a stall of the cluster shows in all the requests that it delayed. */
 #include "bench_load.h"
 
 #include <holdfast/arithmetic.h>
@@ -63,9 +63,9 @@ uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint6
     return random_at(plan, request, i) % plan->keys;
 }
 
-/* The multiplications in bench_due_us and bench_due_before cannot overflow 64 bits.  The longest
- * run, a week at a million requests per second, has fewer than 2^40 requests, and a million is less
- * than 2^20. */
+/* The multiplications in bench_due_us and bench_due_before cannot overflow 64 bits.  Each product
+ * is a number of requests times a million.  The longest run, a week at a million requests per
+ * second, has fewer than 2^40 requests, and a million is less than 2^20. */
 uint64_t bench_due_us(const struct bench_plan *plan, uint64_t request)
 {
     return request * 1000000 / plan->rate;
@@ -85,7 +85,7 @@ uint64_t bench_batch_max(const struct bench *bench)
     return max_u64(1, min_u64(fitting, BATCH_OPS_ORDINARY));
 }
 
-/* Builds the key with this number in `out`, which must be large enough for the prefix, the digits
+/* Writes the name of key `number` to `out`, which must be large enough for the prefix, the digits
  * and a NUL.  If `write` is true, also records that the key must be deleted at the end of the
  * run. */
 static struct holdfast_bytes make_key(struct bench *bench, uint64_t number, bool write, char *out)

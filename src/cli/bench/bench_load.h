@@ -13,8 +13,8 @@
 #include <holdfast/histogram.h>
 
 bool bench_is_read(const struct bench_plan *plan, uint64_t request);
-/* Picks the key for operation `i` of a request, and returns the key's index, from 0 to plan->keys -
- * 1.  Only a batch has more than one operation. */
+/* Picks the key for operation `i` of a request, and returns the key's index, which is less than
+ * `plan->keys`.  Only a batch has more than one operation. */
 uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint64_t i);
 /* Returns when `request` should be sent, in microseconds since the benchmark began.  The plan must
  * have a fixed request rate (--rate). */

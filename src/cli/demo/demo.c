@@ -164,8 +164,9 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
     demo->nodes[demo->n_nodes - 1].witness = flags->witness;
     if (flags->tour)
         return start(demo, &leader) && demo_tour(demo);
-    /* Give the nodes a long election timeout, unless the user has set the variable.  The user then
-     * has time to watch an election, and to write to an isolated leader before it steps down. */
+    /* Give the nodes a long election timeout, unless the user has set HOLDFAST_ELECTION_TIMEOUT.
+     * The long timeout gives the user time to watch an election, and to write to an isolated leader
+     * before it steps down. */
     setenv("HOLDFAST_ELECTION_TIMEOUT", "1000-2000ms", 0);
     struct event_base *base = event_base_new();
     struct playground *playground = base != NULL ? playground_new(base, demo) : NULL;

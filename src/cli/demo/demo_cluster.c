@@ -1,6 +1,6 @@
 /* demo_cluster.c - manages the demo's nodes: chooses their ports and their directory, and starts,
  * kills and stops their processes.  Each node is this same executable, run as `holdfast server`,
- * with its log in a file of the directory. */
+ * and writes its log messages to NAME.log in the demo's directory. */
 #include "demo_cluster.h"
 
 #include "demo_network.h"
@@ -81,7 +81,7 @@ static bool usual_ports_are_free(const struct demo *demo)
 
 /* Lets the kernel choose a free port, and keeps a socket bound to it until the demo ends.  The
  * kernel then gives the port to no other process, so a node that was down for a while can listen on
- * it again. */
+ * it again.  Our socket does not block the node, because it has SO_REUSEADDR and never listens. */
 static bool reserve_port(struct demo *demo, uint16_t *port)
 {
     struct sockaddr_in address = { .sin_family = AF_INET,

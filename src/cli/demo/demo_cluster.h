@@ -61,8 +61,8 @@ bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
  * nodes start. */
 bool demo_add_network(struct demo *demo);
 bool demo_start_node(struct demo *demo, unsigned i);
-/* Waits until a node reports that it is the leader, and returns that node's index.  Returns -1
- * after `within_ms`, if a node has died, or after an interrupt. */
+/* Waits until a node reports that it is the leader, and returns that node's index.  Returns -1 if
+ * `within_ms` passes, if a node has died, or if the demo is interrupted. */
 int demo_wait_leader(struct demo *demo, uint64_t within_ms);
 /* Kills node `i` with SIGKILL, and waits for its process to exit. */
 void demo_kill_node(struct demo *demo, unsigned i);

@@ -73,9 +73,9 @@ struct batch {
     unsigned char *bytes; /* Holds the keys and values that `ops` points to. */
     size_t size, capacity;
     struct new_lease *leases[BATCH_LEASES];
-    /* Copies of the lease ids in `leases`.  `ops` points to these copies, because the batch is sent
-     * without holding the mutex, and another thread may replace the id of a shared lease
-     * meanwhile. */
+    /* Copies of the lease ids in `leases`, for `ops` to point to.  The originals can change while
+     * this batch is being sent: if a lease expires, another thread may grant a new one in its
+     * place. */
     char ids[BATCH_LEASES][LEASE_TEXT];
     size_t n_leases;
 };
@@ -233,17 +233,18 @@ static struct holdfast_result *send_put(const struct importer *importer,
     range.prefix = op->key;
     range.limit = 1;
     range.keys_only = true;
-    /* An existing key with a lease must not be overwritten, and a conditional put cannot check
-     * for a lease.  So look the key up first.  Use a list request, because a get would also
-     * fetch the value. */
+    /* Never overwrite a key that has a lease, because the key may be a lock that a client holds.  A
+     * conditional put cannot check for a lease, so look the key up first.  Use a list request,
+     * because a get would also fetch the value. */
     struct holdfast_result *found = holdfast_list(importer->db, &range, &call);
     if (found->error != HOLDFAST_OK)
         return found;
     bool key_exists = found->n_kvs == 1 && found->kvs->key.size == op->key.size;
     bool may_replace = op->lease == NULL && key_exists && found->kvs->lease_ttl_ms == 0;
     call.conditional = true;
-    /* Revision 0 means "only if the key is absent".  So an existing key that must not be replaced
-     * makes the put fail with HOLDFAST_CONDITION_FAILED, and the import skips that key. */
+    /* If the key may be replaced, require that it is unchanged since the lookup.  Otherwise require
+     * that it is absent (`if_revision` 0).  If the condition is false, the put fails with
+     * HOLDFAST_CONDITION_FAILED, and the import skips the key. */
     call.if_revision = may_replace ? found->kvs->revision : 0;
     call.ttl_ms = op->ttl_ms;
     call.lease = op->lease;

@@ -29,8 +29,8 @@ struct import_outcome {
     bool is_invalid; /* True if a line of the export could not be read or parsed. */
 };
 
-/* Writes all keys from `reader` to the cluster, and stops at the first failure.  If the cluster
- * would refuse the largest value in `plan`, nothing is written. */
+/* Writes all keys from `reader` to the cluster, and stops at the first failure.  Writes nothing if
+ * the export's largest value (`plan->largest_value` bytes) is too large for the cluster. */
 struct import_outcome import_write_batches(struct holdfast *db, const struct holdfast_call *call,
                                            struct export_reader *reader,
                                            const struct import_plan *plan);

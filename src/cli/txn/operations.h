@@ -21,9 +21,10 @@ struct operations {
 };
 
 /* Parses `n` words, and adds their comparisons and operations to `all`, which keeps pointers into
- * the words.  Set `is_line` if the words are a line of input rather than command-line arguments.
- * Unless `all->is_txn` is set, a line may hold only one operation.  If a word is invalid, prints an
- * error, adds nothing, and returns false. */
+ * the words.  If a word is invalid, prints an error, adds nothing, and returns false.
+ *
+ * Set `is_line` if the words are a line of input rather than command-line arguments.  Its only
+ * effect is to limit a line of a batch (`all->is_txn` false) to one operation. */
 bool operations_add(struct operations *all, int n, char **words, bool is_line);
 
 #endif

@@ -1,6 +1,6 @@
 /* txn_command.c - `holdfast batch` and `holdfast txn`, which send several operations in one atomic
  * request.  The operations are given as command-line arguments, as JSON, or as lines of text from a
- * file, standard input or the shell. */
+ * file, standard input or Holdfast's interactive shell. */
 #include "../client_flags.h"
 #include "../commands.h"
 #include "../output.h"

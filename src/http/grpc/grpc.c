@@ -88,9 +88,9 @@ static void resume_output(struct h2_stream *stream)
 
 bool grpc_fits(struct h2_stream *stream, size_t size)
 {
-    /* A short first response always fits.  Each stream already counts a fixed amount
-     * (STREAM_OVERHEAD_BYTES) against the memory limit, and that amount covers this response.  So a
-     * write that was applied can report its success even when the limit is reached. */
+    /* A short first response is allowed even at the memory limit, so that a call that has changed
+     * data can still report its success.  The response is covered by STREAM_OVERHEAD_BYTES, which
+     * each stream already counts against the limit. */
     bool is_short_first_response = !stream->responding && size <= SHORT_RESPONSE_MAX;
     return stream->ended || stream->closed || is_short_first_response ||
            h2_stream_fits(stream, size);

@@ -36,8 +36,8 @@ enum {
     /* After this many writes in a row, the connection waits for the next loop iteration, so that
      * other connections get their turn. */
     WRITES_MAX = 8,
-    /* A connection is closed when more frames than this wait to be sent.  That stops a client that
-     * sends requests but never reads. */
+    /* The maximum number of unsent frames.  A connection that exceeds it is closed.  That stops a
+     * client that sends requests but never reads. */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
     /* A client that is over its memory budget and is not reading is disconnected sooner: when more
      * frames than this wait to be sent. */
@@ -73,18 +73,18 @@ static void release_large_output_slot(struct h2 *h2)
     h2->has_large_output = false;
 }
 
-/* Tries to take the large-output slot back from the connection.  The server's timer calls this
- * function at each tick, so that a client that has stopped reading does not tie up one of the few
- * slots. */
+/* Tries to take back the connection's large-output slot: its right to buffer LARGE_OUTPUT_MAX bytes
+ * outside the client's memory budget.  Called at each timer tick for every HTTP/2 connection, so
+ * that a client that has stopped reading does not tie up one of the few slots. */
 static void reclaim_large_output_slot(struct h2 *h2)
 {
     struct connection *connection = h2->connection;
     size_t unsent = evbuffer_get_length(bufferevent_get_output(connection->bev));
     if (!h2->has_large_output)
         return;
-    /* Once the connection gives up its large-output slot, its unsent bytes count against the
-     * client's memory budget.  So let it keep the slot if they do not fit.  (With a slot they are
-     * exempt, because the small number of slots bounds their memory.) */
+    /* While the connection has a slot, its unsent bytes are exempt from the client's memory budget.
+     * Without the slot they count.  So leave the slot with the connection if the budget has no room
+     * for them. */
     if (!budget_allows(connection->server->byte_budget, connection->client, unsent))
         return;
     h2_set_counted_output(h2, unsent);
@@ -155,11 +155,11 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     return 0;
 }
 
-/* Appends a DATA frame to the connection's output: the header that nghttp2 has made, and `size`
- * bytes of the stream's output (h2_stream_offer_output).
+/* Appends a DATA frame to the connection's output: nghttp2's frame header, and the next `size`
+ * bytes of the stream's response.
  *
- * The bytes are copied rather than added by reference.  A reference would keep the whole message in
- * memory, however large, after the message has stopped counting against the memory limit. */
+ * The bytes are copied.  A reference to them would keep a whole response message in memory, however
+ * large, when the stream no longer counts that message against the memory limit. */
 static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
                      size_t size, nghttp2_data_source *source, void *arg)
 {
@@ -268,9 +268,9 @@ static bool is_flooding(const struct h2 *h2)
         return true;
     if (!is_not_reading || queued <= OVER_BUDGET_FRAMES_QUEUED_MAX)
         return false;
-    /* The queue is below the normal limit, but too long for a client that is over its memory
-     * budget.  Such a client gets an error response to every request, and each unread response
-     * takes yet more memory. */
+    /* Between the two limits, disconnect the client only if it is over its memory budget.  Such a
+     * client gets an error response to every request, and each unread response takes yet more
+     * memory. */
     bool is_over_budget = !budget_allows(server->byte_budget, h2->connection->client, 0);
     return is_over_budget;
 }

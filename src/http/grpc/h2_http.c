@@ -19,8 +19,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* At the memory limit, at most this many streams of one connection may hold an unsent 429 response.
- * Further streams are reset instead. */
+/* A request that would exceed the server's memory limit gets a 429 response.  At most this many
+ * streams of one connection may hold such an unsent response.  Further streams are reset
+ * instead. */
 enum { REFUSALS_MAX = 16 };
 
 /* ---- the response */
@@ -61,8 +62,8 @@ void h2_http_send_head(struct h2_stream *stream, const struct response *response
 }
 
 /* Makes nghttp2 resume sending the stream's body.  If the stream had nothing to send, also restarts
- * the write timeout.  Call this before adding bytes to `stream->output`, because it tests whether
- * that buffer is empty. */
+ * the write timeout.  Call this before adding bytes to `stream->output`, because this function
+ * tests whether that buffer is empty. */
 static void resume_output(struct h2_stream *stream)
 {
     if (evbuffer_get_length(stream->output) == 0)
@@ -134,7 +135,7 @@ static void refuse_memory_limit(struct h2_stream *stream)
 {
     struct refusal refusal;
     /* If the handler already has the request, do not refuse it.  The request's input cannot grow
-     * any more, and the handler checks the size of its response itself. */
+     * any more, and the handler itself checks its response against the memory limit. */
     if (stream->request != NULL)
         return;
     refusal_overloaded(&refusal, h2_server_of(stream));

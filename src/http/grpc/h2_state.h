@@ -30,8 +30,8 @@ enum { STREAM_OVERHEAD_BYTES = 6 * 1024 };
             sizeof value - 1, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE         \
     }
 
-/* The operations that differ between a stream with a gRPC call (grpc.c) and a stream with an
- * ordinary HTTP request (h2_http.c). */
+/* The callbacks that differ between the two kinds of HTTP/2 stream: gRPC calls (grpc.c) and
+ * ordinary HTTP requests (h2_http.c). */
 struct h2_protocol {
     /* Stores bytes of the request body.  This runs inside an nghttp2 callback, so it must not call
      * the server's request handler, which might re-enter nghttp2. */
@@ -54,8 +54,8 @@ struct h2 {
     /* Dispatches the streams in `pending`, and then writes the connection's output. */
     struct event *run_event;
     bool is_scheduled;
-    /* True while this connection has permission for larger socket writes: its output limit is
-     * LARGE_OUTPUT_MAX instead of OUTPUT_MAX (h2.c). */
+    /* True while this connection is one of the few that h2.c allows to buffer LARGE_OUTPUT_MAX
+     * bytes for a socket write, instead of OUTPUT_MAX. */
     bool has_large_output;
     /* The bytes of the connection's output that count against the memory limit (h2.c). */
     size_t counted_output;
@@ -83,8 +83,8 @@ struct h2_stream {
     struct http_request *request;
     struct http_stream_events events;
     struct header_list headers;
-    /* The size of all headers so far, and the size of the value of :path.  The path does not count
-     * against config.headers_max. */
+    /* `headers_size` is the size of all headers so far, including :path.  `path_size` is the size
+     * of the value of :path, which is exempt from the limit config.headers_max. */
     size_t headers_size, path_size;
     /* 400 if a header is invalid, 431 if the headers are too large, otherwise 0. */
     int header_status;
@@ -104,8 +104,8 @@ struct h2_stream {
     bool input_ended;
     bool responding; /* True once the response's headers have been given to nghttp2. */
     bool behind;     /* True while so much output is queued that the sender must wait. */
-    /* True if the client may stop reading for any length of time.  The write timeout then applies
-     * only once `ended` is set. */
+    /* True if the client is allowed to stop reading for any length of time.  The write timeout then
+     * applies only once our side has ended the response. */
     bool may_pause;
     /* True once our side has ended the response.  Queued output is still sent, but further input is
      * ignored. */

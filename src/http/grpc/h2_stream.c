@@ -245,8 +245,9 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
                     evbuffer_get_length(stream->input) > stream->delivered;
     if (stream->closed)
         return server->now_ms;
-    /* Apply no timeout to a stream with no data in transit, because a client may open a stream long
-     * before it sends a message.  Just tell the caller since when the stream has been idle. */
+    /* A stream with no data in transit has no timeout, because a client may open a stream long
+     * before it sends a message.  Return the time at which the stream became idle, which the server
+     * uses to choose connections to evict.  A stream whose request is being handled is not idle. */
     if (!sends && !receives) {
         bool is_being_handled = stream->request != NULL;
         uint64_t idle_since_ms = is_being_handled ? server->now_ms : stream->input_ms;
@@ -255,9 +256,10 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
     uint32_t timeout_ms = sends ? server->config.write_timeout_ms : server->config.body_timeout_ms;
     if (sends && stream->may_pause && !stream->ended) {
-        /* This stream's client may stop reading the response for any length of time, so no write
-         * timeout applies.  Meanwhile the handler is blocked on its output, and reads no more of
-         * the request body.  So restart the timeout for the request body too. */
+        /* This client is allowed to pause reading for any length of time, so skip the write
+         * timeout.  During the pause, the handler is blocked on its output and reads no more of the
+         * request body.  Reset `input_ms`, so that the pause does not count toward the body
+         * timeout. */
         stream->input_ms = server->now_ms;
     } else if (server->now_ms - since_ms > timeout_ms) {
         server->stats.timeouts++;

@@ -28,9 +28,9 @@ ssize_t h2_stream_offer_output(const struct h2_stream *stream, size_t size_max, 
 void h2_wake(struct h2 *h2);
 /* Sets how many bytes of the connection's output count against the server's memory limit. */
 void h2_set_counted_output(struct h2 *h2, size_t bytes);
-/* These two functions update how many of the stream's bytes count against the server's memory
- * limit.  After adding output, use h2_stream_count_output, which also sets stream->behind if too
- * much output is queued. */
+/* Both functions recompute how many of the stream's bytes count against the server's memory limit.
+ * After adding output, use h2_stream_count_output: if too much output is queued, it also sets
+ * stream->behind, which makes the sender wait.  After other changes, use h2_stream_recount. */
 void h2_stream_recount(struct h2_stream *stream);
 void h2_stream_count_output(struct h2_stream *stream);
 /* Returns true if `more` additional bytes fit within the server's memory limit.  To make room, this
@@ -40,8 +40,9 @@ bool h2_stream_fits(struct h2_stream *stream, size_t more);
  * `body` are not copied, so they must stay valid until the handler has finished. */
 void h2_stream_call_handler(struct h2_stream *stream, struct http_request *request,
                             struct slice body);
-/* Acts on a stream's new state: starts its request, notifies its handler of input or a disconnect,
- * or frees the stream.  Never call it inside an nghttp2 callback. */
+/* Does a stream's pending work: starts its request, notifies its handler of input or a disconnect,
+ * or frees the stream.  Never call it inside an nghttp2 callback, because the handler might
+ * re-enter nghttp2. */
 void h2_stream_dispatch(struct h2_stream *stream);
 /* Resets the stream if its client has exceeded the body timeout or the write timeout.
  *

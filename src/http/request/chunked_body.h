@@ -25,8 +25,8 @@ struct chunk_scanner {
 };
 
 /* Validates the next `size` bytes of a chunked body, and sets *used to the number of bytes that
- * belong to the body.  At the end of the body, it stops in the state CHUNK_END.  Returns false and
- * fills `refusal` if the body is invalid or exceeds `body_max`. */
+ * belong to the body.  At the end of the body, stops and sets `scanner->state` to CHUNK_END.
+ * Returns false and fills `refusal` if the body is invalid or exceeds `body_max`. */
 bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
                 size_t body_max, size_t *used, struct refusal *refusal);
 

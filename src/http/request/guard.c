@@ -88,8 +88,8 @@ bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t heade
             return refusal_bad(refusal, "a header line ends without a carriage return");
         if (!check_size(data, next, headers_max, refusal))
             return false;
-        /* The bytes "\n\r\n" end the headers.  Reading line_feed[-2] is safe: the checks above
-         * ensure that a CR precedes the LF, and that data[0] is neither CR nor LF. */
+        /* The bytes "\n\r\n" end the headers.  Reading line_feed[-2] is safe: line_feed[-1] is a
+         * CR, and this function has already refused `data` that begins with a CR. */
         if (line_feed != NULL && line_feed[-2] == '\n')
             *end = next;
         at = next;

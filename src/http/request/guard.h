@@ -8,8 +8,8 @@
 #include <holdfast/http.h>
 
 enum {
-    /* The limit on the path and query together.  It must fit a request that lists keys, whose query
-     * can hold three percent-encoded keys and a cursor. */
+    /* The limit on the path and query together.  It must be large enough for a list request, whose
+     * query can hold a prefix, a start key and an end key, all percent-encoded, and a cursor. */
     TARGET_SIZE_MAX = 96 * 1024,
     REQUEST_LINE_MAX = TARGET_SIZE_MAX + 32,
     /* The most headers in one request.  A limit on their total size is not enough, because evhttp

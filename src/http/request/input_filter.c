@@ -69,8 +69,9 @@ static bool scan_chunks(struct connection *connection, size_t added, struct refu
     return true;
 }
 
-/* Validates and counts the last `added` bytes of the input while a body is arriving.  Some of those
- * bytes may already belong to the next request. */
+/* Processes new input while a body is arriving.  The argument `added` is the number of new bytes.
+ * All of them count against the memory limit, even any that belong to the next request.  A chunked
+ * body is also validated, up to its end. */
 static bool filter_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     bool chunked = connection->head.chunked;
@@ -78,10 +79,10 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
         (chunked && !scan_chunks(connection, added, refusal)))
         return false;
     if (chunked) {
-        /* Hold a chunk's data back from evhttp until the CRLF after it has arrived.  The trailing
-         * CRLF forces libevent to copy the data into the request's body.  Without it, libevent
-         * would move the data's whole memory block there.  Each one-byte chunk could then tie up a
-         * block, while the memory limit counts only one byte. */
+        /* Do not let evhttp read until the CRLF after a chunk's data starts to arrive.  libevent
+         * copies the data if more bytes follow it in the same evbuffer chain.  If none follow,
+         * libevent moves the whole chain into the request's body.  Each one-byte chunk could then
+         * tie up a whole chain, yet count as one byte against the memory limit. */
         bool awaits_crlf = connection->chunks.state == CHUNK_DATA_CR;
         connection_let_evhttp_read(connection, !awaits_crlf);
     }
@@ -133,8 +134,9 @@ static bool filter_head(struct connection *connection, size_t added, struct refu
            pass_head(connection, size - end, refusal);
 }
 
-/* Validates the last `added` bytes of the input, as the connection's phase requires.  Bytes that
- * arrive while a request is handled or answered wait until input_filter_next. */
+/* Validates the last `added` bytes of the input, if they belong to a request's headers or body.
+ * Bytes that arrive while a request is handled or answered stay in the buffer.  input_filter_next
+ * validates them after the response has been sent. */
 static void filter_input(struct connection *connection, size_t added)
 {
     struct refusal refusal;

@@ -25,8 +25,8 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "a percent sign in the query must be followed by two hex digits";
     if (memchr(name, '\0', size) != NULL)
         return "the name of a query parameter contains a NUL byte";
-    /* The NUL fits: it takes the place of the '=' or '&' after the name, which is not copied.
-     * If the query ends with a name, the NUL uses the buffer's one extra byte (query.h). */
+    /* There is room for the NUL.  The caller's buffer is one byte longer than the whole query, and
+     * the '=' or '&' that follows a name is not copied into that buffer. */
     name[size] = '\0';
     parameter->name = (const char *)name;
     *space += size + 1;

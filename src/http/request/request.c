@@ -42,8 +42,9 @@ static void decode_target(struct http_request *request, struct refusal *refusal)
 struct http_request *request_new(struct connection *connection, enum http_method method,
                                  const char *target, struct refusal *refusal)
 {
-    /* The struct ends with a large array of query parameters, which is not zeroed, to save time.  A
-     * gRPC call (`refusal` is NULL) has no query to decode, so its array is not even allocated. */
+    /* To save time, do not zero the large array of query parameters at the end of the struct.  A
+     * caller that passes NULL as `refusal` wants no query decoded (gRPC calls have none).  The
+     * array is then not even allocated. */
     const size_t zeroed = offsetof(struct http_request, query.parameters);
     bool is_decoded = refusal != NULL;
     size_t size = is_decoded ? sizeof(struct http_request) + strlen(target) + 1 : zeroed;

@@ -92,8 +92,8 @@ void reply_start(struct http_request *request, const struct response *response,
 }
 
 /* A write callback that ends the response, and then closes the connection or reads the next
- * request.  Does nothing while output remains.  That can happen with TLS, where libevent runs write
- * callbacks with a delay. */
+ * request.  Does nothing while output remains.  (With TLS, libevent runs write callbacks with a
+ * delay, so one can run while there is unsent output.) */
 static void finish_if_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;

@@ -14,8 +14,9 @@ void reply_send(struct http_request *request, const struct response *response, s
 /* Marks an HTTP/1 request as answered, and returns its connection.  If the connection has ended,
  * frees the request and returns NULL. */
 struct connection *reply_claim(struct http_request *request);
-/* Sends the status line and headers of a response whose body follows in parts.  If the socket
- * does not take all the bytes at once, the event loop calls `on_written` later. */
+/* Sends the status line and headers of a response whose body follows in parts.  If the socket does
+ * not take all bytes at once, the event loop writes the rest and then calls `on_written`.  If the
+ * socket does, `on_written` may or may not be called. */
 void reply_start(struct http_request *request, const struct response *response,
                  bufferevent_data_cb on_written);
 /* Sends what evhttp has just added to the connection's output.  If not all of it can be written at

@@ -97,9 +97,8 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     bool is_reading_headers = connection->phase == PHASE_HEAD;
     if (is_reading_headers)
         unparsed = slice_of(evbuffer_pullup(in, -1), evbuffer_get_length(in));
-    /* If the request's method is HEAD, the response must have no body.  Checking for that method is
-     * needed only while `is_reading_headers`, because the server reads no body for such a
-     * request. */
+    /* The response to a HEAD request must have no body.  Testing for HEAD only while reading
+     * headers misses nothing, because the server never goes on to read such a request's body. */
     bool is_head_request = is_reading_headers && slice_has_prefix(unparsed, slice_text("HEAD "));
     refusal_build_response(connection, refusal, &error);
     if (!refusal_omits_response(refusal, unparsed)) {

@@ -52,11 +52,11 @@ void refusal_build_response(const struct connection *connection, const struct re
                             struct error_response *out);
 /* Returns true if the server should refuse the request by closing its connection or stream, without
  * a response.  That is the case for a temporary error (408 or 429) if the client is a browser's
- * EventSource, which reconnects after a close but gives up for good after an error status.  The
- * server cannot send the error as an event in a 200 response either: that would need CORS headers
- * from the request's handler, which has not run.
+ * EventSource, which reconnects after a close but gives up for good after an error status.  (An
+ * error event in a 200 response would need CORS headers, which only the handler can add.)
  *
- * `headers` is either the request's raw headers, or just the value of its Accept header. */
+ * `headers` is only searched for "text/event-stream", so pass either all raw headers or just the
+ * value of Accept. */
 bool refusal_omits_response(const struct refusal *refusal, struct slice headers);
 /* Answers the current HTTP/1 request with an error and closes the connection.  Use it for a request
  * that evhttp has not yet passed to us. */

@@ -1,9 +1,9 @@
 /* stream.c - responses whose body is sent in parts: downloads of a known size, and live streams of
  * events, whose size is unknown.
  *
- * Each part goes to the socket immediately, so an idle stream has no write event and an empty
- * buffer.  Output accumulates only if the client reads too slowly.  The sender must then wait until
- * the output has drained below the stream's limit.
+ * Each part goes to the socket immediately, so an idle stream has an empty buffer and needs no
+ * libevent write event.  Output accumulates only if the client reads too slowly.  The code that
+ * sends the parts must then wait until the output has drained below the stream's limit.
  *
  * With HTTP/2, h2_http.c queues the parts instead. */
 #include "../connection.h"
@@ -106,8 +106,8 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
         return stream;
     }
     reply_claim(request);
-    /* Shrink the request by cutting off its parsed query, which is no longer needed.  Thousands of
-     * streams may stay open for a long time. */
+    /* Reallocate the request to a smaller size that ends just before the field `query`.  The parsed
+     * query is no longer needed, and thousands of streams may stay open for a long time. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));
     connection->request = request;
     stream->request = request;
@@ -158,9 +158,9 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
         stream->missing -= size;
     http_add_blob(part, bytes);
     evhttp_send_reply_chunk(stream->request->ev, part);
-    /* Each queued part occupies an evbuffer segment of at least 1 KiB, however small the part is.
-     * Merge the queued parts, so that a slow client's backlog takes little more memory than its
-     * actual size. */
+    /* Each part in `out` occupies an evbuffer segment of at least 1 KiB, however small the part is.
+     * To save memory, merge the unsent parts into one segment, unless they add up to more than
+     * LIVE_UNSENT_MAX bytes. */
     if (before > 0 && evbuffer_get_length(out) <= LIVE_UNSENT_MAX)
         require_memory(evbuffer_pullup(out, -1) != NULL);
     reply_flush(connection, before, on_written);

@@ -1,11 +1,11 @@
 /* backup_lag.h - tracks how far the cluster's continuous backup lags behind its writes.
  *
- * Each request of `holdfast backup --follow` says which entries the backup has stored.  From that,
- * the node that serves the request works out a wall-clock time: for example, "the backup has every
- * write up to 12:00:00".  At 12:00:05, the lag is then 5 seconds.
+ * In each request that it sends, `holdfast backup --follow` says which entries the backup has
+ * stored.  From that, the node that serves the request works out a wall-clock time: for example,
+ * "the backup has every write up to 12:00:00".  At 12:00:05, the lag is then 5 seconds.
  *
- * The other members learn the latest such time from status reports, so tracking the lag needs no
- * entries in the Raft log. */
+ * The other members learn that time from status reports, so tracking the lag needs no entries in
+ * the Raft log. */
 #ifndef NODE_HEALTH_BACKUP_LAG_H
 #define NODE_HEALTH_BACKUP_LAG_H
 

@@ -15,11 +15,12 @@
 
 #include <inttypes.h>
 
-/* Updates each peer's `is_blocked`, and returns true if this node or a peer has a blocked link.
+/* Updates each peer's `is_blocked`, and returns true if this node has a blocked link (connection to
+ * a peer), or if a peer reports one.
  *
  * A link counts as blocked once large messages have stalled on it for longer than
  * raft_commit_timeout.  A shorter stall is ignored, because the transport reconnects after a stall,
- * and that usually clears it. */
+ * and reconnecting usually helps. */
 bool blocked_links_update(struct node *node)
 {
     bool has_any = false;

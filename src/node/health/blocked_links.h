@@ -21,8 +21,9 @@ bool blocked_links_update(struct node *node);
 
 /* Whether either of the two members reports its link to the other one as blocked. */
 bool blocked_between(const struct node *node, raft_id a, raft_id b);
-/* Returns true if blocked links, which lose large messages, cut the member `id` off from a majority
- * of working voters.  As leader, that member would be unable to commit entries. */
+/* Returns true if the member `id` has a blocked link (one that loses large messages), and would be
+ * unable to commit entries if it were the leader.  To commit, it must reach a majority of the
+ * voters, not counting those that are too unhealthy to store entries. */
 bool blocked_from_majority(const struct node *node, raft_id id);
 /* Returns true if this node cannot commit entries because some of its links are blocked (they drop
  * large messages), but another voter could commit them if it were the leader. */

@@ -17,8 +17,9 @@ enum {
 
 #define UNKNOWN INT64_MAX
 
-/* Returns the smallest number such that a majority of the voters have a value at or below it.  For
- * three voters, that is the median.  `values[i]` is the value of the member `all->at[i]`. */
+/* `values[i]` is a measurement of the member `all->at[i]`, such as its log write time.  Returns the
+ * smallest X such that a majority of the voters has a value <= X.  For three voters, X is the
+ * median. */
 static int64_t majority_bound(const struct cluster_sample *all, const int64_t *values)
 {
     int64_t bound = UNKNOWN;

@@ -31,9 +31,9 @@ struct cluster_sample {
 /* Returns the round-trip time within which all->at[member] reaches a majority of the voters.
  * Returns 0 if that is unknown, or if the member alone is a majority. */
 uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member);
-/* Returns how many milliseconds this node's wall clock is ahead of the clocks of a majority of the
- * voters.  If it is behind a majority instead, the result is negative.  If it is neither, the
- * result is 0. */
+/* Returns how many milliseconds this node's wall clock is ahead of (positive) or behind (negative)
+ * a majority of the voters, or 0 if it is neither.  This node is never part of that majority.  So
+ * with three voters, a voter must be ahead of both others: if by 20 and 50 ms, the result is 20. */
 int64_t diagnosis_clock_ms(const struct cluster_sample *all);
 /* Returns true if this node's latency `own_us` is abnormally high compared with `majority_us`, the
  * latency that a majority of the voters achieves.  Both are either log write times or round-trip

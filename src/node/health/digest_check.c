@@ -7,9 +7,9 @@
  * node compares it with its own.
  *
  * A node whose own digest differs stops serving.  But the leader may be faulty and have sent a
- * wrong digest, so the node asks the other members for their digests.  If a majority, counting the
- * leader, has the digest that the leader sent, the node marks itself as diverged.  Otherwise the
- * node resumes serving once a leader sends an agreed digest that matches the node's own.
+ * wrong digest, so the node asks the other followers for theirs.  If the leader and the followers
+ * that confirm the leader's digest form a majority, the node marks itself as diverged.  Otherwise
+ * the node resumes serving once a leader sends an agreed digest that matches the node's own.
  *
  * A diverged node neither serves clients nor leads until it is replaced, even after a restart.  Its
  * digests no longer count, but its Raft vote does.
@@ -37,8 +37,9 @@ enum {
      * entry is no longer among the last NEWEST_MAX.  The node keeps this many of those digests, the
      * most recent ones. */
     ASKED_MAX = 8,
-    /* The leader starts a new comparison of the members' digests after this many election timeouts,
-     * even if the log has not grown since the last comparison. */
+    /* The leader starts a new round of comparing digests when the current round is this many
+     * election timeouts old.  If the log has grown, it starts one sooner: once a majority has
+     * agreed on a digest, or a member has replied that it cannot supply one. */
     ROUND_TIMEOUTS = 10,
 };
 
@@ -54,8 +55,8 @@ struct digests {
     uint32_t n_asked;
     /* The latest digest that a majority of the voters has reported, as far as this node knows. */
     struct digest_sample agreed;
-    /* True if this node was the leader, and itself counted a majority of replies with the digest
-     * `agreed`.  False if it received `agreed` from another leader, which may be faulty. */
+    /* True if this node determined `agreed` itself, by counting the replies as leader.  False if it
+     * only received `agreed` from a leader, which may be faulty. */
     bool is_agreed_firsthand;
     /* If the leader sends a digest that differs from this node's, this node asks the other members
      * for theirs, in case the leader is wrong.  `verification_request` is the id of that request,
@@ -81,10 +82,13 @@ struct digests {
      * state), but no majority agrees on the same digest. */
     bool undecided;
     /* On the leader, true if a member was asked for its digest in this round, and replied that it
-     * cannot supply one.  The next round then need not wait for this round to time out. */
+     * cannot supply one.  This round may then never reach a result, so the leader may start the
+     * next round before this one times out. */
     bool has_failed_reply;
-    /* Tells the next digest_run that there is news: either statemachine_divergence() has a new
-     * value, or this node is the leader and its own digest for the current round is now ready. */
+    /* True if digest_run has one of these events to process:
+     *   - This node has found that its data differs from the majority's, or matches again.
+     *   - This node is the leader, and its own digest for the current round is ready.
+     * digest_run clears the flag. */
     bool changed;
 };
 
@@ -103,9 +107,9 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
     return index > 0 && sample->index == index;
 }
 
-/* Saves this node's state checksum (digest) at `index`, after the leader has asked for it.  The
- * node later compares the saved digest with the majority's.  The ring buffer `newest` has the same
- * digest, but under load newer digests may overwrite it before that comparison. */
+/* Saves this node's digest (state checksum) at `index`, the log index that the leader has asked
+ * about.  The node later compares it with the majority's digest.  The copy in the ring buffer
+ * `d->newest` is not enough, because under load it may be overwritten before that comparison. */
 static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
@@ -241,11 +245,12 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* On the leader, asks the members for their digests (hashes of their state) at one log index.  The
- * request message also has fields for the result of comparing the digests.  So once the result is
- * known, the leader announces it by sending the request again.
+/* On the leader, asks the members for their digests (hashes of the state).  Once the current round
+ * of comparison has ended, each request also carries the result: the majority's digest, or that
+ * there is none.
  *
- * If `is_periodic` is true, also repeats earlier requests, in case they were lost. */
+ * If `is_periodic` is true, repeats earlier requests, in case they were lost.  Otherwise sends a
+ * request only to deliver the result to a member that has not been sent it. */
 static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
@@ -288,8 +293,8 @@ static void begin_round(struct node *node, uint64_t now_ms)
 
 /* ---- the leader counts the replies */
 
-/* A tally of the state digests that voters have reported.  `voters` is the number of voters, and
- * `n` is how many of them have reported a digest. */
+/* A tally of the state digests that voters have reported.  `votes` holds the `n` digests reported
+ * so far, and `voters` is the total number of voters. */
 struct count {
     uint64_t votes[RAFT_MEMBERS_MAX];
     uint32_t n;
@@ -403,8 +408,9 @@ static void send_reply(struct node *node, raft_id to, uint64_t request, raft_ind
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
     struct digests *d = node->digests;
-    /* A follower can ask for our digest too.  It does so when its own digest differs from the one
-     * that the leader announced, to check whether the other members confirm the leader's. */
+    /* A request that is not from the leader comes from a follower whose digest differs from the one
+     * that the leader announced.  That follower wants our digest, to check whether the leader is
+     * right. */
     if (from != node->leader) {
         send_reply(node, from, frame->request, frame->digest.index);
         return;
@@ -415,9 +421,9 @@ void digest_on_request(struct node *node, raft_id from, const struct frame *fram
         return; /* This digest request was delayed, and the leader has since sent a newer one. */
     d->round_term = node->term;
     d->round = frame->request;
-    /* `d->agreed` is a log index, with the digest that the majority had at that index.  This node
-     * can check its own digest against it only after applying the log that far.  Until then, do not
-     * replace `d->agreed` by a newer one, or a node that always lags would never be checked. */
+    /* `d->agreed` is the majority's digest at some log index.  This node can compare its own digest
+     * only after applying that index, so do not replace `d->agreed` before then.  Otherwise the
+     * index would keep moving ahead of a lagging node, which would never be checked. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->is_agreed_firsthand = false;

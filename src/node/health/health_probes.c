@@ -51,8 +51,9 @@ struct probes {
     /* The time of this node's next health check and status report to the other members. */
     uint64_t check_ms;
     uint64_t started_us;
-    /* The value of space_sample.changes when this node last reported its free space.  If the two
-     * differ, the free space has changed enough to need a new report at once. */
+    /* A copy of the counter space_sample.changes, taken when this node last reported its free
+     * space.  If the counter has moved on, the free space has changed enough to need a new report
+     * at once. */
     uint32_t space_changes;
     /* The leader to which this node last reported its free space.  A new leader does not know that
      * figure yet, so a change of leader triggers a report. */
@@ -136,9 +137,9 @@ void probes_peer_lost(struct node *node, raft_id id)
      * too short. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
-    /* This node has added `pause_ms` to its timeouts, in case the peer falls silent during a slow
-     * disk read.  But the connection to the peer has just failed, which a slow disk does not cause.
-     * So drop the extra time. */
+    /* The peer has reported that its disk may block it for `pause_ms`, and this node has added that
+     * time to its timeouts.  But the connection to the peer has just failed, which a slow disk does
+     * not cause.  So drop the extra time. */
     if (peer->report.pause_ms == 0)
         return;
     peer->report.pause_ms = 0;
@@ -147,8 +148,9 @@ void probes_peer_lost(struct node *node, raft_id id)
 
 /* Returns how far the peer's wall clock is ahead of this node's, or a negative number if it is
  * behind.  `theirs_ms` is the time in the peer's reply, and `ours_ms` is this node's time when the
- * reply arrived.  The reply may be up to `trip_ms` old.  So with a round trip of 30 ms, a clock
- * that seems 100 ms behind counts as 70 ms behind. */
+ * reply arrived.  The reply may be up to `trip_ms` old, so a clock that seems behind is forgiven
+ * that much.  With a round trip of 30 ms, a clock that seems 100 ms behind counts as 70 ms
+ * behind. */
 static int64_t clock_ahead_ms(uint64_t theirs_ms, uint64_t ours_ms, uint64_t trip_ms)
 {
     if (theirs_ms >= ours_ms)
@@ -325,8 +327,9 @@ static void report_space(struct node *node)
         report_to_all(node, false);
         return;
     }
-    /* The leader must know each follower's free space before it accepts writes.  On the leader
-     * itself, this call sends nothing. */
+    /* The leader needs each follower's free space before it accepts writes, so a follower sends its
+     * report to the leader (`false`: without measuring the round trip).  On the leader itself,
+     * send_report does nothing. */
     send_report(node, node->leader, false);
 }
 

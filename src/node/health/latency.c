@@ -4,13 +4,14 @@
  * node's disk counts as *stalled* in two cases:
  *   - A log write has been pending for HUNG_MS.
  *   - The other members have already committed an entry, and this node's write of that entry has
- *     been pending for several times as long as a majority needs.
+ *     been pending for several times as long as a majority needs for a write.
  *
- * A slow read can make a node look dead.  If the event loop reads a page that is not in the page
- * cache, the loop blocks until the disk answers, and the node sends no heartbeats meanwhile.
+ * Slow reads are a separate problem: they can make a node look dead.  If the event loop reads a
+ * page that is not in the page cache, the loop blocks until the disk answers, and the node sends no
+ * heartbeats meanwhile.
  *
- * So a node warns its peers in advance if it has recently waited for pages, or if its state is
- * larger than memory.  It announces a *pause*, the time for which it may fall silent.  The peers
+ * So a node warns its peers in advance if it has recently waited for such a read, or if its state
+ * is larger than memory.  It announces a *pause*, the time for which it may fall silent.  The peers
  * add that pause to their timeouts. */
 #include "latency.h"
 
@@ -30,7 +31,7 @@
 
 enum {
     /* The node's timeouts are derived from the measured log write time and network round-trip time.
-     * Measurements above these limits count as the limit. */
+     * The measurements are capped at these values. */
     WRITE_MAX_MS = 5000,
     ROUND_TRIP_MAX_MS = 2000,
     /* If a log write takes this long, this node's disk counts as stalled, even if the other members
@@ -46,19 +47,20 @@ enum {
      * That leaves time for an election, for the writes queued before the request, and for the
      * request's own commit. */
     REQUEST_TIMEOUT_FACTOR = 8,
-    /* A node announces its *pause* to its peers: how long a disk read might block its event loop.
-     * To estimate the pause, the node multiplies the time that it has recently spent waiting for
-     * the disk by this factor.  So 3 ms in the last few seconds predict a pause of 300 ms.  The
-     * factor is large because a disk that stalls can be that much slower than usual. */
+    /* A node tells its peers how long a disk read might block its event loop (its *pause*).  The
+     * estimate is this factor times the sum of the loop's recent waits for the disk: 3 ms of waits
+     * give a pause of 300 ms.  The factor is large because a stalling disk can be that much slower
+     * than usual. */
     PAUSE_ESTIMATE_FACTOR = 100,
-    /* The cap on the estimated pause.  A node whose state does not fit into memory always uses the
-     * cap as its estimate, because any read may block on the disk. */
+    /* The cap on the estimate of how long a disk read might block the event loop.  A node whose
+     * state does not fit into memory always uses the cap as its estimate, because any read may
+     * block on the disk. */
     PAUSE_ESTIMATE_MAX_MS = 700,
-    /* A node announces the larger of two values as its pause: the estimate above, and its longest
-     * recent disk wait times this factor.  PAUSE_ESTIMATE_MAX_MS does not cap the second value. */
+    /* The pause that a node announces to its peers is at least this factor times the longest recent
+     * wait for the disk (`peak_wait_us`), even if that exceeds PAUSE_ESTIMATE_MAX_MS. */
     PEAK_WAIT_FACTOR = 4,
-    /* The longest pause (time blocked in a disk read) that a node announces.  It also caps the time
-     * that a node adds to its Raft timeouts because of announced pauses. */
+    /* The longest pause (time blocked in a disk read) that a node announces to its peers.  Also the
+     * most that a node adds to its Raft timeouts to allow for a member's pause. */
     PAUSE_MAX_MS = 2000,
 };
 
@@ -70,8 +72,8 @@ struct latency {
     uint64_t peak_write_ms;
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
-    /* The event loop's recent disk wait is its total wait (latency_page_wait_us) minus this value.
-     * decay() raises this value every second, so that old waits fade. */
+    /* The amount to subtract from latency_page_wait_us(), the event loop's total wait for the disk,
+     * to get only the recent waits.  decay() raises this amount every second. */
     uint64_t forgotten_us;
     /* The time of the next run of decay().  That function lets old measurements fade: it reduces
      * `peak_write_ms`, `peak_wait_us` and the total of the recent disk waits. */
@@ -86,8 +88,9 @@ void latency_start(struct node *node)
     node->latency = memory_new(sizeof *node->latency);
 }
 
-/* Given each member's latency in `ms`, returns the time within which a majority of the voters
- * responds, capped at `limit_ms`.  An UNKNOWN latency counts as equal to the highest known one. */
+/* Returns the time within which a majority of the voters responds, capped at `limit_ms`.  The array
+ * `ms` has one latency for each member.  If too many are UNKNOWN for a majority, the highest known
+ * latency is used instead. */
 static uint32_t majority_ms(const struct node *node, uint64_t *ms, uint32_t n, uint32_t limit_ms)
 {
     uint64_t slowest = 0;
@@ -153,10 +156,10 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = trips[i] = UNKNOWN;
         }
     }
-    /* The timeouts are derived from the round-trip time to the nearest majority.  Suppose that this
-     * node and a nearby witness (a voter without data) form a majority, and the other node with
-     * data is far away.  The timeouts would then be too short for that distant node.  So treat each
-     * witness as being as far away as the most distant voter. */
+    /* Treat each witness (a voter without data) as being as far away as the most distant voter.
+     * The Raft timeouts are based on the round-trip time within which a majority answers.  This
+     * node and a nearby witness could form that majority, and the timeouts would then be too short
+     * for a distant node that has the data. */
     for (uint32_t i = 0; i < members->n; i++) {
         if (!members->at[i].witness)
             continue;
@@ -215,10 +218,9 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    /* If the entries of this node's oldest unfinished write are not committed, then no majority has
-     * finished writing them either.  Record how slow the majority is.  When the entries are
-     * committed later, `limit_ms` is then higher, so this disk does not count as stalled when all
-     * disks are slow. */
+    /* While the entries of the oldest pending write are uncommitted, a majority may be just as slow
+     * to write them as this node.  So count the write's age as the majority's write time.
+     * `limit_ms` below grows with that time, so this disk is not blamed when all disks are slow. */
     if (!committed)
         note_majority_write_time(node->latency, oldest.age_ms);
     uint64_t limit_ms = stall_timeout_ms(node, node->latency->peak_write_ms);

@@ -6,7 +6,7 @@
  * leadership to a member that can be elected, and keeps leading if there is no such member.
  *
  * A leader steps down without a successor in only two cases:
- *   - Its data is wrong.
+ *   - Its data has diverged from the majority's.
  *   - Its network links lose large messages, so it cannot bring a successor up to date. */
 
 #include "leadership.h"
@@ -48,7 +48,8 @@ static const struct {
     enum health worst_successor;
     /* True if this reason for giving up the leadership may soon apply to the successor too, for
      * example because the two nodes share storage.  A member then qualifies as successor only if
-     * its health has been unchanged for an election timeout. */
+     * its health has been unchanged for an election timeout, which gives the trouble time to
+     * show. */
     bool needs_stable_health;
     /* True if the successor must have working links to a majority of the voters.  Set for optional
      * handovers, such as for --leader-priority: keeping the current leader is better than getting a
@@ -100,8 +101,8 @@ void leadership_start(struct node *node)
 /* ---- choosing the successor */
 
 /* Returns true if the peer should lead instead of this node, because it has a higher
- * --leader-priority.  The peer's health must also have been stable for PREFERRED_AFTER_MS, unless
- * this node's own priority is 0. */
+ * --leader-priority.  The peer's health must also have been unchanged for PREFERRED_AFTER_MS.  A
+ * leader with the lowest priority, 0, skips that wait. */
 static bool is_preferred(const struct node *node, const struct peer *peer)
 {
     uint8_t own = node->config.leader_priority;
@@ -205,8 +206,9 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
     uint64_t health[RAFT_MEMBERS_MAX];
     uint32_t n = raft_progress(node->raft, members);
     for (uint32_t i = 0; i < n; i++) {
-        /* A failed leadership transfer may have left members stuck in writing the new term to disk.
-         * So count a peer as down if it has not answered since the failure. */
+        /* A leadership transfer makes members write a new term to disk.  If the transfer failed,
+         * they may be stuck in that write.  So count a member as down if it has not answered since
+         * the failure. */
         health[i] = is_silent_since_failed_transfer(node, &members[i])
                         ? HEALTH_DOWN
                         : health_of(node, members[i].id);
@@ -219,9 +221,10 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
     uint64_t majority_health = raft_majority_bound(node->raft, health);
     /* A majority can vote only if the health of each of its members is better than HEALTH_HUNG. */
     bool can_vote = majority_health < HEALTH_HUNG;
-    /* Choose nobody unless a majority can vote.  The successor would lose the election, and the
-     * attempt has a risk: the successor must write a new term to disk, and is stuck if that write
-     * stalls.  This leader may need that voter for its own majority. */
+    /* If too few voters are responsive for an election, choose nobody: the successor would lose.
+     * The attempt could also do harm.  The successor must write a new term to disk, and stops
+     * answering if that write stalls.  Without the successor, this leader might no longer have a
+     * majority. */
     return best != NULL && can_vote ? best->id : 0;
 }
 
@@ -290,10 +293,9 @@ static bool is_unfit_due_to_links(struct node *node)
     struct backoff *backoff = &node->leadership->step_down;
     if (!blocked_links_update(node) || !blocked_has_successor(node))
         return false;
-    /* Let the better connected voter campaign first: stay unfit until this node has been without a
-     * leader for one election timeout.  After that, this node must campaign too, because the other
-     * voter may be unable to win.  Its log may be behind, and a witness (a voter without data)
-     * would then refuse to vote for it. */
+    /* Let the better connected voter campaign first.  So return true (do not campaign) until this
+     * node has been without a leader for node_election_ms().  After that, campaign too, because the
+     * other voter may lack the log entries needed to win. */
     if (node->role != RAFT_LEADER)
         return has_or_just_had_leader(node);
     /* If this node keeps being re-elected, it waits longer each time before it steps down again. */

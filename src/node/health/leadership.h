@@ -1,5 +1,5 @@
-/* leadership.h - decides when this node gives up its leadership, and to which member. To *yield* is
- * to transfer the leadership to a better suited member (docs/internals/HEALTH.md). */
+/* leadership.h - decides when this node *yields*, that is, transfers its leadership to a better
+ * suited member, and chooses that member (docs/internals/HEALTH.md). */
 #ifndef NODE_HEALTH_LEADERSHIP_H
 #define NODE_HEALTH_LEADERSHIP_H
 

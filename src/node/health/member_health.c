@@ -3,7 +3,7 @@
  *
  * Lag is measured in rounds, as in section 4.2.1 of the Raft thesis.  A round ends when the member
  * has stored all entries that the leader had at the start of the round.  The member *keeps up* if a
- * round takes less than the time allowed for one commit. */
+ * round takes less than raft_commit_timeout(). */
 #include "member_health.h"
 
 #include "../modes.h"
@@ -42,9 +42,9 @@ static bool is_recent(const struct node *node, const struct peer *peer, uint64_t
     return contact_ms > node_ms_ago(node, timeout_ms);
 }
 
-/* Returns the last log index that the peer should have.  A witness, which votes but stores no log,
- * is sent no entries.  It only has to know of the last no-op or configuration entry that the leader
- * has appended. */
+/* Returns the log index that the peer must have acknowledged to be up to date.  For a witness (a
+ * voter without a log), that is the last no-op or configuration entry, because the leader asks a
+ * witness to acknowledge other entries only when a commit depends on it. */
 static raft_index expected_index(const struct node *node, const struct peer *peer)
 {
     return peer->witness ? raft_last_noop_or_config(node->raft) : raft_last_index(node->raft);
@@ -119,9 +119,10 @@ static bool was_heard_since(const struct node *node, const struct peer *peer, ui
     return peer->last_contact_ms >= since_ms;
 }
 
-/* Adds the time since the last check to the time for which `peer` has been down.
+/* Adds the interval since the last check to the downtime of `peer`, or resets the downtime if the
+ * peer is up.
  *
- * The time does not count if the fault may be the leader's own.  A long gap between two checks
+ * The interval does not count if the fault may be the leader's own.  A long gap between two checks
  * means that the leader was stalled, and may not have read the peer's messages yet.  And a leader
  * that hears no majority may itself be cut off. */
 static void count_down_time(const struct node *node, struct peer *peer, uint64_t now_ms)

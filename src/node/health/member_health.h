@@ -24,10 +24,10 @@ enum health health_of(const struct node *node, raft_id id);
 void health_run(struct node *node);
 /* Returns for how long the health of the peer `id` has been unchanged. Call only on the leader. */
 uint64_t health_age_ms(const struct node *node, raft_id id);
-/* Returns for how long the member `id` has been unreachable for both this leader and all other
- * members.  The count restarts at 0 with each new leader, and excludes periods in which the leader
- * itself was stalled or cut off.  So the result may be less than the true downtime.  Call only on
- * the leader. */
+/* Returns the downtime of the member `id`: the time for which neither this leader nor any other
+ * member has heard from it.  The downtime restarts at 0 with each new leader, and excludes periods
+ * in which the leader itself was stalled or cut off.  So the result may be less than the true
+ * downtime.  Call only on the leader. */
 uint64_t health_down_ms(const struct node *node, raft_id id);
 /* Returns the best health level that a majority of the voters in `members` reach.  For example, if
  * three voters are ok, slow and down, the result is HEALTH_SLOW.  Call only on the leader. */

@@ -29,8 +29,9 @@ struct probation {
      * healthy again.  This is the number of writes that remain, or 0 if the disk is not suspect. */
     uint32_t fast_writes_needed;
     uint64_t next_test_ms; /* The earliest time of the next test write. */
-    /* This node does not take the leadership back until its disk has this much free space.  0 means
-     * that there is no such requirement. */
+    /* The required free space, set when this node hands over the leadership for lack of space.  The
+     * node does not take the leadership back until it has this much.  0 means that there is no such
+     * requirement. */
     uint64_t free_bytes;
 };
 
@@ -59,9 +60,10 @@ void probation_on_write(struct node *node)
     uint64_t now_ms = node_now(node);
     uint64_t write_ms = log_writer_latest_ms(node, now_ms);
     bool is_recovering = p->fast_writes_needed > 0;
-    /* A write that is slower than the majority's writes counts as slow only while this disk is
-     * recovering from a fault.  Healthy disks have such writes too, and would otherwise be taken
-     * for faulty. */
+    /* A write is slow if it took at least half of the stall timeout.  While the disk is recovering
+     * from a fault, a write is also slow if it took much longer than the log writes of a majority
+     * of the voters.  Even a healthy disk does that now and then, so it is ignored at other
+     * times. */
     bool is_slow = latency_is_near_stall(node, write_ms) ||
                    (is_recovering && is_slower_than_majority(node, write_ms));
     p->fast_writes_needed =

@@ -13,15 +13,17 @@
 enum { PREFERRED_AFTER_MS = 10 * 1000 };
 
 void probation_start(struct node *node);
-/* Updates node->best_reportable_health.  After a disk fault, that field makes the node keep
- * reporting its disk as full or slow, until the disk has proved to be fine again.  If a slow disk
- * is now idle, starts a test write to measure its speed. */
+/* Keeps this node from taking over the leadership too soon after its disk was full or slow.  A
+ * healthy node takes over if its priority is higher than the leader's.  So such a node caps the
+ * health that it reports (node->best_reportable_health) until its disk has proved to be fine.
+ *
+ * If a slow disk is now idle, also starts a test write to measure its speed. */
 void probation_run(struct node *node);
 /* Call whenever a write of the log has finished, to judge the speed of the disk. */
 void probation_on_write(struct node *node);
-/* Call when this node has handed over the leadership because it had less than `free_bytes` of
- * space.  Until it has that much space, the node will not take the leadership back, even if its
- * --leader-priority is higher. */
+/* Call when this node has handed over the leadership for lack of disk space.  Until the node has a
+ * total of `free_bytes` free, it will not take the leadership back, even if its --leader-priority
+ * is higher than the new leader's. */
 void probation_require_space(struct node *node, uint64_t free_bytes);
 
 #endif

@@ -2,11 +2,12 @@
  * snapshot from another member.
  *
  * After log compaction, the member list exists only in the state.  A node that has lost its state
- * must not fall back to the cluster's initial members: the initial and the current members could
- * each elect a leader of their own.  Instead the node runs without a configuration, and knows only
- * the addresses at which to ask for a snapshot (snapshot_fetch.c).
+ * must not fall back to the cluster's initial members: a majority of the initial members could
+ * elect one leader while a majority of the current members elects another.  Instead the node runs
+ * without a configuration, and knows only the addresses at which to ask for a snapshot
+ * (snapshot_fetch.c).
  *
- * The facts that a repair needs must survive the loss of the state, so they are kept in the log's
+ * A repair needs a few facts that must survive the loss of the state.  They are kept in the log's
  * `meta` table:
  *
  *    peer.0, peer.1, ...   the id and raft address of another member; an empty row ends the list
@@ -17,9 +18,9 @@
  * A node that has discarded its state for lack of space fetches a new state in the same way, but
  * does not count that as a repair.
  *
- * The new state may be older than the damaged one.  For example, it might still accept a token
- * whose revocation clients have already seen.  So the repair stays in progress, even across
- * restarts, until the node has caught up with the leader. */
+ * The new state may be older than the damaged one.  For example, it might still accept an auth
+ * token that has been revoked.  So the node refuses clients, even across restarts, until it has
+ * caught up with the leader. */
 #include "repair.h"
 
 #include "../membership/configs.h"
@@ -50,8 +51,8 @@ static const char ENABLED[] = "enabled";
 
 struct repair {
     bool in_progress;
-    /* True if the node is fetching a new state although its old one was not damaged.  The node
-     * threw the old state away only to make disk space for a snapshot. */
+    /* True if the old state was not damaged: the node threw it away only to make disk space for the
+     * snapshot that replaces it. */
     bool is_replacement;
     bool ending; /* True once the write that records the end of the repair has begun. */
     uint64_t completed, completed_at_start;
@@ -89,9 +90,9 @@ static void add_member(struct node *node, raft_id id, const char *raft_addr)
     peer->member = true;
 }
 
-/* Reads the stored addresses of the other members, and returns how many there are.  If this node
- * has lost its state, the function also adds those members to the table of peers.  A node that has
- * its state gets its peers from the Raft configuration instead. */
+/* Reads the other members' addresses from the log store, and returns how many there are.  If this
+ * node has lost its state file, also adds those members to the table of peers.  A node that still
+ * has its state gets its peers from the Raft configuration instead. */
 static uint32_t load_peers(struct node *node)
 {
     char key[META_KEY_MAX], text[META_TEXT_MAX], *rest;
@@ -201,8 +202,8 @@ void repair_start(struct node *node)
     /* Record on disk that a repair has begun.  Otherwise a node that restarts just after installing
      * the snapshot would find an intact state, and serve clients before it has caught up.
      *
-     * There is no need to wait for this write.  The log writer finishes its writes in order, and
-     * the snapshot is installed only after a later write of the log writer has finished. */
+     * There is no need to wait for this write.  It goes to the log writer, which works in order,
+     * and installing the snapshot waits for a later job in the same queue. */
     save_progress(node, node->repair->completed, node->state->discarded ? REPLACING : IN_PROGRESS);
     log_warn("repairing the state from another member; until then this node serves no clients",
              "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));

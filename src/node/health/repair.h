@@ -3,7 +3,7 @@
  * The node keeps its identity, term, vote and log.  A repair has two phases, and the node refuses
  * clients during both:
  *
- *   1. Stateless: the other Raft members see the node as down.  This phase ends when the node
+ *   1. Without a state: the other Raft members see the node as down.  This phase ends when the node
  *      has installed a snapshot.
  *   2. Catching up: the node takes part in Raft as usual.  This phase ends when the node has
  *      applied the log up to a commit index that a quorum has confirmed. */
@@ -16,9 +16,9 @@
 #include <holdfast/log_store.h>
 #include <holdfast/node.h>
 
-/* Reads two things from the log store: whether a repair is in progress, and which peers this node
- * can ask for a snapshot.  Call after configs_boot.  Returns ERR_CORRUPT, with an explanation in
- * `message`, if the state is damaged and no other member is known. */
+/* Loads into `node`, from the log store, whether a repair is in progress and which peers can be
+ * asked for a snapshot.  Call after configs_boot.  Returns ERR_CORRUPT, with an explanation in
+ * `message`, if the state file is damaged and there is no known member to repair it from. */
 MUST_CHECK enum err repair_boot(struct node *node, char *message);
 /* Begins a repair if the state is damaged. Call after apply_start. */
 void repair_start(struct node *node);

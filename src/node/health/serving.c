@@ -14,12 +14,12 @@
 
 enum {
     /* A node reports that it is not ready if its state lags too far behind the leader's.  The
-     * tolerated lag is the timeout of a read, but at least this many milliseconds.  The number
-     * matches the client's default --timeout. */
+     * tolerated lag is node->request_timeout_ms, but at least this minimum, which matches the
+     * client's default --timeout. */
     LAG_TOLERATED_MIN_MS = 5000,
     /* A follower learns that its data is current only by exchanging heartbeats and replies with the
-     * leader, so even a healthy follower seems to lag a little.  To allow for that, is_lagging adds
-     * this many network timeouts to the lag that it tolerates. */
+     * leader, so even a healthy follower seems to lag a little.  To allow for that, is_lagging
+     * tolerates an extra lag of this many times raft_network_timeout(). */
     LAG_MARGIN_TIMEOUTS = 4,
 };
 
@@ -80,8 +80,8 @@ static bool is_lagging(const struct node *node)
 static const struct serving_rule {
     bool (*applies)(const struct node *node);
     struct obstacle obstacle;
-    /* The kinds of request that are refused while this rule applies, as a mask of GATE_* bits.  A
-     * refused request fails with the error `obstacle.refusal`. */
+    /* The kinds of request that the node refuses while this rule applies, as a mask of GATE_* bits.
+     * Those requests fail with the error `obstacle.refusal`. */
     unsigned closes;
 } RULES[] = {
     { .applies = node_is_witness,

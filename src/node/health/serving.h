@@ -1,5 +1,6 @@
-/* serving.h - whether this node can serve clients, and which requests it refuses if it cannot. Each
- * reason why it cannot, such as an unknown leader, is an *obstacle* (holdfast/obstacle.h). */
+/* serving.h - decides whether this node can serve clients, and which requests it must refuse.
+ * Anything that keeps the node from serving, such as an unknown leader, is an *obstacle*
+ * (holdfast/obstacle.h). */
 #ifndef NODE_HEALTH_SERVING_H
 #define NODE_HEALTH_SERVING_H
 
@@ -8,12 +9,12 @@
 #include <holdfast/err.h>
 #include <holdfast/obstacle.h>
 
-/* A gate is a point at which the node may refuse a request.  All gates are open while the node can
- * serve.  When it cannot, the reason decides which gates close (RULES in serving.c).  For example,
- * a stopping node closes GATE_DATA.  A request fails at a closed gate.
+/* A gate is a point at which the node may refuse a request: a request fails at a closed gate.  For
+ * example, a stopping node closes GATE_DATA.  The table RULES in serving.c lists the conditions
+ * that keep a node from serving, and the gates that each one closes.
  *
- * Some reasons, such as an unknown leader, close no gate.  Requests then wait until the node can
- * serve again, except for stale reads, which are answered at once. */
+ * Some conditions, such as an unknown leader, close no gate, because requests can wait for the
+ * condition to end.  A stale read need not even wait. */
 enum gate {
     /* Checked for each new request that a client sends directly to this node, except for status
      * requests and member changes. */
@@ -31,8 +32,8 @@ enum gate {
     GATE_IN_FLIGHT = 1 << 4,
 };
 
-/* Returns the error with which to refuse the kind of request that is checked at `gate`, or OK if
- * this node may serve such requests now. */
+/* Returns OK if `gate` is open, so that this node may serve the request now.  Otherwise returns the
+ * error with which to refuse the request. */
 enum err serving_refusal(const struct node *node, enum gate gate);
 /* Lists all reasons why this node cannot serve clients now. */
 void serving_obstacles(const struct node *node, struct obstacles *out);

@@ -76,15 +76,17 @@ void change_submit(struct node *node, struct op *op)
 
 /* ---- on the leader */
 
-/* Returns true if authentication was off on the node that accepted `op`.  That node may have been
- * lagging, so the leader must refuse the request if authentication is on in the leader's state. */
+/* Returns true if the node that accepted `op` checked no credential, because authentication was off
+ * there.  That node may have missed that authentication was turned on.  So the leader must refuse
+ * the request if authentication is on in the leader's state. */
 static bool is_unchecked(const struct op *op)
 {
     return op->credential.kind == CREDENTIAL_UNCHECKED;
 }
 
-/* Returns true if this leader has not applied all entries of earlier terms yet.  One of those
- * entries may have turned authentication on, and an earlier leader may have acknowledged it. */
+/* Returns true if this leader has not applied all entries of earlier terms yet.  The leader then
+ * cannot be sure that authentication is off: one of those entries may have turned it on, and may
+ * already have been acknowledged to a client. */
 static bool has_inherited_backlog(const struct node *node)
 {
     raft_index next = statemachine_applied(node->sm) + 1;
@@ -212,9 +214,9 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         await_applied(node, op);
     else if (status == RAFT_INVALID)
         refuse(node, op, ERR_TOO_LARGE, "too many old and new members for a single change");
-    /* With any other status, the next iteration of the event loop proposes the change again.  For
-     * example, the Raft core reports that it is busy during a leadership transfer, and until the
-     * leader has committed an entry of its own term. */
+    /* Any other status leaves the request pending, and the next iteration of the event loop
+     * proposes the change again.  For example, the Raft core is busy during a leadership transfer.
+     * It is also busy until the leader has committed an entry of its own term. */
 }
 
 static void check_proposed(struct node *node, struct op *op)
@@ -232,8 +234,8 @@ static void check_transfer(struct node *node, struct op *op, uint64_t now_ms)
     if (node->leader != 0 && node->leader != op->change.old_leader) {
         bool removes_old_leader = change->type != MEMBER_TRANSFER_LEADER;
         if (removes_old_leader) {
-            /* The handover was only the first step, and the removal is still to be done.  Start the
-             * request over, so that it goes to the new leader. */
+            /* The old leader has handed over the leadership because this request removes it.  Start
+             * the request over, so that the new leader does the removal. */
             op->change.stage = CHANGE_WAITING;
         } else if (change->id == 0 || change->id == node->leader) {
             succeed(node, op);
@@ -289,9 +291,9 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
     if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
-        /* The node to which the request was forwarded is no longer the leader.  Retry in a later
-         * loop iteration, so that two nodes that disagree about the leader do not bounce the
-         * request back and forth. */
+        /* The node to which the request was forwarded is no longer the leader.  Leave the retry to
+         * change_run, in a later loop iteration.  Retrying at once could bounce the request between
+         * two nodes that disagree about the leader. */
         op->change.stage = CHANGE_WAITING;
         return;
     }
@@ -321,7 +323,7 @@ void change_new_leader(struct node *node)
             continue;
         /* Most requests start over with the new leader.  But a leadership transfer that names no
          * target has already got what it wanted, and repeating it would change the leader again.
-         * In the stage CHANGE_TRANSFERRING, check_transfer will report its success. */
+         * So move such a request to CHANGE_TRANSFERRING, where check_transfer reports success. */
         op->change.stage = wants_any_new_leader ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }

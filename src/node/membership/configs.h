@@ -29,18 +29,19 @@ struct configs {
         struct configuration configuration;
     } *at;
     uint32_t n;
-    /* A ring buffer of the latest announcements that were in the log at startup, but not yet
-     * applied.  An announcement is a log entry with a member's name and addresses.  A restarted
-     * node cannot apply those entries until there is a leader, so meanwhile it looks up names
-     * here. */
+    /* A ring buffer of the latest announcements that startup found in the unapplied part of the
+     * log.  An announcement is a log entry with a member's name and addresses.  A restarted node
+     * cannot apply those entries until there is a leader, so meanwhile its member list takes the
+     * names from here. */
     struct blob *announcements[MEMBERS_MAX];
     /* How many announcements were put into the ring, including overwritten ones. */
     uint32_t n_announcements;
 };
 
-/* At startup, reads the configurations from the state and from the log entries `first` to `last`.
- * Returns ERR_NOT_FOUND if neither the state nor node->config names the members. After any error,
- * `message` (STORAGE_MESSAGE_MAX bytes) has a text for the operator. */
+/* At startup, loads the cluster's membership configurations into node->configs, from the state
+ * machine and from the log entries `first` to `last`.  Returns ERR_NOT_FOUND if neither the state
+ * machine nor the node's settings name the members.  After any error, `message`
+ * (STORAGE_MESSAGE_MAX bytes) has a text for the operator. */
 MUST_CHECK enum err configs_boot(struct node *node, raft_index first, raft_index last,
                                  char *message);
 void configs_fini(struct node *node);
@@ -95,7 +96,8 @@ void configs_applied(struct node *node, raft_index index);
 void configs_install(struct node *node, raft_index index, const struct configuration *configuration,
                      bool keep);
 /* Reloads the applied configuration from the state machine.  Call this after a snapshot has
- * replaced the state, or after a witness has received a new list of members. */
+ * replaced the state.  Also call it after a witness (a voter without a log) has stored the leader's
+ * list of members in its state machine. */
 void configs_installed(struct node *node);
 void configs_log(const struct node *node);
 

@@ -25,15 +25,15 @@ struct dead_facts {
     struct member_facts {
         raft_id id;
         bool is_voter, is_witness;
-        /* True for a learner that an operator has added in advance, and whose node has not joined
-         * yet.  Such a learner never counts as dead, however long it is down.  learner_promotion.c
-         * removes it after a separate timeout. */
+        /* True for a learner that an operator has added, but whose node has not joined yet.  Such a
+         * learner never counts as dead, however long it is down.  learner_promotion.c removes it
+         * after a separate timeout. */
         bool has_never_joined;
         bool is_ready;    /* True for a learner that the leader would promote now. */
         raft_id replaces; /* The member that this learner was asked to replace, or 0. */
-        /* How long no other member has been able to reach this one, or 0 if it is up.  The true
-         * downtime can be longer, for example because each new leader counts from 0
-         * (health_down_ms). */
+        /* How long this member has been out of reach of all others, or 0 if it is up.  The value
+         * comes from health_down_ms.  The true downtime can be longer, for example because each new
+         * leader counts from 0. */
         uint64_t down_ms;
     } at[MEMBERS_MAX];
 };
@@ -49,8 +49,8 @@ struct dead_decision {
 };
 
 bool dead_is_dead(const struct dead_facts *facts, const struct member_facts *member);
-/* Returns the next step.  One step handles one member: of the dead members that can be replaced or
- * removed, the one that has been down for longest. */
+/* Picks one of the dead members, and returns what the leader should do about it.  Prefers a member
+ * that can be replaced or removed, and then the one that has been down for longest. */
 struct dead_decision dead_decide(const struct dead_facts *facts);
 
 #endif

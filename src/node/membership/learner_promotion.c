@@ -55,8 +55,9 @@ static bool has_quorum(struct node *node, struct plan *plan, uint64_t now_ms)
     return plan_check_quorum(node, plan, p->test_index) == OK;
 }
 
-/* Proposes `plan` if the cluster has a working majority before and after the change.  Returns true
- * if the change is now in the log. */
+/* Proposes `plan` if the cluster has a working majority before and after the change.  If the plan
+ * removes this leader, first tries to transfer the leadership instead.  Returns true if the change
+ * is now in the log. */
 static bool propose(struct node *node, struct plan *plan)
 {
     return has_quorum(node, plan, node->now_ms) && !plan_transfer_if_leaving(node, plan) &&
@@ -97,11 +98,11 @@ static bool remove_dead_member(struct node *node, struct plan *plan)
     return true;
 }
 
-/* Returns true if the learner `id` has never connected, and its time to do so is over.
+/* Returns true if the learner `id` has failed to connect within LEARNER_TIMEOUT_MS.
  *
- * "Never connected" takes two tests.  `last_contact` shows whether the learner has answered the
- * current leader.  A record in the state (statemachine_member) shows that it has connected to an
- * earlier leader. */
+ * A learner has connected if it has answered the current leader (`last_contact` is not 0).  It has
+ * also connected, perhaps to an earlier leader, if it has announced its name through the log
+ * (statemachine_member is not NULL). */
 static bool is_overdue(const struct node *node, raft_id id)
 {
     struct raft_progress progress;
@@ -110,8 +111,8 @@ static bool is_overdue(const struct node *node, raft_id id)
            health_age_ms(node, id) >= LEARNER_TIMEOUT_MS;
 }
 
-/* Removes one learner that has never connected, if that is due and safe.  Returns true if the
- * change is now in the log.  Overwrites `plan`. */
+/* Removes one learner that has not connected within LEARNER_TIMEOUT_MS, if propose() finds that
+ * safe.  Returns true if the change is now in the log.  Uses `plan` as scratch space. */
 static bool remove_overdue_learner(struct node *node, struct plan *plan)
 {
     const struct raft_members *members = &configs_current(node)->members;

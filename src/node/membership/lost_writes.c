@@ -3,10 +3,10 @@
  * Raft is unsafe if such a node keeps voting.
  *
  * With each acknowledgement, a follower sends the leader a *receipt*: the term and the acknowledged
- * index, with a signature.  The leader keeps each follower's latest receipt of the current term.
- * It sends the receipt back when the follower restarts, or when the follower rejects an append
- * below the receipt's index.  (Most of those rejections are merely delayed messages, which the Raft
- * core ignores.)
+ * index, with a signature that no peer can forge.  The leader keeps each follower's latest receipt
+ * of the current term.  The leader sends the receipt back when the follower restarts, or when the
+ * follower rejects an append below the receipt's index.  A rejection alone does not prove a loss,
+ * because it may merely be a delayed message.
  *
  * Within one term, a log never shrinks below an index that was acknowledged in that term, even if
  * messages are delayed, lost or duplicated.  So a node whose log ends before the index in its own
@@ -45,9 +45,8 @@ struct receipts {
     /* The index and term of the latest log entry that this process has acknowledged to a leader.
      * At startup, this is set to the last entry of the log. */
     struct raft_position highest;
-    /* True once this node has learned that it has lost log entries that it had acknowledged.  The
-     * proof is a receipt: an acknowledgement that this node signed earlier, and that the leader has
-     * sent back.  The node is then about to stop. */
+    /* True once a receipt that the leader has sent back proves that this node has lost log entries.
+     * The node is then about to stop. */
     bool has_lost_writes;
 };
 
@@ -90,15 +89,16 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
-/* Returns how far this node's log has got in `term`, according to the data that the node has now.
- * If the node once signed an acknowledgement for a higher index, it has lost data since. */
+/* Returns the highest log index that this node can have acknowledged in `term`, judging by what it
+ * has stored.  An acknowledgement beyond the returned index shows that the node has lost writes. */
 static raft_index highest_known_index(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
         return raft_last_index(node->raft);
-    /* A witness stores no entries, only the index and term of the last one.  Its raft_last_index
-     * rises with the leader's heartbeats, which would hide a loss of data.  So use `highest`, which
-     * is read from disk at startup, and rises only when this node acknowledges entries. */
+    /* A witness saves and acknowledges only an index and a term, not entries.  Its disk may have
+     * lost that index, but raft_last_index would hide the loss, because each heartbeat raises it to
+     * the leader's commit index.  So use `highest`, which is read from disk at startup, and rises
+     * only when this node sends an acknowledgement. */
     return node->receipts->highest.term == term ? node->receipts->highest.index : 0;
 }
 
@@ -124,10 +124,11 @@ static void load_or_create_key(struct node *node)
         node->receipts->is_key_saved = true;
         return;
     }
-    /* There is no key yet, so take the random bytes in `config.secret`.  Save the key at once, so
-     * that every copy of the data directory has it.  If the node restarts from an old copy, the
-     * leader sends back the last acknowledgement that the node has signed.  The node needs the same
-     * key to verify that signature, and so to detect that it has lost entries. */
+    /* There is no signing key yet.  `config.secret` holds random bytes, so save those as the key.
+     * lost_saved() loads the key once it is on disk.
+     *
+     * Save the key at once, so that every copy of the data directory has it.  A node that restarts
+     * from an old copy needs the key to detect that it has lost entries (lost_on_receipt). */
     hex_encode(slice_of(node->config.secret, DIRECTORY_KEY_SIZE), text);
     log_writer_save_row(node, DIRECTORY_KEY_ROW, text);
 }
@@ -165,11 +166,11 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* On the leader, sends the latest receipt (signed acknowledgement) of the follower `to` back to
- * that follower, which then checks that it still has the acknowledged entries.
+/* On the leader, sends a follower the latest receipt (signed acknowledgement) that came from that
+ * follower.  The follower then checks that it still has the acknowledged entries.
  *
- * `known_index` is an index that the follower says its log reaches, or 0 if it has not said.  Only
- * a receipt beyond that index is worth sending. */
+ * `known_index` is the index that the follower says its log reaches, or 0 if unknown.  Only a
+ * receipt beyond that index is worth sending. */
 static void return_receipt(struct node *node, raft_id to, raft_index known_index)
 {
     const struct peer *peer = peers_find(node, to);

@@ -25,15 +25,18 @@ void receipt_send(struct node *node, const struct raft_msg *reply);
 /* Call at startup.  Stops the node if an earlier run found that the node has lost acknowledged log
  * entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
 void lost_load(struct node *node);
-/* Call after each finished log write.  If `job` has recorded on disk that this node lost
- * acknowledged entries, stops the node.  If `job` has saved the data directory's secret key,
- * enables the use of that key. */
+/* Call after each finished log write.  This function acts on two kinds of `job`:
+ *   - The job has saved a note that this node lost acknowledged entries.  The node now stops, and
+ *     the note keeps it from running again.
+ *   - The job has saved the data directory's secret key.  The node now starts to sign its
+ *     acknowledgements with that key. */
 void lost_saved(struct node *node, const struct log_job *job);
 /* Handles a receipt that the node `from` has sent.  A receipt is a follower's signed
  * acknowledgement of log entries.
  *
- * If this node is the leader, it stores the receipt.  If it is a follower, it is getting one of its
- * own receipts back, and checks that its log still has the acknowledged entries. */
+ * The leader stores the receipt, and later sends it back to the follower, for example when the
+ * follower has restarted.  The follower then checks that its log still has the acknowledged
+ * entries. */
 void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame);
 /* Call when the Raft core reports that a leader's log conflicts with entries that are committed on
  * this node. */
@@ -41,8 +44,8 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update);
 
 /* The leader calls lost_on_greeting when a peer has made contact, for example after a restart, and
  * lost_on_rejection when a peer has rejected an append.  In both cases the peer may have lost
- * entries that it had acknowledged.  So the leader sends the peer's latest signed acknowledgement
- * ("receipt") back to it, and the peer checks that its log still has those entries. */
+ * entries that it had acknowledged.  So the leader sends back the latest acknowledgement that the
+ * peer has signed (its "receipt"), and the peer checks that its log still has those entries. */
 void lost_on_greeting(struct node *node, raft_id from);
 void lost_on_rejection(struct node *node, const struct raft_msg *msg);
 

@@ -91,9 +91,10 @@ static enum err check_health_of_majority(const struct node *node, struct plan *p
 }
 
 /* Tests the members' disks before a membership change, by appending a no-op entry.  A member with a
- * broken disk, even a witness, may still answer heartbeats, but cannot acknowledge the no-op.
+ * broken disk may still answer heartbeats, but cannot acknowledge the no-op, because that takes a
+ * disk write.
  *
- * `test_index` is the lowest log index at which an entry is recent enough to serve as the test. */
+ * One test is enough: does nothing if the log has a no-op at `test_index` or later. */
 void plan_append_noop(struct node *node, raft_index test_index)
 {
     static const enum raft_kind noop = RAFT_NOOP;
@@ -113,8 +114,9 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index test
     const struct configuration *current = configs_current(node);
     /* Normally a voter counts towards the majority only if it is ok, slow or defragmenting. */
     enum health health_limit = HEALTH_DEFRAGMENTING;
-    /* If most voters are in worse health than that, lower the bar to their level.  Otherwise an
-     * operator could not replace the members of a cluster whose disks are all full. */
+    /* If most voters are in worse health than `health_limit` (a higher value is worse), raise the
+     * limit so that they count towards the majority too.  Otherwise an operator could not replace
+     * the members of a cluster whose disks are all full. */
     enum health majority_health = health_of_majority(node, &current->members);
     if (majority_health > health_limit)
         health_limit = majority_health;
@@ -136,9 +138,9 @@ bool plan_is_promotable(const struct node *node, raft_id id)
 {
     if (health_of(node, id) > HEALTH_FULL)
         return false;
-    /* A learner must store everything that the cluster has written.  `charged` is a running total
-     * of the worst-case bytes of all those writes.  The learner reports its disk space as
-     * `charge_limit`: the highest such total for which it has room. */
+    /* `charged` is a running total of the worst-case sizes of all the cluster's writes.  Each
+     * member reports, as `charge_limit`, the highest total for which its disk has room.  If the
+     * cluster is already past the learner's limit, the data may not fit on the learner. */
     uint64_t charged = statemachine_account(node->sm).durable.charged;
     return peers_find(node, id)->report.space.charge_limit >= charged;
 }
@@ -221,8 +223,8 @@ void plan_remove(struct configuration *c, raft_id id)
 /* Removes the member `old`, which `successor` replaces.
  *
  * Replacements can form a chain: the learner B was added to replace A, and then C was added to
- * replace B.  When C replaces B, this function removes both B and A.  So only C remains, just as if
- * B had caught up and replaced A first. */
+ * replace B.  When C (`successor`) replaces B (`old`), this function removes both B and A.  So only
+ * C remains, just as if B had caught up and replaced A first. */
 static void remove_replaced(struct configuration *c, raft_id old, raft_id successor)
 {
     while (old != successor) {
@@ -313,9 +315,9 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
     return OK;
 }
 
-/* `change` is a request to join the cluster.  Returns the index in `c` of a learner that was
- * already added for the joiner, or -1 if there is none.  Skips the member `replaces`, which the
- * joiner is to replace. */
+/* `change` is a request to join the cluster.  Returns the index, in the configuration `c`, of a
+ * learner that was already added for the joiner, or -1 if there is none.  `replaces` is the id of
+ * the member that the joiner is to replace; the search skips that member. */
 static int find_learner_for_joiner(const struct node *node, const struct configuration *c,
                                    const struct member_change *change, raft_id replaces)
 {
@@ -378,8 +380,9 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
     return resolve_address_conflict(node, plan, change, i);
 }
 
-/* If `satisfied` is true, marks the plan as needing no change, and returns OK. Otherwise refuses
- * the request because the member `id` does not exist. */
+/* Answers a request that leaves nothing to change.  `satisfied` is true if the request has already
+ * been carried out, for example by an earlier attempt.  Otherwise the request is refused, because
+ * `id` is not a member. */
 static enum err satisfied_if(struct plan *plan, bool satisfied, raft_id id)
 {
     plan->satisfied = satisfied;
@@ -440,8 +443,9 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
     return promote_on_request(node, plan, new, change->force);
 }
 
-/* Returns a dead voter that keeps the new member of `change` from joining, or 0.  That is a voter
- * with the new member's address, or the cluster's witness if the new member is a witness too. */
+/* Returns a dead voter that conflicts with the member that `change` adds, or 0.  The two conflict
+ * if both store data and have the same address, or if both are witnesses (a cluster has at most one
+ * witness). */
 static raft_id find_conflicting_dead_voter(const struct node *node,
                                            const struct member_change *change)
 {
@@ -457,8 +461,8 @@ static raft_id find_conflicting_dead_voter(const struct node *node,
     return 0;
 }
 
-/* Adds a new member.  If a dead voter is in the way, for example because it has the new member's
- * address, the new member replaces that voter. */
+/* Adds a new member.  The new member replaces a dead voter if both store data and have the same
+ * address, or if both are witnesses (a cluster has at most one witness). */
 static enum err add_or_replace_dead(struct node *node, struct plan *plan,
                                     const struct member_change *change)
 {

@@ -55,16 +55,17 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
  * ERR_QUORUM_AT_RISK until a healthy majority of the current voters and a healthy majority of the
  * new voters have stored that entry. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index test_index);
-/* Appends a no-op entry to test the members' disks before a membership change.  `test_index` is the
- * index of the first entry appended after the change was requested.
+/* Appends a no-op entry to test the members' disks before a membership change: only a member with a
+ * working disk can acknowledge the entry.  `test_index` is as for plan_check_quorum.
  *
- * The function may have to postpone the append, so call it repeatedly while the change waits.  It
- * appends at most one entry for each `test_index`. */
+ * Does nothing if the log already has a no-op or configuration entry at `test_index` or later.
+ * Also does nothing while log writes are queued, or while any no-op or configuration entry of this
+ * leader is uncommitted.  So call this function repeatedly while the change waits. */
 void plan_append_noop(struct node *node, raft_index test_index);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
 /* Call on the leader.  If the plan removes the leader itself, tries to transfer the leadership, so
  * that the cluster need not wait for an election timeout.  Returns true if a transfer is in
- * progress.  The caller must then leave the change to the next leader. */
+ * progress.  The caller must then not propose the change; the next leader will make it. */
 bool plan_transfer_if_leaving(struct node *node, const struct plan *plan);
 /* Whether the previous membership change is complete, so that a new one may begin. */
 bool plan_can_propose(const struct node *node);

@@ -33,8 +33,8 @@ static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
                   RECOVERED[] = "recovered", STILL_LISTED[] = REFUSAL_STILL_LISTED;
 
 /* Writes to `why` the reason for refusing a peer that belongs to this node's former cluster.  This
- * node left that cluster through `holdfast recover`.  Both nodes log a refusal, so its text must
- * make clear which node it is about. */
+ * node left that cluster through `holdfast recover`.  The text also appears in the peer's log, so
+ * it calls this node by name. */
 static void refuse_former(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
@@ -70,9 +70,11 @@ static bool has_other_incarnation(const struct node *node, const struct envelope
 }
 
 /* Returns true if the log's newest configuration lists `raft_addr` as the address of a voter other
- * than this node.  A node of another cluster at such an address may have taken that voter's place.
- * One that reports this node's own address is merely misconfigured: for example, both may call
- * themselves "localhost". */
+ * than this node.  A sender that claims such an address may be that voter, restarted with another
+ * data directory.
+ *
+ * This node's own address does not count.  A sender that claims this node's address is merely
+ * misconfigured: for example, both nodes may call themselves "localhost". */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -86,9 +88,9 @@ static bool is_logged_address_of_other_voter(const struct node *node, const char
 /* Adds an unknown sender to the table of peers, and returns the new peer.  Returns NULL if the
  * sender cannot be added.
  *
- * Also sends the peer an empty message, to find out whether the peer accepts this node.  This node
- * may have lost its data directory without knowing it.  A peer that remembers the old directory
- * refuses the message and gives the reason, and so this node learns of the loss. */
+ * Also greets the peer with an empty message.  This node may have lost its data directory, and with
+ * it the list of members, without noticing.  In that case the peer refuses the greeting, because
+ * the directory's random id has changed.  The refusal tells this node of the loss. */
 static struct peer *add_unknown_peer(struct node *node, const struct envelope *envelope)
 {
     struct peer *peer = NULL;
@@ -105,18 +107,19 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* This node may have lost its disk, and then founded a one-node cluster by accident, while it
-     * really belongs to the sender's cluster.  To find out, send the sender an empty message
-     * (peers_greet, which add_unknown_peer also calls).  The sender will reject the message, and
-     * say whether its cluster still lists this node. */
+    /* If this node has founded a cluster alone, that may be an accident: it may be a member of the
+     * sender's cluster that has lost its disk.  To find out, both branches greet the sender with an
+     * empty message.  The sender will refuse it, and the text of the refusal says whether the
+     * sender's cluster still lists this node. */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
         add_unknown_peer(node, envelope);
-    /* The sender belongs to another cluster.  Check whether it has taken the place of one of our
-     * members.  There are two signs:
-     *   - It has a member's id, but not the data directory that we recorded for that member.
-     *   - It runs at the address of one of our voters. */
+    /* The sender is in another cluster now, but it may be one of our members, restarted with a new
+     * data directory.  Answer STILL_LISTED if either sign of that is present:
+     *   - The sender has a member's id, but not that member's recorded data directory.
+     *   - The sender runs at the address of one of our voters.
+     * The sender will log `why`, so "this node" in that text means the sender. */
     if (has_other_incarnation(node, envelope) ||
         (!configs_bootstrapping(node) &&
          is_logged_address_of_other_voter(node, envelope->raft_addr))) {
@@ -163,8 +166,11 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
-    /* A voter that has lost its disk has forgotten its id, and derives one from its address.  That
-     * can be the id of a removed member that had the same address earlier. */
+    /* The sender has a removed member's id, but may not be that member.  Suppose that voter B took
+     * over the address of removed member A, and then lost its disk.  B has forgotten its own id,
+     * and derives one from the address, which can yield A's id.  So tell a sender at a current
+     * voter's address that its data directory is the wrong one (REPLACED), not that it was
+     * REMOVED. */
     bool may_be_wiped_voter = is_logged_address_of_other_voter(node, envelope->raft_addr);
     if (may_be_wiped_voter)
         snprintf(why, REFUSAL_MAX,
@@ -222,8 +228,9 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         split_refuse(node, envelope, why);
         return VERDICT_REFUSED;
     }
-    /* Check for removal before checking the addressee.  A node that was removed long ago may know
-     * only outdated member ids, and must still learn of its removal. */
+    /* This check must come before the check of `envelope->to`.  A sender that was removed long ago
+     * may use the id of an earlier member at this node's address, and must still learn of its
+     * removal. */
     if (refuse_removed(node, envelope, why))
         return VERDICT_REFUSED;
     if (envelope->to != own->id) {

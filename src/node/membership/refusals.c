@@ -32,15 +32,16 @@ bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster)
     return node->config.n_members > 0 && cluster == cluster_id_of(ids, node->config.n_members);
 }
 
-/* Returns true if this node certainly has no client data, and so has nothing to lose by stopping.
- * There are two such cases:
+/* Returns true if this node certainly has no client data, so that stopping it makes no data
+ * unavailable.  There are two such cases:
  *
- *   - The cluster is still forming, and was not restored from a backup.
+ *   - The cluster is still forming, and did not start from a backup.  (A backup would have given
+ *     it a different cluster id.)
  *   - This node has founded a cluster alone, no key was ever written, and there is no role or
  *     token.
  *
- * The second case is judged from the state.  Just after a restart, the log may hold writes that the
- * state does not show yet.  So that case counts only once the node has caught up. */
+ * The second case is judged from the applied state.  So after a restart, it counts only once the
+ * node has applied the writes in its log again. */
 static bool has_no_data(const struct node *node)
 {
     if (configs_bootstrapping(node))
@@ -61,8 +62,9 @@ static bool counts_as_voter(const struct node *node, const struct peer *peer)
     /* A node that has lost its state does not know which members are voters, so all count. */
     if (node->modes.stateless)
         return peer->member;
-    /* In a joint configuration, count only the new voters.  This node may have missed the end of
-     * the change, after which the new voters alone make up the cluster. */
+    /* In a joint configuration, `voter` describes the new configuration.  Ignore the old voters:
+     * the membership change may have finished without this node's knowledge, and then the new
+     * voters alone make up the cluster. */
     const struct configuration *current = configs_current(node);
     int slot = configuration_slot(current, peer->id);
     bool is_new_voter = slot >= 0 && current->members.at[slot].voter;
@@ -114,13 +116,13 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char
     bool says_removed = begins_with(*why, removed_prefix);
     bool says_other_directory = begins_with(*why, REFUSAL_REPLACED);
     bool says_still_listed = begins_with(*why, REFUSAL_STILL_LISTED);
-    /* After the loss of its disk, this node would either have no data, or would have founded a
-     * one-node cluster by mistake. */
+    /* A node that loses its disk restarts with no data (`is_empty`).  If its command line names no
+     * other members, it also creates a new one-node cluster (`is_founder`). */
     bool may_have_lost_disk = is_founder || is_empty;
-    /* `says_still_listed` means that the peer is in another cluster, which lists this node as a
-     * member.  That is harmless if this node has left that cluster through `holdfast recover` or
-     * `restore`.  But if this node may have lost its disk, it may be an empty replacement of the
-     * listed member. */
+    /* The refusal STILL_LISTED means: "You run in another cluster, but mine still lists you as a
+     * member."  That is expected after `holdfast recover` or `restore`.  But a lost disk has the
+     * same effect, so a node that may have lost its disk treats this refusal like
+     * REFUSAL_REPLACED. */
     bool says_replaced = says_other_directory || (says_still_listed && may_have_lost_disk);
     if (peer == NULL || !(says_removed || says_replaced))
         return REFUSAL_IGNORED;

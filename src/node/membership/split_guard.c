@@ -31,25 +31,24 @@
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
-    /* The time at which the process started, or at which the node last stopped being fenced (barred
-     * from serving clients; see split_guard.h).  When the node measures how long it has had no
-     * leader, it ignores the time before this moment. */
+    /* The time at which this node last resumed serving after being fenced (split_guard.h), or else
+     * the time at which the process started.  When the node measures how long it has had no leader,
+     * it ignores the time before this moment. */
     uint64_t counting_from_ms;
     /* The time since which our cluster has had a leader, ignoring gaps that are shorter than
      * node_election_ms().  0 before the first leader, and during a longer gap. */
     uint64_t serving_since_ms;
-    /* A copy of our cluster that an operator restored or recovered for practice, while our cluster
-     * kept serving.  The copy has not replaced our cluster, so this node keeps serving when it
-     * finds the copy running.  All zeros if no such copy is known. */
+    /* Identifies a *drill*: a copy of our cluster that an operator made only to practise a restore
+     * or recovery, while our cluster kept serving.  A drill has not replaced our cluster, so it
+     * does not make this node stop serving.  All zeros if no such copy is known. */
     struct lineage drill;
-    /* The related cluster with which this node most recently had contact.  If `other.is_newer` is
-     * set, it is a recovered or restored copy of ours.  Otherwise ours is a copy of that
-     * cluster. */
+    /* The related cluster that this node last had contact with.  `other.is_newer` is true if that
+     * cluster was restored or recovered from ours, and false if ours was made from that one. */
     struct other_cluster other;
     uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
     /* The address at which this node has found a newer cluster, one that was restored or recovered
-     * from our cluster's data.  "" if it has found none.  Reset to "" when this node decides to
-     * keep serving anyway. */
+     * from our cluster's data.  Such a cluster may force this node to stop serving.  The string is
+     * empty if the node has found none, or has since concluded that it may keep serving. */
     char newer_addr[ADDRESS_MAX + 1];
     struct lineage newer_lineage;
     uint64_t newer_found_ms; /* When the cluster in `newer_lineage` first answered. */
@@ -60,9 +59,9 @@ struct split {
      * its cluster running.  If the node has restarted since then, this is the time of the
      * restart. */
     uint64_t fenced_ms;
-    /* The time of the last answer, at any address, from a newer cluster: one that was restored or
-     * recovered from this cluster's data.  Until the first answer, this is the time at which this
-     * process started. */
+    /* The last time that any node of a newer cluster (one restored or recovered from our cluster's
+     * data) answered a message from this node.  Until the first answer, this is the time at which
+     * this process started. */
     uint64_t newer_last_heard_us;
 };
 
@@ -115,8 +114,10 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 /* ---- on a member of the old cluster */
 
 /* Returns true if the peer is a voter, and `peer->raft_addr` is the address that the cluster has on
- * record for that voter.  `peer->raft_addr` alone cannot be trusted: it comes from the peer's own
- * messages, which a copy of the voter on another machine could have sent. */
+ * record for that voter: the one that the voter has announced in a log entry or, failing that, the
+ * one in the Raft configuration.  `peer->raft_addr` alone cannot be trusted: it comes from the
+ * peer's own messages, which could come from a copy of the voter's data directory on another
+ * machine. */
 static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -161,9 +162,9 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split_run(node);
 }
 
-/* Returns true if the operator created the newer cluster as a drill, that is, only to practise
- * `holdfast recover` or `restore`.  A real recovery follows an outage, so it was a drill if our
- * cluster has served without a break since before the newer one was created.
+/* Returns true if the copy of our cluster that this node has found is a drill: the operator ran
+ * `holdfast recover` or `restore` only for practice.  A real recovery follows an outage.  So the
+ * copy is a drill if our cluster has served without a break since before the copy was created.
  *
  * Call only while our cluster is serving. */
 static bool is_drill(const struct node *node)
@@ -173,7 +174,7 @@ static bool is_drill(const struct node *node)
     uint64_t serving_since_wall_ms = node->host.wall_ms(node->host.arg) - served_for_ms;
     /* `founded_ms` is the time at which the newer cluster was created, by another machine's clock.
      * If the clocks disagree, this node may mistake a real recovery for a drill, and keep serving.
-     * It still raises the alarm about a second cluster then. */
+     * The node then still raises the alarm about a second cluster. */
     return serving_since_wall_ms < split->newer_lineage.founded_ms;
 }
 
@@ -219,30 +220,33 @@ static void end_fence(struct node *node, const char *reason)
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
-/* Returns true if the address at which the newer cluster was found (`newer_addr`) belongs to a
- * voter of our own cluster again. */
+/* This node stopped serving because a newer cluster (a restored or recovered copy of ours) answered
+ * at `split->newer_addr`, the address of one of our voters.  Returns true if the newer cluster has
+ * gone silent, and our own voter answers at that address again. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
-    /* One returned voter does not prove that the newer cluster is gone, because that cluster may
-     * still run at other addresses.  So count an answer from `newer_addr` only after the newer
-     * cluster has been silent for node_election_ms(). */
+    /* The whole newer cluster must be silent, not just its node at `newer_addr`.  So an answer from
+     * that address counts only if it came more than node_election_ms() after the last answer from
+     * any node of the newer cluster. */
     uint64_t silent_from_us = split->newer_last_heard_us + 1000 * node_election_ms(node);
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
         if (strcmp(peer->raft_addr, split->newer_addr) == 0 &&
             is_voter_at_configured_address(node, peer)) {
-            /* Trust only an answer to a message that this node sent to the address.  An incoming
-             * connection proves nothing, because its sender can claim any address. */
+            /* Require that the peer has answered a message that this node sent to `newer_addr`.  An
+             * incoming connection would not prove that the peer runs there, because its sender can
+             * claim any address. */
             return peer->probe.answered_us > silent_from_us &&
                    peers_link_status(node, peer->id).failure == NULL;
         }
     return false;
 }
 
-/* Call this on a node that has stopped serving (is fenced) because a newer cluster seemed to have
- * replaced its own.  Returns true if its own cluster still works: since the node was fenced, a
- * majority of the voters has reported a stable leader.  A heartbeat alone would not prove that,
- * because it may come from an old leader that was only suspended. */
+/* Returns true if our cluster is serving without this node: since this node stopped serving
+ * (`fenced_ms`), a majority of our voters has reported a stable leader.
+ *
+ * A heartbeat from a leader would not show that the cluster is serving.  It may come from an old
+ * leader whose machine was only suspended. */
 static bool does_majority_serve(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -264,16 +268,17 @@ static void review_fence(struct node *node)
         node->split->newer_addr[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* Our cluster serves with or without this node, so let the node serve too.  But leave
-         * `modes.abstains` set, so that the node does not vote yet.  If our leader failed now, the
-         * node's vote could revive our cluster next to the newer one that has replaced it.
-         * split_run decides when the node may vote again (docs/internals/MEMBERSHIP.md). */
+        /* Our cluster serves with or without this node, so it does no harm to let the node serve
+         * too.  But leave `modes.abstains` set, so that the node does not vote yet.  If our leader
+         * fails, our cluster might stay down, and this node's vote must not revive it alongside the
+         * newer cluster.  split_run decides when the node may vote again. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
-/* Decides whether this node keeps serving after it has found a newer cluster, one that was
- * recovered or restored from our cluster's data.  split_guard.h has the rules. */
+/* Runs periodically.  If this node has found a newer cluster (one recovered or restored from our
+ * cluster's data), decides whether the node may go on serving, or must set `modes.fenced` and
+ * refuse clients.  split_guard.h has the rules. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;
@@ -297,18 +302,19 @@ void split_run(struct node *node)
         split->serving_since_ms = now_ms;
     if (split->newer_addr[0] == '\0')
         return;
-    /* A newer cluster has replaced ours, so this node stops voting, with two exceptions:
-     *   - Our cluster has had a leader for `election_ms`, so clients may already be using it.  A
-     *     shorter time is not enough: our members may have restarted and elected a leader just
-     *     before they found the newer cluster.
-     *   - Our cluster has been serving since before the newer one was created (is_drill).  The
-     *     operator was then only practising a recovery. */
+    /* A restored or recovered copy of our cluster is running.  Stop voting, so that our cluster
+     * does not come back into service alongside the copy.  But keep voting in two cases, in which
+     * clients may already depend on our cluster:
+     *   - We have had a leader for at least `election_ms`.  A more recent leader may have been
+     *     elected just before our members noticed the copy.
+     *   - We have served since before the copy was made.  There was no outage to recover from, so
+     *     the operator made the copy only for practice (is_drill). */
     bool has_lasted = split->serving_since_ms != 0 &&
                       (had_leader_ms >= split->serving_since_ms + election_ms || is_drill(node));
     node->modes.abstains = !has_lasted;
-    /* `node->leader` can still name a leader for up to `election_ms` after that leader has died.
-     * So wait that long, to be sure that our leader was alive when this node found the newer
-     * cluster. */
+    /* `node->leader` can name a dead leader for up to `election_ms`.  So wait for `election_ms`
+     * after this node found the copy (`newer_found_ms`).  If `node->leader` is still set then, our
+     * cluster had a live leader when the copy was found. */
     bool is_leader_confirmed = node->leader != 0 && now_ms >= split->newer_found_ms + election_ms;
     if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
         log_writer_save_row(node, SUPERSEDED_ROW, split->newer_addr);

@@ -38,8 +38,8 @@ struct survivors {
 
 /* Returns true if this node currently uses `raft_addr` to reach a voter.
  *
- * This node may have taken that address from an incoming message, without confirmation by the log.
- * That is safe here: a wrong address can at worst cause a false alarm about a second cluster. */
+ * The address in use may come from an incoming message, and may differ from the one recorded in the
+ * log.  That is safe here: the result only decides whether to warn the operator. */
 static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -70,8 +70,9 @@ static bool belongs_to_rival_cluster(const struct node *node, const struct occup
     if (!is_outsider(node, occupant))
         return false;
     bool is_restored_or_recovered = occupant->has_lineage;
-    /* A restored or recovered cluster that is still forming may be waiting for this node to join.
-     * Tell the operator, who must first remove this node's old data. */
+    /* A cluster that is still forming is reported only if it was restored or recovered.  Such a
+     * cluster may be waiting for this node to join, and the report tells the operator that this
+     * node's old data must be removed first. */
     if (occupant->bootstrapping)
         return is_restored_or_recovered;
     /* Do not report a node without a leader as a second cluster.  It may be just a single node that
@@ -160,10 +161,11 @@ static bool is_obsolete(const struct node *node, const struct survivor_report *r
     if (node_now(node) >= report->noted_ms + REFUSAL_VALID_MS)
         return true;
     /* The report says that a second cluster runs at `other_cluster_addr`.  That is no longer true
-     * if one of our own members has been heard at that address since. */
+     * if we have heard from one of our own members at that address after the report arrived. */
     bool is_member_back = has_heard_member_at(node, other_cluster_addr, report->noted_ms);
-    /* While bootstrapping, this node can mistake a node of another cluster for one of its own
-     * members.  So do not trust `is_member_back` until bootstrapping is over. */
+    /* While a new cluster still waits for its first election (bootstrapping), its nodes can mistake
+     * a node of another cluster for one of their founding members.  So do not trust
+     * `is_member_back` during that time. */
     return is_member_back && !configs_bootstrapping(node);
 }
 

@@ -23,12 +23,14 @@
 
 #include <holdfast/node.h>
 
-/* Call regularly.  Forgets each survivor's report once it has expired, or once the second cluster
- * is gone.  Logs a message when that ends the alarm `split`. */
+/* Call regularly.  A *survivor* is a node that still has an earlier cluster's data after the other
+ * voters have formed a new cluster.  It reports that fact to the new cluster.  This function
+ * forgets each such report once it has expired, or once the other cluster is gone.  It also logs
+ * when the alarm `split` ends. */
 void survivors_run(struct node *node);
-/* Returns true if this node should raise the alarm `split`: a new cluster has elected a leader,
- * although a member of the old cluster still runs with the old data.  Nodes of both clusters raise
- * the alarm. */
+/* Returns true if this node should raise the alarm `split`: some voters have formed a new cluster
+ * and elected a leader, while a member of the old cluster still runs with the old data.  Nodes of
+ * both clusters raise the alarm. */
 bool survivors_alarm_is_due(const struct node *node);
 /* Lists the known survivors: the nodes that still have the old data after the other voters have
  * formed a new cluster without them.  `out` must have MEMBERS_MAX elements.  Returns the number of

@@ -34,9 +34,10 @@ enum {
      * divided by IDLE_FLUSH_DIVISOR, or for IDLE_FLUSH_MS if that is shorter. */
     IDLE_FLUSH_DIVISOR = 10,
     IDLE_FLUSH_MS = 500,
-    /* A flush with less than SMALL_FLUSH_BYTES of changes counts as small.  Even a small flush
-     * rewrites about ten pages.  To spare the disk, an idle node makes at most SMALL_FLUSH_BURST
-     * small flushes in quick succession, and on average only one per flush interval. */
+    /* A flush with less than SMALL_FLUSH_BYTES of changes counts as small, but still rewrites about
+     * ten LMDB pages.  To spare the disk, a token bucket limits the small flushes that a node makes
+     * because it is idle.  The bucket holds SMALL_FLUSH_BURST tokens, and gains one per flush
+     * interval. */
     SMALL_FLUSH_BYTES = 64 * 1024,
     SMALL_FLUSH_BURST = 4,
     /* After a crash, all entries since the last flush are applied again. These limits force a flush
@@ -59,9 +60,9 @@ struct applying {
     /* The time from which --flush-interval counts.  The timer restarts when a flush ends.  It also
      * restarts when a change is applied while no other change is waiting for a flush. */
     uint64_t flush_timer_start_ms;
-    /* Limits the rate of an idle node's small flushes, as a token bucket.  The bucket holds
-     * SMALL_FLUSH_BURST tokens, and regains one per --flush-interval.  This field is the time at
-     * which the bucket will be full again. */
+    /* An idle node flushes early, even if it has few changes.  A token bucket limits such small
+     * flushes: it holds SMALL_FLUSH_BURST tokens, and regains one per --flush-interval.  Instead of
+     * a token count, this field stores the time at which the bucket will be full again. */
     uint64_t small_flush_bucket_full_ms;
     /* The flush in progress, or NULL.  It contains the changes of the entries up to `job_applied`.
      * The job is passed to the writer thread only once the local log has those entries on disk, and
@@ -207,8 +208,9 @@ static bool is_flush_small(const struct node *node)
     return open.bytes < SMALL_FLUSH_BYTES;
 }
 
-/* Returns the time at which the node will have been idle for long enough to flush early. A node
- * that is deleting old versions of keys (sweeping) is not idle. */
+/* Returns the time at which an idle node should flush its write buffer, without waiting for the
+ * flush interval to end.  Small flushes are rate-limited, so they may be due later.  A node that is
+ * deleting old versions of keys (sweeping) is not idle. */
 static uint64_t idle_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
@@ -249,10 +251,6 @@ uint64_t apply_deadline(const struct node *node)
     return min_u64(idle_deadline(node), applying->flush_timer_start_ms + node->config.flush_ms);
 }
 
-/* The state's file must never get ahead of the local log.  A leader can apply an entry that is not
- * on its own disk yet, because the followers alone can form a majority.  If the leader flushed that
- * entry's changes and then crashed, its state would be newer than its log.  So a flush waits until
- * all of its entries are in the log on disk (`node->durable`). */
 void apply_flush(struct node *node)
 {
     struct applying *applying = node->applying;
@@ -267,6 +265,10 @@ void apply_flush(struct node *node)
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;
     }
+    /* The state's file must never get ahead of the local log, so a flush waits until all of its
+     * entries are in the log on disk.  A leader can apply an entry that is not on its own disk yet,
+     * because the followers alone can form a majority.  If the leader flushed that entry's changes
+     * and then crashed, its state would be newer than its log. */
     bool ahead = applying->job_applied > node->durable;
     if (applying->job == NULL || applying->submitted || ahead || !modes_can_flush(node))
         return;

@@ -12,9 +12,9 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    /* The most that one unit of work (about 50 ns of applying entries) adds to the memory that the
-     * next flush needs.  A unit buffers up to WORK_BUFFER_BYTES of changes.  Flushing them takes up
-     * to 4 times as much memory, because the flush also needs LMDB pages. */
+    /* The most flush memory that one unit of work (about 50 ns of applying entries) can add.  One
+     * unit buffers up to WORK_BUFFER_BYTES of changes.  The changes and the LMDB pages for flushing
+     * them together need up to 4 times that much memory. */
     FLUSH_BYTES_PER_WORK = 4 * WORK_BUFFER_BYTES,
 };
 
@@ -42,7 +42,8 @@ static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usa
 
 /* Estimates the memory needed to flush `buffer`.  The estimate adds up the buffer itself, the new
  * pages that LMDB writes, and the existing pages that LMDB rewrites.  If the state is too large for
- * the page cache, it also includes the pages that LMDB must read in order to free them. */
+ * the page cache, the estimate also counts the old key versions that the flush deletes, because
+ * LMDB must first read their pages into memory. */
 static uint64_t memory_bytes(const struct node *node, const struct buffer_usage *buffer)
 {
     uint64_t new_pages_bytes = max_u64(buffer->bytes, buffer->charge);
@@ -54,13 +55,13 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
-    /* New changes go into the buffer `open`.  Flushing it will need memory for the changes and for
-     * LMDB's pages (memory_bytes).  Limit that memory to a part of --write-buffer, to leave room
-     * for the entries that are applied during the flush. */
+    /* New changes go into the buffer `open`.  memory_bytes estimates what flushing that buffer will
+     * need.  The estimate may use only part of the --write-buffer size, to leave room for the
+     * changes that arrive during the flush. */
     uint64_t left_for_open =
         saturating_sub(eighths_of_budget(node, STOP_APPLYING_EIGHTHS), memory_bytes(node, &open));
-    /* `sealed` is the buffer that is being flushed.  The memory for its flush, plus the changes in
-     * `open`, must fit into --write-buffer. */
+    /* `sealed` is being flushed now, so it needs LMDB pages as well.  Until its own flush starts,
+     * `open` needs only its own bytes.  The sum must fit into the --write-buffer size. */
     uint64_t left_for_both =
         saturating_sub(node->config.write_buffer_bytes, open.bytes + memory_bytes(node, &sealed));
     uint64_t left = min_u64(left_for_open, left_for_both);
@@ -94,9 +95,10 @@ bool flush_is_due(const struct node *node)
     statemachine_buffer_usage(node->sm, &open, &sealed);
     /* The threshold differs between nodes, so that a majority rarely flushes at the same time. */
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
-    /* Delaying a flush pays off for existing pages: a page that changes twice is rewritten only
-     * once.  It gains nothing for data that is appended to fresh pages.  So a flush is due when the
-     * appended bytes exceed both the rewritten bytes and a fixed minimum. */
+    /* Delaying a flush saves disk writes only on existing pages: one that changes twice is
+     * rewritten once.  It saves nothing on data that is appended to fresh pages.  So flush once the
+     * appended data outweighs the existing pages to rewrite, and is at least
+     * APPENDED_FLUSH_BYTES. */
     uint64_t appended_limit = jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
     return memory_bytes(node, &open) >= eighths_of_budget(node, FLUSH_DUE_EIGHTHS) ||
            open.appended_bytes >= appended_limit;

@@ -20,9 +20,9 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    /* A follower promises its leader not to vote for another node for a while.  No promise of this
-     * node lasts longer than `longest_ms`.  The value is also on disk, so that a restarted node
-     * knows how long to withhold its vote. */
+    /* A follower promises its leader not to vote for another node for a while.  `longest_ms` is the
+     * cap on the promises that this node makes.  The value is also on disk, so that a restarted
+     * node knows how long to withhold its vote. */
     uint32_t longest_ms;
     bool saving;
 };

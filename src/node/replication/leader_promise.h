@@ -18,19 +18,19 @@ void promise_start(struct node *node);
  * time that this node may promise.  After a restart, the node must wait this long before it
  * votes. */
 uint32_t promise_longest_ms(const struct node *node);
-/* Brings promise_longest_ms, which is stored on disk, into line with the configured minimum
- * election timeout.  An increase is saved at once.  A decrease is saved only after the promises
- * that this node made before its restart have expired.
+/* The cap on a promise's duration (promise_longest_ms) is stored on disk.  This function brings the
+ * cap into line with the configured minimum election timeout.  An increase is saved at once.  A
+ * decrease is saved only after the promises that this node made before its restart have expired.
  *
  * For example, the node promises not to vote for 10 s, and is restarted with a timeout of 1 s.  If
  * it saved 1 s at once and restarted again, it would vote after 1 s, and break its promise. */
 void promise_update_longest(struct node *node, uint64_t now_ms);
-/* Writes the value of promise_longest_ms to disk again, unchanged.  probation.c uses this harmless
- * write to measure the speed of an idle disk.  Does nothing if the value is already being
- * written. */
+/* Makes a harmless test write, with which probation.c measures the speed of an idle disk: saves the
+ * current value of promise_longest_ms again.  Does nothing if a write of that setting is already
+ * pending. */
 void promise_save_again(struct node *node);
-/* Call for every finished write to the Raft log.  If `job` has saved a new value for
- * promise_longest_ms, that value takes effect now.  Other jobs are ignored. */
+/* Call whenever the log store has finished a job.  If `job` has saved a new value of
+ * promise_longest_ms, that value now takes effect.  Other jobs are ignored. */
 void promise_saved(struct node *node, const struct log_job *job);
 
 #endif

@@ -10,10 +10,10 @@
 
 struct lease_clock {
     uint64_t last_entry_ms; /* When this node got the last entry of its log, or was started. */
-    /* The monotonic time at which the last applied entry was appended to this node's log.  It can
-     * be an estimate, because the node does not remember that time for every entry.  A leader needs
-     * the exact time to expire leases.  The time is exact for entries of the leader's own term,
-     * because the leader has timed those entries itself. */
+    /* The monotonic time at which the last applied entry was appended to this node's log.  The time
+     * is exact for entries that this node has created in its current term as leader.  For other
+     * entries it can be an estimate.  So a new leader does not use this value to expire leases
+     * until it has applied an entry of its own term. */
     uint64_t applied_entry_ms;
 };
 
@@ -37,9 +37,9 @@ uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term)
 
 void lease_clock_on_received(struct node *node)
 {
-    /* node_now rounds down to whole milliseconds, so add 1.  If this node becomes leader, it
-     * advances the lease clock by `now - last_entry_ms`.  A `last_entry_ms` that is too early could
-     * then expire a lease too soon. */
+    /* node_now rounds down to whole milliseconds, so add 1.  Otherwise this node would overestimate
+     * the time since `last_entry_ms`.  On becoming leader, it adds that time to the clock by which
+     * leases expire, so a lease could expire too soon. */
     node->lease_clock->last_entry_ms = node_now(node) + 1;
 }
 
@@ -58,9 +58,9 @@ void lease_clock_on_applied(struct node *node, const struct record *record)
     else if (node->role == RAFT_LEADER && record->index == node->term_first_index)
         clock->applied_entry_ms = node->led_since_ms;
     else
-        /* This node does not remember when it appended `record`.  So estimate that time: take the
-         * previous entry's time, and add the gap between the two entries, as the leader measured it
-         * (`elapsed_ms`). */
+        /* This node remembers when it appended the two entries above, but not when it appended
+         * `record`.  Estimate that time: take the previous entry's time, and add the gap that the
+         * leader measured between the two entries (`elapsed_ms`). */
         clock->applied_entry_ms =
             min_u64(clock->applied_entry_ms + record->elapsed_ms, clock->last_entry_ms);
 }

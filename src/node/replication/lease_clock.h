@@ -17,8 +17,9 @@
 
 void lease_clock_start(struct node *node);
 /* Call when this node, as the leader, appends entries.  Returns the value for `record.elapsed_ms`
- * of the first new entry: the time since this node got the previous entry of its log.
- * `begins_term` is true for the first entry of the leader's term. */
+ * of the first new entry: the time since this node appended the previous entry to its log.
+ * `begins_term` is true for the first entry of the leader's term.  That flag does not affect the
+ * result, but makes the function record when the term began. */
 uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term);
 /* Call when this node, as a follower, appends entries from the leader. */
 void lease_clock_on_received(struct node *node);

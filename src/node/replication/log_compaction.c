@@ -38,8 +38,9 @@ enum {
     /* The log may keep this many times the usual number of entries, if a reachable follower still
      * needs them. */
     FOLLOWER_KEEP_FACTOR = 2,
-    /* Old entries are dropped in batches.  A batch must reach 1/GOAL_STEP_DIVISOR of the number of
-     * entries that the log normally keeps, or GOAL_STEP_MAX entries, whichever is less. */
+    /* Compaction drops old entries in batches: it raises `goal`, the last index to drop, only by a
+     * minimum step or more.  The minimum step is the number of entries that the log normally keeps,
+     * divided by GOAL_STEP_DIVISOR, and capped at GOAL_STEP_MAX. */
     GOAL_STEP_DIVISOR = 10,
     GOAL_STEP_MAX = 10000,
     /* The average size of an entry counts as unknown while the log has fewer entries than this. */
@@ -113,8 +114,9 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable_index(node->sm);
-    /* Recompute the goal after each flush of the state, and at regular intervals.  The periodic
-     * measurement of disk space serves as the timer. */
+    /* The goal is the index up to which the log should be compacted.  Recompute it only after a
+     * flush of the state, or after a new measurement of the disk space.  The measurements are
+     * periodic, so the goal is updated even if there are no flushes. */
     if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;
@@ -167,9 +169,9 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    /* Compacting up to `last` requires the term of that entry.  The Raft core remembers a limited
-     * number of terms (RAFT_RUNS_MAX), so it may have forgotten the terms of the log's oldest
-     * entries.  In that case, raise `last` to the first index whose term is known. */
+    /* Compacting up to `last` requires the term of that entry, but the Raft core may have forgotten
+     * the terms of the log's oldest entries.  In that case, compact further, up to the first entry
+     * whose term is known.  But do not pass `c->goal`, the last entry that may be dropped. */
     raft_index first_with_known_term = raft_first_index(node->raft) - 1;
     if (last < first_with_known_term && first_with_known_term <= c->goal)
         last = first_with_known_term;

@@ -274,7 +274,7 @@ void log_writer_flush(struct node *node)
 /* ---- reading the log */
 
 /* The context for reading entries from disk.  It wraps the caller's callback `fn`, so that the read
- * stops at the first entry that is also cached in memory (`tail`). */
+ * stops where `tail`, the in-memory cache of the newest entries, begins. */
 struct store_reader {
     const struct tail *tail;
     raft_index next;

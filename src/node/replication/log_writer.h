@@ -1,7 +1,8 @@
-/* log_writer.h - writes the Raft log in order, one transaction per job, and reads it.
+/* log_writer.h - writes the Raft log, and reads it.  Each write is a *job* for the writer thread,
+ * which runs the jobs in order, one transaction each.
  *
  * The newest entries are also kept in memory, in the *tail*, so an entry can be sent and applied
- * while it is still being written. node->durable is the last entry that would survive a crash:
+ * while it is still being written.  node->durable is the last entry that would survive a crash:
  *
  *    index     1 ... 90 | 91 ... 97 | 98 99
  *    on disk   yes      | yes       | being written     node->durable = 97
@@ -28,8 +29,8 @@ void log_writer_submit(struct node *node, struct log_job *job);
 /* Call with each finished job, in order.  Records that the job's write is on disk, and advances
  * node->durable, the index of the last entry that would survive a crash. */
 void log_writer_done(struct node *node, const struct log_job *job);
-/* Starts to write `text` under `key` to the `meta` table of the log's database, which holds this
- * node's local settings. The write is ordered with the writes of entries. */
+/* Starts to save `text` under `key` in the log's `meta` table.  That table holds this node's local
+ * settings.  The write goes through the same ordered queue as the writes of entries. */
 void log_writer_save_row(struct node *node, const char *key, const char *text);
 /* If `job` came from log_writer_save_row with this `key`, returns the text that it wrote. Otherwise
  * returns NULL. */

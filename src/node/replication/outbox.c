@@ -95,8 +95,8 @@ static bool is_large_probe(const struct append *append)
  * stop reading records.
  *
  * Records come first from the disk, and then from the in-memory tail of the log.  The frame only
- * points to its records, and a record from disk becomes invalid when the disk read ends.  So the
- * frame is also sent right after the last record from disk. */
+ * points to its records, and a pointer to a record from disk dangles once the disk read has ended.
+ * So the frame is also sent when the last record from disk is added, before that read ends. */
 static bool append_add(void *arg, raft_index index, struct slice record)
 {
     struct append *append = arg;
@@ -126,8 +126,9 @@ static bool append_add(void *arg, raft_index index, struct slice record)
  * link the queue would overflow and drop an append, which would make all later appends useless. */
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
-    /* send_append postpones an append by storing `prev` in a field where 0 means "none".  So an
-     * append whose `prev` is 0 cannot be postponed. */
+    /* An append whose `prev` is 0 cannot be postponed, so report no congestion for it.  Postponing
+     * stores `prev` in `peer->truncated_at` as the point to resend from, and 0 there means "nothing
+     * to resend". */
     if (msg->append.prev == 0)
         return false;
     return peers_link_status(node, msg->to).backlog_bytes >= APPEND_BYTES_MAX;
@@ -156,8 +157,9 @@ static void send_append(struct node *node, const struct raft_msg *msg)
         log_writer_read(node, msg->append.prev + 1, append_add, &append);
         pacing_sent(node, peer, msg->append.prev + msg->append.n - append.left);
     }
-    /* If the append was cut short, record the index of the last entry that went out.  core_run
-     * passes that index to the Raft core, which sends the remaining entries later. */
+    /* If the message was truncated, for example because of congestion or a size limit, record the
+     * index of the last entry that went out.  core_run passes that index to the Raft core, which
+     * sends the remaining entries later. */
     if (append.left > 0) {
         peer->truncated_at = msg->append.prev + msg->append.n - append.left;
         node_wake(node);
@@ -166,9 +168,10 @@ static void send_append(struct node *node, const struct raft_msg *msg)
 
 /* ---- sending and holding messages of any type */
 
-/* In a heartbeat reply, a follower promises not to vote for another node for `promise_ms`.  The
- * promise must survive a restart, but a restarted node withholds its vote only for a duration that
- * is stored on disk.  So this function caps `promise_ms` at that stored duration. */
+/* In a heartbeat reply, a follower promises not to vote for another node for `promise_ms`.  A
+ * restart erases the promise, so a restarted node refuses to vote for a fixed time that it saved on
+ * disk beforehand (promise_longest_ms).  A longer promise could be broken, so cap `promise_ms` at
+ * that time. */
 static void cap_promise(struct node *node, struct raft_msg *msg)
 {
     if (msg->type == RAFT_HEARTBEAT_REPLY &&
@@ -192,9 +195,8 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    /* Two connections lead to each peer, bulk and control.  send_append uses the bulk connection.
-     * So do the replies to appends, and RAFT_MARK, which a witness receives instead of an
-     * append. */
+    /* Each peer has a bulk and a control connection.  Log replication uses the bulk connection:
+     * appends, their replies, and RAFT_MARK, which a witness receives instead of an append. */
     enum lane lane =
         msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
     bool is_urgent = is_reply(msg->type); /* An urgent frame is never delayed for batching. */
@@ -214,9 +216,9 @@ static bool is_outdated(const struct node *node, const struct raft_msg *msg)
     return !pre && msg->term != node->term;
 }
 
-/* Frees a slot in the outbox by dropping the oldest held message that is addressed to another node.
- * Raft resends such messages if they are lost.  It does not resend this node's messages to itself,
- * such as a candidate's own vote, so those are kept. */
+/* Frees a slot in `held`, the messages that wait for a log write, by dropping the oldest one that
+ * is addressed to another node.  Raft resends such messages if they are lost.  It does not resend
+ * this node's messages to itself, such as a candidate's own vote, so those are kept. */
 static void drop_one_held(struct node *node)
 {
     struct outbox *box = node->outbox;
@@ -260,8 +262,9 @@ void outbox_release(struct node *node)
             continue;
         }
         /* While our vote was waiting for the disk, the candidate may have timed out and asked for a
-         * pre-vote.  If we sent both grants now, the vote could elect the candidate, and the
-         * pre-vote could make it start a needless new election.  So send only the vote. */
+         * pre-vote.  Our vote can still win the current election for the candidate, but our
+         * pre-vote could make the candidate abandon that election and start another.  So send only
+         * the vote. */
         bool is_pre_vote_after_vote = has_voted && is_grant(msg, true);
         if (!is_outdated(node, msg) && !is_pre_vote_after_vote) {
             has_voted = has_voted || is_grant(msg, false);

@@ -1,8 +1,8 @@
 /* outbox.h - sends the messages of the Raft core.
  *
- * Many messages may leave only after a write to the log is durable. A vote, for example, must be on
- * disk before it is granted. Such a message names that write by its sequence number, the *ticket*,
- * and waits here (docs/internals/RAFT.md, "The ticket rule"). */
+ * Many kinds of message must wait until a write to the log is durable.  A vote, for example, must
+ * be on disk before it is granted.  Such a message names that write by its sequence number, the
+ * *ticket*, and waits here (docs/internals/RAFT.md, "The ticket rule"). */
 #ifndef NODE_REPLICATION_OUTBOX_H
 #define NODE_REPLICATION_OUTBOX_H
 

@@ -1,6 +1,6 @@
 /* raft_core.c - passes events to the Raft core, and carries out the update that the core returns.
  *
- * This file builds the log write that the update asks for, and sends its messages. All other
+ * This file builds the log write and sends the messages that the update asks for.  All other
  * effects, such as a new leader or a confirmed read, go to node.c through node->on_step. */
 
 #include "raft_core.h"
@@ -137,8 +137,9 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
 }
 
 /* Encodes the configuration entry that the Raft core has just created.  The core knows only the
- * members' ids.  Their addresses come from the current configuration, and from `wanted`, the
- * configuration that the caller has proposed. */
+ * members' ids, so this function adds their addresses.  `wanted` is the configuration that this
+ * node is proposing, or NULL.  A member's address comes from `wanted` if the member is listed
+ * there, and otherwise from the current configuration. */
 static void encode_members(struct node *node, struct log_job *job,
                            const struct configuration *wanted, struct record record)
 {
@@ -245,10 +246,9 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
 
 /* ---- passing one event to the Raft core */
 
-/* Sends messages of the last Raft step: the urgent ones if `urgent` is true, and otherwise the
- * rest.  A message is urgent if it carries new entries to a follower that is needed for a commit.
- * After urgent messages, this function flushes the network queues.  Other messages stay queued
- * until the end of the event loop iteration. */
+/* Sends the messages in the Raft core's last update: the urgent ones if `urgent` is true, and
+ * otherwise the rest.  Urgent messages go to the network at once.  The rest stay queued until the
+ * end of the event loop iteration. */
 static void send_messages(struct node *node, bool urgent)
 {
     const struct raft_update *u = &node->core->update;
@@ -256,6 +256,8 @@ static void send_messages(struct node *node, bool urgent)
     for (uint32_t i = 0; i < u->n_msgs; i++) {
         const struct raft_msg *msg = &u->msgs[i];
         bool entries = msg->type == RAFT_APPEND && msg->append.n > 0;
+        /* New entries are urgent, unless the leader delays entries for this recipient in order to
+         * send them in batches. */
         bool is_urgent = entries && pacing_is_immediate(node, msg->to);
         if (is_urgent != urgent)
             continue;
@@ -302,10 +304,9 @@ static void update_redundancy_status(struct node *node, const struct raft_update
         log_info("writes have all their copies again", "");
 }
 
-/* Called when this node has lost its leader.  A leader that hangs or loses power does not close its
- * connections, so only the missing heartbeats show that it is down.  If they are missing, this
- * function marks the old leader as presumed down (`silent`), so that this node stops counting on
- * it. */
+/* Called when this node has lost its leader.  If the old leader's heartbeats have stopped, marks
+ * that peer as presumed down (`silent`).  A leader that hangs or loses power does not close its
+ * connections, so the missing heartbeats are the only sign. */
 static void note_lost_leader(struct node *node, uint64_t now_ms)
 {
     struct peer *leader = peers_find(node, node->leader);
@@ -353,10 +354,9 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
 
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
     /* "The leader can write to its disk in parallel with replicating to the followers" (Raft
-     * thesis, 10.2.1).  A commit waits longest for the followers, which need a network trip as well
-     * as a disk write.  So give them a head start.  The first send_messages sends only new entries,
-     * and only to the followers that are needed for a majority.  The second sends all other
-     * messages. */
+     * thesis, 10.2.1).  The followers take longer than the leader, because they need a network trip
+     * as well as a disk write.  So first send the new entries to the followers that are needed for
+     * a majority (`urgent` is true).  Then start the local write, and send all other messages. */
     send_messages(node, true);
     if (job != NULL)
         log_writer_submit(node, job);

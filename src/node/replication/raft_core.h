@@ -25,10 +25,9 @@ struct source {
     const struct op_list *ops;    /* The client writes that the leader proposes. */
     /* The proposed configuration of a membership change, or the configuration of a snapshot. */
     const struct configuration *configuration;
-    /* Selects the data that this node copies to a separate folder before it installs a snapshot.
-     * If another voter has lost writes, it may have helped to elect a leader that lacks committed
-     * entries.  That leader's snapshot could overwrite the last copy of those entries (see
-     * term_history_compare). */
+    /* Says which of this node's data to copy to a separate folder before a snapshot overwrites it.
+     * If other voters have lost data, they can elect a leader that lacks committed entries, and
+     * that leader's snapshot must not destroy the last copy of them. */
     struct set_aside set_aside;
     /* The term history that came with a snapshot.  This text lists the recent terms in the sender's
      * log, each with the index at which it began (term_history.h). */
@@ -45,8 +44,8 @@ enum raft_status core_step(struct node *node, struct raft_event *event,
                            const struct source *source);
 bool core_is_stepping(const struct node *node);
 /* Fires the Raft core's timer if it is due, and delivers the messages that this node has sent to
- * itself.  Also tells the core which followers are unreachable, and which AppendEntries messages
- * were sent only in part. */
+ * itself.  Also tells the core which followers are unreachable, and which append messages outbox.c
+ * has cut short (because of congestion, for example). */
 void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
 /* Returns the time stamp that a new entry would get now, in milliseconds since the epoch. */

@@ -1,13 +1,14 @@
 /* term_history.c - keeps the *term history*: the log index at which each term begins.  Before a
  * node installs a snapshot, the node compares its own term history with the sender's, to find out
- * whether the snapshot lacks any of the node's entries.
+ * whether the two logs conflict.  If so, the node saves a copy of its own entries for the operator.
+ * It saves even entries that seem uncommitted, because a crash can lower its commit index.
  *
  * Plain Raft needs no such check, because a leader has all committed entries.  But a member that
  * was started from an old copy of its data directory breaks Raft's rules in two ways:
  *   - It can help to elect a leader that lacks committed entries.  That leader's snapshot could
  *     overwrite the last copy of those entries.
- *   - It can vote twice in one term, so that the term has two leaders.  To tell their logs apart,
- *     the history includes a checksum of each term's first entry.
+ *   - It can forget its vote and vote again, so that one term has two leaders.  To tell the two
+ *     leaders' entries apart, the history includes a checksum of each term's first entry.
  *
  * The history is stored as text in the rows `terms`, `terms.1` and so on of the log's `meta`
  * table. */
@@ -60,9 +61,9 @@ static raft_term last_term(const struct term_history *h)
     return h->n > 0 ? h->at[h->n - 1].term : 0;
 }
 
-/* Extends the term history to the log entry `end`.  If `end.term` differs from the history's last
- * term, a new term began somewhere in between, and we do not know at which index.  The history
- * cannot record that, so it is discarded and restarts at `end`. */
+/* Makes the term history `h` end at the log entry `end`.  If `end` is in another term than the last
+ * one in `h`, the terms of the entries in between are unknown.  So `h` starts over, with just
+ * `end.term`.  The checksum 0 records that this term may have begun before `end.index`. */
 static void end_at(struct term_history *h, struct raft_position end)
 {
     h->last = end.index;
@@ -244,8 +245,10 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* Installing `snapshot` could destroy writes that only this node has.  Returns what the node must
- * back up first.  `text` lists the index at which each term begins in the sender's log. */
+/* Decides what this node must save in a separate folder before `snapshot` overwrites its data:
+ * nothing, log entries, or both log entries and state.  The node saves whatever conflicts with the
+ * sender's log, because it may have the last copy if other voters have lost data.  `text` is the
+ * sender's term history: the index at which each term begins in the sender's log. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)
 {
@@ -257,8 +260,9 @@ struct set_aside term_history_compare(struct node *node, const char *text,
     /* One log is a prefix of the other, so nothing conflicts. */
     if (shared.index >= min_u64(own.last, snapshot->index))
         return (struct set_aside){ .what = SET_ASIDE_NOTHING };
-    /* The logs differ only after this node's commit index.  Save the differing entries anyway: a
-     * crash may have made this node forget that they were committed. */
+    /* The logs differ only in entries that seem uncommitted.  Plain Raft would discard those.  But
+     * a crash can lower this node's commit index, so they may be committed entries that the other
+     * voters have lost.  Keep a copy for the operator. */
     if (shared.index >= max_u64(node->commit, log_base(node)))
         return (struct set_aside){ SET_ASIDE_ENTRIES, shared };
     /* Committed entries differ, so the snapshot may lack changes that this node has applied. */

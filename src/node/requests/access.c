@@ -266,8 +266,9 @@ static bool is_denial_final(struct node *node, const struct op *op)
      * denied on the basis of that state. */
     if (accepts_stale_state)
         return op->read.min_revision <= statemachine_revision(node->sm);
-    /* Root's rights are fixed, so a second check would fail too.  The exception is an import from
-     * etcd, which locks root out of the keys until it ends. */
+    /* An invalid root token stays invalid after catching up, because that token is not in the log.
+     * But during an import from etcd, a valid root token is denied access to keys too, and catching
+     * up may show that the import has ended. */
     if (op->credential.kind == CREDENTIAL_ROOT && !statemachine_is_importing(node->sm))
         return true;
     bool supports_recheck =
@@ -275,14 +276,16 @@ static bool is_denial_final(struct node *node, const struct op *op)
     return !supports_recheck;
 }
 
-/* Returns true if a log entry that this node has not applied yet could take away the permission for
- * `op`. */
+/* Returns true if the client's permission for the membership change `op` may already be revoked, by
+ * a log entry that this node has not seen or applied yet.  This is a guess from the kind of
+ * credential.  The log is not examined. */
 static bool may_lose_permission(struct node *node, const struct op *op)
 {
     bool is_auth_off = op->credential.kind == CREDENTIAL_UNCHECKED;
-    /* If roles or tokens exist, an unapplied entry may be about to turn authentication on.  Safety
-     * does not depend on this guess: once authentication is on, the leader refuses a membership
-     * change without credentials (change_requests.c). */
+    /* Authentication is off in this node's state, but an unapplied entry could turn it on.  Assume
+     * so only if someone has prepared for that by creating identities (roles or tokens).  A wrong
+     * guess is safe: once authentication is on, the leader itself refuses a membership change that
+     * has no credentials (change_requests.c). */
     if (is_auth_off)
         return statemachine_has_identities(node->sm);
     return !is_trusted(op);
@@ -299,13 +302,15 @@ enum access access_submit(struct node *node, struct op *op)
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
-    /* Unlike a write, a membership change is not authorized again when it is applied.  So it must
-     * not rely on a permission that may be out of date. */
+    /* Unlike a write, a membership change (OP_CHANGE) gets no second permission check when it is
+     * applied.  So if this node's copy of the permissions may be outdated, catch up with the leader
+     * before allowing the change. */
     bool must_catch_up_first = op->type == OP_CHANGE && may_lose_permission(node, op);
     if (err == OK)
         return must_catch_up_first ? ACCESS_LATER : ACCESS_GRANTED;
-    /* The request needs a newer cluster version.  An entry that this node has not applied yet may
-     * already have raised the version, so check again after catching up. */
+    /* ERR_NOT_FINALIZED means that the request needs a newer cluster version.  An entry that this
+     * node has not applied yet may already have raised the version, so check again after catching
+     * up. */
     if (err == ERR_NOT_FINALIZED)
         return ACCESS_LATER;
     return is_denial_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;

@@ -14,8 +14,9 @@
 enum access {
     ACCESS_GRANTED,
     ACCESS_REFUSED, /* The request must fail with the error in op->err. */
-    /* The permissions must be checked against the latest state.  Call access_admit once this node
-     * has applied all entries that are committed now. */
+    /* The decision needs the latest state.  For example, a request to change the membership must
+     * not be granted on outdated permissions.  Wait until this node has applied all entries that
+     * are committed now, and then call access_admit to get the decision. */
     ACCESS_LATER,
     /* This node's copy of the permissions denies the request, but that copy may be out of date.
      * Wait briefly for this node to catch up with the leader, and then call access_admit. */
@@ -25,8 +26,8 @@ enum access {
 /* Checks the client's permissions for a newly submitted request.  If the request is a permitted
  * write, also adds the client's identity to the write's command.
  *
- * Call this before the request starts to wait, for example for a key to change.  Otherwise an
- * unauthorized client could tell from the time of its refusal when the key changed. */
+ * Call this before the request starts to wait for an event, such as a change to a key.  Otherwise
+ * the timing of the refusal would tell an unauthorized client when the key changed. */
 enum access access_submit(struct node *node, struct op *op);
 /* Checks a request's permissions for the final time, after access_submit has postponed the decision
  * (ACCESS_LATER or ACCESS_RECHECK).  If the request is refused, returns false and sets

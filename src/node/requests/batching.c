@@ -14,9 +14,10 @@ enum {
      * old batch predicts nothing.  So the leader does not wait if the last batch is older than
      * RECENT_COMMITS times the duration of a commit. */
     RECENT_COMMITS = 4,
-    /* The leader keeps a balance (`balance_us`): the time that it has saved by waiting for more
-     * writes, minus the time that it has wasted.  The balance is kept within plus or minus the
-     * duration of this many commits, so that the leader adapts quickly when the load changes. */
+    /* The leader delays commits only while `balance_us`, the latency that past delays have saved
+     * minus the latency that they have wasted, is not negative.  That balance is clamped to the
+     * range from -BALANCE_COMMITS to +BALANCE_COMMITS commit durations, so that it changes sign
+     * soon after the load changes. */
     BALANCE_COMMITS = 8,
     /* The leader stops delaying batches if the delays waste more time than they save.  It tries a
      * delay again after about this many batches, in case the load has changed. */
@@ -41,9 +42,10 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     return now_us < batching->until_us;
 }
 
-/* Estimates how much latency the average write in this batch has saved because the leader waited
- * for more writes.  Returns a negative value if the wait timed out, and 0 if the leader did not
- * wait. */
+/* The leader may have delayed this batch so that late writes could join it, instead of queueing
+ * behind its commit.  Estimates how much latency that has saved the average write.  Returns 0 if
+ * there was no delay.  If the expected writes did not come by `until_us`, returns minus the length
+ * of the delay. */
 static int64_t saved_latency_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)
@@ -51,12 +53,12 @@ static int64_t saved_latency_us(const struct batching *batching, uint64_t now_us
     bool has_waited_in_vain = now_us >= batching->until_us;
     if (has_waited_in_vain)
         return -(int64_t)(now_us - batching->since_us);
-    /* The leader has waited for more writes since `since_us`.  Had it started a commit then, the
-     * log would be busy until about `until_us`.  (`until_us` is `since_us` plus the duration of one
-     * commit, capped at WAIT_US_MAX.) */
+    /* Had the leader not waited for more writes, it would have started a commit at `since_us`.  The
+     * wait is timed to last as long as one commit, so that commit would end at about `until_us`.
+     * (It would end later if WAIT_US_MAX has shortened the wait.) */
     uint64_t log_busy_until_us = batching->until_us;
-    /* A late write is one that arrived while the leader waited for more writes.  Its commit starts
-     * now, instead of at `log_busy_until_us`. */
+    /* A write that arrived during the wait starts its commit now.  Without the wait, it would have
+     * found the log busy, and been queued until `log_busy_until_us`. */
     int64_t saved_per_late_write_us = (int64_t)(log_busy_until_us - now_us);
     /* Assume that half of the batch's writes arrived during the wait.  The other half saved
      * nothing. */

@@ -1,9 +1,9 @@
-/* expiry_backlog.c - sorts a large backlog of expired keys, and builds the COMMAND_EXPIRE entries
- * that delete them.  Deleting keys in ascending order rewrites fewer pages on disk.
+/* expiry_backlog.c - sorts a large backlog of expired keys by name, and builds the COMMAND_EXPIRE
+ * entries that delete them.  Deleting keys in ascending order rewrites fewer pages on disk.
  *
  * Sorting a million keys at once would block the event loop, so this is a merge sort in small
- * steps.  Each iteration of the loop reads some keys, and sorts them into a *run*.  The runs are
- * merged later, while the commands are built. */
+ * steps.  Each iteration of the event loop reads some keys, and sorts them into a *run*.  The runs
+ * are merged later, while the commands are built. */
 #include "expiry_backlog.h"
 
 #include "../replication/lease_clock.h"
@@ -18,11 +18,12 @@
 #include <stdlib.h>
 
 enum {
-    /* The memory for sorting expired keys is limited to --write-buffer divided by this number.  For
-     * example, a buffer of 64 MiB allows 32 MiB, enough for a million keys of 30 bytes. */
+    /* The memory for sorting expired keys is limited to the option --write-buffer divided by this
+     * number.  For example, a --write-buffer of 64 MiB allows 32 MiB, enough for a million keys of
+     * 30 bytes. */
     WRITE_BUFFER_DIVISOR = 2,
-    /* The processor time for sorting one key, or for adding it to a COMMAND_EXPIRE, in units of
-     * about 50 ns.  Each BYTES_PER_WORK bytes of the key cost one more unit. */
+    /* Sorting one key, or adding it to a COMMAND_EXPIRE, costs WORK_KEY + size / BYTES_PER_WORK
+     * units of work.  A unit is about 50 ns of processor time. */
     WORK_KEY = 8,
     BYTES_PER_WORK = 64,
     LENGTH_PREFIX_SIZE = 2,
@@ -111,13 +112,14 @@ static void add_run(struct node *node, struct expiry_backlog *backlog, const str
 static void end_collecting(struct expiry_backlog *backlog)
 {
     backlog->has_collected = true;
-    /* Deleting in sorted order does not pay for so few keys.  Without the sorted list, the leader
-     * falls back to ordinary COMMAND_EXPIRE entries, which find the expired keys themselves. */
+    /* Deleting keys in sorted order rewrites fewer disk pages, but that pays only for many keys.
+     * So discard the collected keys if they are few.  The leader then proposes COMMAND_EXPIRE
+     * without a list of keys, and the state machine finds the expired keys itself. */
     if (backlog->n_keys < EXPIRY_SORTED_KEYS_MIN)
         free_runs(backlog);
-    /* Deleting the expired keys leaves their leases on disk.  Estimate how many more COMMAND_EXPIRE
-     * entries it takes to remove those leases.  An underestimate is harmless: the leftover leases
-     * are still expired, so the leader will find them again. */
+    /* A COMMAND_EXPIRE with a list of keys deletes those keys, but leaves their leases on disk.
+     * Estimate how many further commands, without a list, will be needed to remove the leases.  An
+     * underestimate is harmless: the leader's next check for expired leases finds the rest. */
     uint64_t commands_for_count_limit = backlog->cursor.n_leases / EXPIRE_KEYS_MAX;
     uint64_t commands_for_size_limit = backlog->key_bytes / EXPIRE_BYTES_MAX;
     backlog->lease_commands_left = 1 + max_u64(commands_for_count_limit, commands_for_size_limit);

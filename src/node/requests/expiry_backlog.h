@@ -1,14 +1,14 @@
-/* expiry_backlog.h - chooses the leader's next COMMAND_EXPIRE while more keys have expired than one
- * command can delete.
+/* expiry_backlog.h - chooses the leader's next COMMAND_EXPIRE when there are too many expired keys
+ * for one command.
  *
- * A key with a time to live has rows in the tables of keys, and in the tables of leases.  Keys are
+ * A key with a time to live is stored on disk in two places: as a key, and as a lease.  Keys are
  * sorted by name, but leases roughly by age.  Deleting rows out of order is slow, because it
  * rewrites many pages.  So the leader deletes the keys and the leases in separate passes:
  *
  *   1. It collects the expired keys, and sorts them in memory.
  *   2. It proposes commands that list those keys in ascending order.  These commands delete the
  *      keys, but leave their leases on disk.
- *   3. It proposes commands without a list, which remove those leases in the order of deadlines.
+ *   3. It proposes commands that list no keys, which remove those leases in the order of deadlines.
  *
  * Applying a command checks each key's deadline again.  So the leader may abandon these steps at
  * any time, and the next leader needs to know nothing about them. */
@@ -36,8 +36,8 @@ struct expiry_backlog {
     RB_HEAD(sorted_runs, sorted_run) runs;
     uint64_t n_keys, key_bytes; /* The number and total size of the collected keys. */
     uint64_t memory_bytes;      /* The memory that was allocated for `runs`. */
-    /* Deleting the collected keys leaves their leases on disk.  The leader will propose this many
-     * more commands to remove those leases. */
+    /* The leader deletes the collected keys first, and their leases in a second pass.  This field
+     * is the number of commands that remain to be proposed in the second pass. */
     uint64_t lease_commands_left;
 };
 
@@ -46,8 +46,8 @@ struct expiry_backlog {
  *
  * The processor time used is deducted from the budget `node->work`. */
 struct blob *expiry_backlog_next_command(struct node *node, struct expiry_backlog *backlog);
-/* Returns true if the backlog may collect no more expired keys.  That is the case once the keys'
- * memory, `memory_bytes`, reaches half of `write_buffer_bytes`. */
+/* Returns true if the backlog must stop collecting expired keys.  That is the case once the keys'
+ * memory, `memory_bytes`, reaches half of `write_buffer_bytes` (the option --write-buffer). */
 bool expiry_backlog_is_full(uint64_t memory_bytes, uint64_t write_buffer_bytes);
 /* Frees the collected keys, and resets `backlog` to its initial state. */
 void expiry_backlog_clear(struct expiry_backlog *backlog);

@@ -91,9 +91,10 @@ static void on_write_done(struct op *op)
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
-    /* A transaction's result omits the data of large reads ("deferred" reads).  The follower reads
-     * that data from its own state, which requires applying the transaction first.  So send the
-     * follower the log entry without delay. */
+    /* A transaction's result omits the data of large reads ("deferred" reads).  The follower that
+     * forwarded the transaction reads that data from its own state, so it must apply the
+     * transaction first.  This leader may be delaying the log entry in order to send several at
+     * once, so send it to that follower now. */
     if (has_deferred_reads(op->write.result))
         pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
@@ -134,8 +135,9 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    /* A new cluster's initial (`bootstrapping`) configuration cannot be encoded.  It should never
-     * get here, because the first leader replaces it as soon as it is elected. */
+    /* configuration_encode asserts that its input is not a new cluster's initial (`bootstrapping`)
+     * configuration.  That one should not occur here, because the first leader replaces it right
+     * after the election. */
     if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);

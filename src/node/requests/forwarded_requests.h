@@ -3,8 +3,9 @@
  * Each function takes a message from the follower `from`, and sends the reply once the request has
  * ended.  A node that does not lead replies with a refusal.
  *
- * A write or a membership change that this node may have received before is dropped without a
- * reply.  Running it could apply it twice, and a refusal would wrongly say that it was not
+ * The network can deliver a request twice.  A write or a membership change is dropped without a
+ * reply if it may be a duplicate, for example if this node could have seen it before a restart.
+ * Running the request could apply it twice, and a refusal could wrongly say that it was not
  * applied. */
 #ifndef NODE_REQUESTS_FORWARDED_REQUESTS_H
 #define NODE_REQUESTS_FORWARDED_REQUESTS_H

@@ -33,9 +33,11 @@
 #include <inttypes.h>
 
 enum {
-    /* Old versions of keys are normally removed in batches:
-     *   - The leader compacts once it can drop 1/BATCH_DIVISOR of the history.
-     *   - A node deletes the compacted versions once they fill 1/BATCH_DIVISOR of its state. */
+    /* Old versions of keys are removed in two steps.  Each step normally waits for enough work:
+     *   - Compaction: the leader declares the versions obsolete, once at least 1/BATCH_DIVISOR of
+     *     the history is beyond the configured size.
+     *   - Deletion: each node deletes the obsolete versions, once they make up 1/BATCH_DIVISOR of
+     *     the data in its state file. */
     BATCH_DIVISOR = 8,
     CHECK_MS = 20,
     /* If writes still lack disk space CUT_INTERVAL_MS after a compaction, the leader compacts
@@ -61,8 +63,9 @@ enum {
      * During the wait, running reads can call retention_hold to keep the versions that they
      * need. */
     SWEEP_DELAY_MIN_MS = 1000,
-    /* If a compaction has left only a few old versions of keys to delete, the node waits for more
-     * to accumulate.  The wait is this long, plus as much again for each full GiB of the state. */
+    /* If a compaction has left only a few old versions of keys to delete, the node delays the
+     * deletion, so that one pass over the state file deletes more.  The delay is SWEEP_DELAY_MS,
+     * plus as much again for each whole GiB of state. */
     SWEEP_DELAY_MS = 5000,
     /* A read calls retention_hold to keep a revision's data from being deleted after compaction.
      * Each call protects the revision for at least HOLD_MS, and at most twice that long. */
@@ -86,16 +89,20 @@ struct retention {
      * `cut_bytes` is 0 while space is not short. */
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
-    /* A temporary cap on the history's size while a data node's disk is filling up, or 0 if there
-     * is no cap.  Used only in a cluster with a witness (limit_for_witness_cluster). */
+    /* A temporary cap on the history's size, or 0 for none.  It applies while a disk is filling up
+     * in a cluster of two data nodes and a witness (a voter without data).  If one data node ran
+     * out of space, the other would commit writes with just the witness, and have their only
+     * copy. */
     uint64_t witness_cluster_cap_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: oldest_held[0] is for the current period, and oldest_held[1] for the
      * previous one.  UINT64_MAX means that no read needed a revision. */
     uint64_t oldest_held[2];
     uint64_t period_ms; /* The time at which the current period ends. */
-    /* `in_use_revision` is the oldest revision that a read has used within about the last second.
-     * The value is outdated after `in_use_until_ms`. */
+    /* The oldest revision that a read has used within about the last second, and the time at which
+     * this value expires.  Backups and defragmentations demand that compacted versions be deleted
+     * from disk without delay.  Such a deletion ignores the longer-lasting `oldest_held`, and waits
+     * only if it would remove `in_use_revision`. */
     uint64_t in_use_revision, in_use_until_ms;
     /* The node plans to delete the old versions up to the revision `target`. It made that plan at
      * `target_ms`. */
@@ -145,17 +152,21 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
 }
 
 /* Call when a lack of disk space makes the leader want to compact up to `revision`.  Returns the
- * revision up to which it should really compact.  If possible, the last KEEP_RECENT_MS of history
- * are kept, because paged lists and watches still need them. */
+ * revision up to which it should really compact.  Watches and paginated list requests still need
+ * the last KEEP_RECENT_MS of history, so compact that part only if dropping the older history is
+ * not enough. */
 static uint64_t keep_recent_history(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
     uint64_t before_ms = saturating_sub(node->host.wall_ms(node->host.arg), KEEP_RECENT_MS);
     uint64_t recent_start_revision = 0;
+    /* `spared_recent_at_ms` is when a compaction for lack of space last spared the recent history.
+     * If that was at least KEEP_RECENT_MS ago, the spared history has become old.  So start over,
+     * as if this were the first attempt to free space. */
     bool is_first_attempt = now_ms >= retention->spared_recent_at_ms + KEEP_RECENT_MS;
     bool has_waited_for_space = now_ms >= retention->spared_recent_at_ms + KEEP_RECENT_WAIT_MS;
-    /* The first attempt compacts only the older history.  If disk space is still short
-     * KEEP_RECENT_WAIT_MS after that attempt, compact the recent history too. */
+    /* If disk space is still short although the nodes have had time to free the older history,
+     * compact the recent history too. */
     if (!is_first_attempt && has_waited_for_space)
         return revision;
     enum err err =
@@ -172,9 +183,9 @@ static uint64_t keep_recent_history(struct node *node, uint64_t revision, uint64
 /* Returns the size in bytes to which the history must shrink so that a waiting write finds disk
  * space.  Returns UINT64_MAX if space is not short.
  *
- * The leader cannot predict how much disk space a compaction will free.  So it first drops an
- * eighth of the history, and drops four times as much on each further attempt.  The third attempt
- * drops all history, and happens before the waiting write times out. */
+ * The leader cannot predict how much disk space a compaction will free.  So while space stays
+ * short, it lowers the result every CUT_INTERVAL_MS: first by at least 1/8 of the history, then by
+ * at least 1/2, and then to 0.  That last step comes before the waiting write times out. */
 static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -195,8 +206,8 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
 }
 
 /* Keeps the history (the old versions of keys) from filling either data node's disk, in a cluster
- * of two data nodes and a witness (a voter without data).  With one disk full, such a cluster would
- * go on committing writes, but would store only a single copy of each.
+ * of two data nodes and a witness (a voter without data).  If one data node's disk were full, the
+ * other data node would commit writes with just the witness, and so would hold their only copy.
  *
  * `history` is the history's current size in bytes.  Returns the size to compact it to, or
  * UINT64_MAX if no compaction is needed. */
@@ -231,8 +242,8 @@ static void compact(struct node *node, uint64_t now_ms)
         return;
     enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
     node_damaged(node, err);
-    /* The search above never cuts the history below `wanted` bytes.  It may therefore find nothing
-     * to drop, for example if the oldest revision is very large.  If disk space is short, drop the
+    /* `revision == compacted` means that the search found nothing to drop: dropping even the oldest
+     * revision would leave fewer than `wanted` bytes of history.  If disk space is short, drop the
      * oldest revision anyway. */
     if (err == OK && is_short && revision == compacted) {
         uint64_t oldest = max_u64(compacted, 1);
@@ -278,10 +289,10 @@ static void expire_holds(struct retention *retention, uint64_t now_ms)
     retention->oldest_held[0] = UINT64_MAX;
 }
 
-/* Decides whether to begin a sweep, which deletes compacted versions from the state.  A sweep
- * rewrites pages all over the file, so it normally waits until there is enough to delete.  It also
- * waits for reads that still use old revisions.  The less disk space is free, the sooner the sweep
- * begins. */
+/* Decides whether to begin a sweep.  A compaction only marks old versions of keys as obsolete, and
+ * a sweep deletes them from the state.  A sweep rewrites pages all over the file, so it normally
+ * waits until there is enough to delete.  It also waits for reads that still use old revisions.
+ * The less disk space is free, the sooner the sweep begins. */
 static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -327,9 +338,9 @@ static bool is_sweep_urgent(const struct node *node)
 /* Continues to delete the old key versions that compaction has made obsolete.  Uses at most the
  * processor time that is left in this iteration of the event loop (node->work).
  *
- * If the deletion is not urgent, it uses only a small part of that time.  It then also pauses while
- * the write buffer is being flushed, to leave the remaining buffer space to client writes.  The end
- * of the flush wakes the node again. */
+ * A deletion that is not urgent gets only a small part of that time.  Such a deletion also pauses
+ * while the write buffer is being flushed, to leave the remaining buffer space to client writes.
+ * The end of the flush wakes the node again. */
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);

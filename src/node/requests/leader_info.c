@@ -23,8 +23,9 @@
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 
-/* A follower asks the leader for its information about the cluster.  This is the minimum timeout
- * for that request.  After a timeout, the client gets only what the follower knows locally. */
+/* To answer a client, a follower asks the leader for information about the cluster.  The follower
+ * waits this long for the reply, or for raft_network_timeout if that is longer.  Without a reply,
+ * the client gets only what the follower knows locally. */
 enum { TIMEOUT_MS = 500 };
 
 /* ---- fault tolerance (docs/internals/HEALTH.md)
@@ -70,8 +71,9 @@ static bool can_elect(const struct graph *graph, unsigned alive)
         before = alive;
         for (uint32_t i = 0; i < graph->n; i++) {
             bool has_data = !contains(graph->witnesses, i);
-            /* A node that reaches no majority cannot win.  Do not count on its vote either: its log
-             * may be the longest, and it would then reject every candidate. */
+            /* A node that reaches no majority cannot win an election.  Do not count on its vote
+             * either: it may have the longest log, and would then refuse every other candidate.  (A
+             * node with the longest log that does reach a majority can simply win.) */
             if (has_data && !is_majority(graph, graph->reaches[i] & alive))
                 alive &= ~(1u << i);
         }
@@ -94,28 +96,29 @@ static bool serves(const struct graph *graph, unsigned alive)
 static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
 {
     const struct peer *peer = peers_find(node, from);
-    /* `peer` is NULL if `from` is this node, the leader.  The leader's own links need no
-     * measurement, because a member that the leader cannot reach already counts as unhealthy. */
+    /* `peer` is NULL if `from` is this node, the leader.  Assume that the leader's links work: a
+     * member that the leader cannot reach is already excluded as unhealthy. */
     return peer == NULL || measured_round_trip_us(&peer->report.measured, to) > 0;
 }
 
-/* Returns true if the members `a` and `b` can reach each other: their link is not blocked, and at
- * least one of them has measured a round trip to the other.  We cannot require a measurement from
- * both, because a witness never measures round trips. */
+/* Returns true if the members `a` and `b` can reach each other.  At least one of them must have
+ * measured a round trip to the other.  (One is enough, because a witness never measures.)  Also,
+ * neither may report the link as "blocked", which means that it carries small messages but loses
+ * large ones. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
                       !blocked_between(node, a, b));
 }
 
-/* Returns a bit mask of the voters that are healthy enough to count towards a majority.  Marks each
- * of the remaining voters by setting `view->members[i].is_weak`. */
+/* Returns the voters that are healthy enough to count towards a majority, as a mask in which bit i
+ * is member i.  Sets `view->members[i].is_weak` for each voter that is too unhealthy to count. */
 static unsigned find_healthy_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
-    /* `enum health` is ordered from best to worst.  A slow or defragmenting voter still counts.  A
-     * lagging voter (HEALTH_BEHIND) is worse than either limit set here, and does not count: writes
-     * would have to wait for it to catch up. */
+    /* A voter counts if it is healthy, slow or defragmenting, which are the first three values of
+     * `enum health`.  A lagging voter (HEALTH_BEHIND) does not count, because writes would have to
+     * wait for it to catch up. */
     enum health worst_accepted = HEALTH_DEFRAGMENTING;
     /* A cluster that is out of disk space serves only reads and deletes.  A voter with a full disk
      * can handle those, so it counts too. */

@@ -1,25 +1,27 @@
 /* leases.c - renews leases, and ends them when their time is up.
  *
- * There are two kinds of lease.  A put with a time to live creates a lease for that key alone.  Its
- * deadline is replicated, and the state machine checks it against a replicated clock
- * (lease_clock.h).  The leader only has to propose a COMMAND_EXPIRE at the right time.
+ * There are two kinds of lease.  The first is a *per-key lease*, which a put with a time to live
+ * creates for its one key.  The lease's deadline is replicated, and the state machine checks it
+ * against a replicated clock (lease_clock.h).  The leader only has to propose a COMMAND_EXPIRE at
+ * the right time.
  *
- * A client can also request a lease, and renew it with keepalives.  The leader alone decides when
- * such a lease expires, by its monotonic clock.  The client may rely on the lease for the full time
- * to live, counted from when it *sent* its last successful keepalive.  These rules ensure that a
- * lease never ends earlier, even if the leader changes:
+ * The second is a *granted lease*, which a client requests, and renews with keepalives.  The leader
+ * alone decides when such a lease expires, by its monotonic clock.  The client may rely on the
+ * lease for the full time to live, counted from when it *sent* its last successful keepalive.
+ * These rules keep that promise, even if the leader changes:
  *
  *   - The leader answers a keepalive only after a majority has confirmed that it still leads, as
  *     for a linearizable read.  So any later leader was elected after the keepalive was sent.
- *   - A new leader gives each lease its full time again, minus the time that the lease has
- *     certainly spent without a keepalive (see "deadlines" below).
+ *   - A new leader gives each lease its full time again, minus any time in which the lease
+ *     certainly had no keepalive.  The log shows such times, because a lease's first keepalive in
+ *     each term is logged.
  *   - Once the leader has proposed an entry that ends a lease, it refuses keepalives for that
  *     lease, because the entry may be applied at any moment.
  *   - A new leader answers keepalives only after it has applied all entries of earlier terms,
  *     because one of those entries may end the lease.
- *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it
- *     has proposed that expiry.  It then drops the expiry, and does not propose it in a later
- *     term, because another leader may have renewed the lease in between. */
+ *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it has
+ *     proposed that expiry.  It then drops the expiry, and does not propose it in a later term,
+ *     because another leader may have renewed the lease in between. */
 #include "leases.h"
 
 #include "../modes.h"
@@ -136,8 +138,8 @@ static enum err renew(struct node *node, const struct command *command, struct k
     if (!command->readonly && ends)
         return ERR_NO_LEASE;
     /* An import or a restore gives a key a placeholder lease if the key's real lease is unknown.  A
-     * placeholder cannot be renewed.  `single` marks both placeholders and per-key leases, but
-     * per-key leases were handled above. */
+     * placeholder cannot be renewed.  The flag `single` is set on placeholders and on per-key
+     * leases.  Per-key leases were handled above, so here the flag means a placeholder. */
     bool is_placeholder = lease->info.single;
     if (!command->readonly && is_placeholder)
         return ERR_NO_LEASE;
@@ -203,8 +205,8 @@ static void on_renewal_logged(struct op *logged)
     struct node *node = waiting.node;
     free(logged->user);
     if (logged->err == OK && waiting.is_per_key) {
-        /* The reply includes the lease's time to live.  Read it again, because another write may
-         * have changed it while the keepalive's log entry was pending. */
+        /* Fetch the lease's current time to live into `renewed`, for the reply.  Another write may
+         * have changed that value while the keepalive's log entry was pending. */
         const struct command query = { .lease.id = waiting.id, .readonly = true };
         struct kv_result renewed = { 0 };
         waiting.op->err = check_per_key_lease(node, &query, &renewed);
@@ -229,8 +231,9 @@ static void on_renewal_logged(struct op *logged)
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     const struct lease *granted = statemachine_lease(node->sm, id);
-    /* The caller has checked that the lease exists.  If statemachine_lease does not find it, it is
-     * a per-key lease, which a put with a time to live has created. */
+    /* A put with a time to live creates a per-key lease.  statemachine_lease returns NULL for that
+     * kind of lease.  NULL cannot mean a missing lease here, because the caller has checked that
+     * the lease exists. */
     bool is_per_key = granted == NULL;
     /* The deadline of a per-key lease is part of the replicated state, so each keepalive needs a
      * log entry.
@@ -254,10 +257,10 @@ bool leases_confirmed(struct node *node, struct op *op)
     if (!op_is_write(op) || op->write.confirming_term == 0)
         return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
-        /* Before it answers a keepalive, the leader asks a majority to confirm that it still leads.
-         * For this keepalive, it asked in an earlier term.  Since then, another leader may have
-         * logged the end of the lease, and this node may not have applied that entry yet.  So ask
-         * for a new confirmation. */
+        /* This keepalive has waited for a majority to confirm this node's leadership, but the
+         * confirmation was requested in an earlier term.  Since then, another leader may have
+         * appended an entry that ends the lease, and this node may not have applied that entry yet.
+         * So request a new confirmation. */
         submit_keepalive(node, op);
         return true;
     }
@@ -293,9 +296,10 @@ struct expiry {
     uint64_t since_ms;  /* When this node began to apply `entry`. */
     uint64_t resume_ms; /* No lease expires before this time. */
 
-    /* The latest term in which this leader found that no current lease was still counting down from
-     * an earlier term.  Until that happens in its term, a new leader records the time in the log
-     * more often, so that such inherited leases do expire (idle_deadline). */
+    /* The last term in which this leader saw no lease at all counting down.  If that is not the
+     * current term, a lease from an earlier leader may still be counting down.  The leader then
+     * records the passing time in the log more often, so that such a lease expires even if leaders
+     * keep failing (idle_deadline). */
     raft_term no_inherited_leases_term;
     /* The earliest time at which the leader may propose the next COMMAND_EXPIRE.  It is UINT64_MAX
      * while the previous COMMAND_EXPIRE is still in progress. */
@@ -363,35 +367,35 @@ enum {
     /* The pause between COMMAND_EXPIRE entries, unless there is a backlog.  Keys that expire during
      * the pause share one entry, instead of costing one entry each. */
     COMMAND_INTERVAL_MIN_MS = 20,
-    /* Log entries record the passing of time for leases, so the leader appends one if the log has
-     * been idle for 1/IDLE_TTL_DIVISOR of the time until the next expiry.  For example, if a lease
-     * has 80 s left, the log may stay idle for 10 s. */
+    /* If the leader fails, the time since its last log entry may be lost, and leases expire late by
+     * that much.  To keep this error small, the log may stay idle for only 1/IDLE_TTL_DIVISOR of
+     * the time until the next expiry: for example, 10 s if a lease has 80 s left. */
     IDLE_TTL_DIVISOR = 8,
-    /* The leader normally waits at least this long after the last log entry before it appends one
-     * just to advance the lease clock.  A client that writes every second thus causes no extra
-     * entries. */
+    /* The leader normally waits at least this long after the last log entry before it appends an
+     * entry just to record the passing time.  A client that writes every second thus causes no
+     * extra entries. */
     IDLE_MIN_MS = 2000,
-    /* A leader that has been in office for the time T lets the log stay idle for at most T /
+    /* A leader that was elected a time T ago lets the log stay idle for at most T /
      * IDLE_TERM_DIVISOR, even if that is less than IDLE_MIN_MS.  Otherwise a series of short-lived
-     * leaders might never advance the lease clock, and no lease would expire. */
+     * leaders might append no entry, so the leases' clock would stand still and no lease would
+     * expire. */
     IDLE_TERM_DIVISOR = 20,
 };
 
-/* Estimates the time from the last applied log entry until the first of these expires:
- *   - a key that was put with a time to live;
- *   - a lease that has had no keepalive in this term.
- * Returns UINT64_MAX if there are none.
+/* Estimates the time from the last applied log entry until the next expiry that a change of leader
+ * could delay.  Returns UINT64_MAX if there is none.  The estimate covers:
+ *   - keys that were put with a time to live;
+ *   - leases that have had no keepalive in this term.
  *
- * The result decides how often the leader records the time in the log, for the next leader.  Other
- * leases need no such record, because the next leader restarts their countdowns. */
+ * The other leases are left out, because the next leader gives them a full time to live anyway. */
 static uint64_t shortest_countdown_ms(const struct node *node)
 {
     uint64_t next_ms = statemachine_next_key_expiry(node->sm);
     uint64_t key_expiry_ms = next_ms != UINT64_MAX
                                  ? saturating_sub(next_ms, statemachine_lease_clock(node->sm))
                                  : UINT64_MAX;
-    /* For the leases that have had no keepalive in this term, use the full time to live as a rough
-     * substitute for the time that is left. */
+    /* The shortest time to live among the leases that have had no keepalive in this term.  Such a
+     * lease may have less time left than that, but a rough estimate is enough here. */
     uint64_t unrenewed_ttl_ms = statemachine_silent_ttl_ms(node->sm);
     return min_u64(key_expiry_ms, unrenewed_ttl_ms);
 }
@@ -399,8 +403,9 @@ static uint64_t shortest_countdown_ms(const struct node *node)
 /* Returns the time by which the leader must append an entry to an idle log, or UINT64_MAX if no
  * entry is needed.
  *
- * Log entries record the passing of time for leases.  A change of leader can lose the time since
- * the last entry, and leases then expire late by that much.  Periodic entries limit this loss. */
+ * The replicated clock for leases advances only with log entries.  After a change of leader, the
+ * time since the last entry may go uncounted, and leases then expire late by that much.  Periodic
+ * entries limit this delay. */
 static uint64_t idle_deadline(const struct node *node)
 {
     uint64_t countdown_ms = shortest_countdown_ms(node);
@@ -409,9 +414,10 @@ static uint64_t idle_deadline(const struct node *node)
     if (countdown_ms == UINT64_MAX)
         return UINT64_MAX;
     bool may_have_inherited_leases = node->expiry->no_inherited_leases_term != node->term;
-    /* Let a new leader append its entries sooner.  Otherwise, if each leader in turn failed before
-     * the log had been idle for `max_idle_ms`, no entry would record the passing time, and the
-     * leases would never expire. */
+    /* Lease time is recorded only by log entries, so a leader that fails may lose the time since
+     * its last entry.  If every leader failed within `max_idle_ms`, no time would be recorded, and
+     * no lease would expire.  So a newly elected leader lets the log idle only for a fraction of
+     * its time in office. */
     if (may_have_inherited_leases)
         max_idle_ms =
             min_u64(max_idle_ms, (last_entry_ms - node->led_since_ms) / IDLE_TERM_DIVISOR);
@@ -438,8 +444,9 @@ static void on_expire_done(struct op *op)
 {
     struct node *node = op->user;
     struct expiry *expiry = node->expiry;
-    /* A failed command, such as one that timed out, leaves `has_backlog` unchanged.  Clearing the
-     * flag would make leases_run free the sorted list of expired keys, which is expensive to
+    /* `has_backlog` says that expired keys remain.  Update it only if this COMMAND_EXPIRE
+     * succeeded.  After a failure, such as a timeout, the flag must stay set if it was: otherwise
+     * leases_run would free `expiry->backlog`, a sorted list of those keys that is expensive to
      * rebuild. */
     if (op->err == OK)
         expiry->has_backlog =
@@ -458,9 +465,10 @@ static void propose_command_if_due(struct node *node, uint64_t now_ms)
         node->expiry->no_inherited_leases_term = node->term;
     if (now_ms < command_deadline(node))
         return;
-    /* first_key_deadline is a cached value, and is too early if the key that was due has since been
-     * deleted or renewed.  So refresh the cache, and then check the deadline again.  If the refresh
-     * fails, propose COMMAND_EXPIRE anyway: applying it will report the damaged state. */
+    /* The time of the next key expiry is cached, and is too early if that key has since been
+     * deleted or renewed.  So recompute it with statemachine_find_next_key_expiry, and return if
+     * COMMAND_EXPIRE is not due after all.  A read error can be ignored here, because applying the
+     * command reports a damaged state. */
     if (now_ms >= first_key_deadline(node) &&
         statemachine_find_next_key_expiry(node->sm, &node->work) == OK &&
         now_ms < command_deadline(node))

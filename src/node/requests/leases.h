@@ -20,8 +20,12 @@ void leases_decode_keepalive(struct op *op);
  * On the leader, this function takes them out of that queue and renews their leases.  Each
  * keepalive is answered later, once a majority has confirmed the leadership. */
 void leases_take_keepalives(struct node *node);
-/* Continues a keepalive after a majority has confirmed that this node was leader when the request
- * arrived. Returns false, and does nothing, if `op` is another kind of request. */
+/* Finishes the keepalive `op`.  Call when a majority has confirmed that this node was leader when
+ * the request arrived.  Returns false, and does nothing, if `op` is another kind of request.
+ *
+ * Normally `op` is answered at once.  But a lease's first keepalive in each term needs a log entry,
+ * as does every keepalive for a key that was put with a time to live.  This function then proposes
+ * the entry, and `op` is answered once the entry is applied. */
 bool leases_confirmed(struct node *node, struct op *op);
 
 /* On the leader, finds the expired leases and keys, and proposes log entries that remove them. */

@@ -1,16 +1,19 @@
 /* queries.c - reads the state for a client, and copies the result into the client's request.
  *
- * A small value is read at once.  Everything else is a *large read*: it waits in a queue (reads.c),
- * and proceeds in parts, each with a budget of processor time.  Log entries may be applied between
- * the parts.  That does not affect the result, because a read of keys stays at one fixed revision.
+ * A *small read*, such as a get of a small value, is normally served at once.  Everything else is a
+ * *large read*: it waits in a queue (reads.c), and proceeds in parts, each with a budget of
+ * processor time.  Log entries may be applied between the parts.  That does not affect the result,
+ * because a read of keys stays at one fixed revision.
  *
- * Even a small read is deferred in three cases:
+ * A small read has to wait in three cases:
  *
- *   - The current iteration of the event loop has already waited too long for the disk.
- *   - The read needs disk pages that are not cached.  The store fetches them in the background.
+ *   - The current iteration of the event loop has already waited too long for the disk.  The read
+ *     is queued like a large read.
+ *   - The read needs disk pages that are not cached.  The read is retried once the store has
+ *     fetched them in the background.
  *   - The read asks for an old version of a key, or for the revision at a given time.  These
- *     lookups search the history, which can be slow.  So each iteration spends only a limited
- *     time on them, and queues the remaining ones like large reads. */
+ *     lookups search the history, which can be slow.  So each iteration spends only a limited time
+ *     on them, and queues the remaining ones like large reads. */
 #include "queries.h"
 
 #include "../replication/lease_clock.h"
@@ -61,9 +64,9 @@ static void set_seen(struct read_point *read, struct moment moment)
     read->seen_time_ms = moment.time_ms;
 }
 
-/* Returns true if a read may spend processor time on looking up a past revision now.  `work` is the
- * read's own time budget, or NULL if the read has none.  Reads without a budget share
- * PAST_LOOKUPS_WORK_MAX in each iteration of the event loop. */
+/* Returns true if a read may look up a past revision now.  A read with its own budget of processor
+ * time (`work` is not NULL) always may.  All other reads together may spend up to
+ * PAST_LOOKUPS_WORK_MAX on such lookups in each iteration of the event loop. */
 static bool may_look_up_past(const struct node *node, const uint64_t *work)
 {
     return work != NULL || node->past_lookups_work < PAST_LOOKUPS_WORK_MAX;
@@ -85,12 +88,12 @@ static void account_past_lookup(struct node *node, uint64_t *work, uint64_t work
     node->work_done += spent;
 }
 
-/* `read->at` names a point in the past, such as 12:00.  Looks up the revision that was current
- * then, and stores it in `read->seen_revision`.
+/* Looks up the revision that was current at the past time `read->at`, such as 12:00.  Stores the
+ * revision in `read->seen_revision`, and the lookup's status in `*err`.
  *
- * The lookup's processor time is subtracted from `*work`.  If `work` is NULL, the time counts
- * against PAST_LOOKUPS_WORK_MAX, a limit per iteration of the event loop.  Returns false, and does
- * nothing, if that limit is reached.  The caller must then queue the read for later. */
+ * If `work` is not NULL, subtracts the lookup's processor time from `*work`, and returns true.
+ * Lookups with a NULL `work` share the budget PAST_LOOKUPS_WORK_MAX per event loop iteration.  Once
+ * that is spent, they return false and do nothing, and the caller must queue the read for later. */
 static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     struct moment moment;
@@ -312,8 +315,8 @@ static void list_leases(struct node *node, struct op *op, uint64_t *budget, enum
 {
     struct lease_list_op *page = &op->leases;
     uint64_t token = reads_all_keys(node, op) ? 0 : token_of(op);
-    /* Limit the page to a fixed amount of processor time.  `*budget` would be a poor limit: it is
-     * small on a busy node, so pages would be short. */
+    /* Allow a fixed amount of processor time for each page of results, even if that exceeds
+     * `*budget`.  On a busy node `*budget` is small, and would make the pages short. */
     uint64_t work = WORK_SLICE;
     const struct lease *lease;
     page->at = memory_new_array(page->limit, sizeof *page->at);

@@ -11,7 +11,7 @@
 /* Performs the read `op`, whose permissions the caller has checked.  Returns true if the read has
  * ended, with its error code in `*err`.  Returns false if the caller must call again later.
  *
- * Pass NULL for `work` in the first call, which is enough to finish a small read.  A larger read
+ * Pass NULL for `work` in the first call.  A small read normally ends in that call.  A larger read
  * needs further calls, with a budget of processor time in `*work`.  The function subtracts what it
  * spends. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);

@@ -49,11 +49,12 @@ enum {
     /* An unfinished read keeps its partial result in memory.  A result above this size counts as
      * large, and its read gets priority so that the memory is freed soon. */
     RESULT_BYTES_MAX = 64 * 1024,
-    /* The most reads with large partial results that may wait in the queue.  To bound memory, a
-     * read that would exceed this limit does not wait, but runs until it ends. */
+    /* Bounds the memory for partial results.  If this many queued reads already have a result above
+     * RESULT_BYTES_MAX, the next read to exceed that size stops taking turns with the others.  It
+     * goes ahead of all queued reads until it is complete. */
     LARGE_RESULTS_MAX = 4,
-    /* A large read runs in several turns.  This is the fixed cost of one turn, in units of about 50
-     * ns.  It is subtracted from `node->work`, the event loop's budget of processor time. */
+    /* A large read runs in slices.  This is the estimated overhead of one slice, in units of about
+     * 50 ns.  It is subtracted from `node->work`, the event loop's budget of processor time. */
     WORK_TURN_OVERHEAD = 2048,
     /* While more than REVISION_WAITS_MAX reads wait for a future revision, a periodic check fails
      * the oldest ones with ERR_OVERLOADED.  One check fails at most this many. */
@@ -77,8 +78,7 @@ struct reads {
     struct op_list applying; /* These reads have their read index, and wait until it is applied. */
     /* These reads wait for one or both of the following:
      *   - This node reaches the revision op->read.min_revision.
-     *   - This node has deleted from disk the history compacted up to op->read.min_swept_revision.
-     */
+     *   - The removal of compacted history from disk reaches op->read.min_swept_revision. */
     struct op_list behind;
     /* These reads wait for disk pages that are being fetched in the background.  They are listed in
      * the order in which their pages will arrive. */
@@ -135,9 +135,9 @@ static void done(struct node *node, struct op *op, enum err err, uint64_t stalen
 
 /* ---- tracking how stale the applied state may be */
 
-/* Records that every write that was committed before the time `fresh_ms` has a log index of at most
- * `commit`.  Once this node has applied the entry `commit`, its state is up to date as of that
- * time, and `node->fresh_ms` advances to `fresh_ms`. */
+/* Advances `node->fresh_ms`, the time as of which this node's state is known to be up to date, to
+ * the argument `fresh_ms`.  If the entry `commit` is not applied yet, the update is postponed until
+ * it is.  Every write committed before `fresh_ms` must have a log index of at most `commit`. */
 static void note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
 {
     if (fresh_ms <= node->fresh_ms)
@@ -189,8 +189,8 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     bool is_for_backup_or_digest = op->type == OP_ENTRIES || (op->need.areas & AREA_BACKUP) != 0;
     if (reads_leases || op->type == OP_HISTORY || is_for_backup_or_digest)
         return statemachine_applied(node->sm);
-    /* The remaining kinds of read can be one entry ahead of the applied index.  While a large
-     * delete is still being applied in steps, they already treat all of its keys as gone. */
+    /* All other kinds of read see a large delete as complete while it is still being applied in
+     * steps.  So while such an entry is being applied, this index can be the applied index + 1. */
     return statemachine_readable_index(node->sm);
 }
 
@@ -203,9 +203,9 @@ static bool is_midway_through_delete(const struct node *node)
  * read `op` must wait until the current entry is fully applied. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
-    /* A large delete hides all of its keys from ordinary reads at once, and then deletes them in
-     * steps.  OP_HISTORY would list only the deletions done so far, and so would contradict those
-     * reads. */
+    /* A large delete hides all of its keys from gets and lists at once, and then deletes the keys
+     * in steps.  If OP_HISTORY ran between the steps, it would report only some of the deletions,
+     * and so contradict the gets and lists. */
     if (op->type == OP_HISTORY)
         return is_midway_through_delete(node);
     /* Leases have no older versions to read from, so the read would see a half-applied entry. */

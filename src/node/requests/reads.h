@@ -22,7 +22,7 @@ void reads_submit_index_only(struct node *node, struct op *op);
 /* Makes a request of any type wait, like a linearizable read, until this node has applied every
  * entry that is committed now.  Then calls node->on_barrier_passed, which continues the request. */
 void reads_submit_barrier(struct node *node, struct op *op);
-/* Call when this node's roles and tokens deny a request, but may be out of date.  Like
+/* Call when this node's copy of the permissions denies a request, but may be out of date.  Like
  * reads_submit_barrier, this lets the node catch up, so that the request can be checked again.
  *
  * Any unauthorized client can cause such a recheck, so rechecks are limited.  Each waits only
@@ -56,8 +56,8 @@ void reads_new_leader(struct node *node);
  * request is repeated after a short delay. */
 void reads_peer_lost(struct node *node, raft_id peer);
 
-/* Updates node->fresh_ms from raft_freshness.  node->fresh_ms is the latest time at which this
- * node's state is known to have been up to date. */
+/* Updates node->fresh_ms, the latest time at which this node's state is known to have been up to
+ * date.  The information comes from the Raft core. */
 void reads_update_freshness(struct node *node);
 
 #endif

@@ -27,9 +27,11 @@ static bool overlaps_claims_of(const struct kv_op *op, const struct kv_op *pop)
     return pop->to.size > 0 && may_overlap(op, pop->to);
 }
 
-/* Returns true if the operation `earlier` might make a job available to `pop`.  A job is a key in
- * the queue from which `pop` takes.  `earlier` can create such a key.  Or it can free a job that
- * was taken, by deleting the job's claim (the key that marks the job as taken). */
+/* Returns true if the operation `earlier` might make a job (a key in a queue) available to `pop`,
+ * either by creating a key in the queue or by deleting a claim.
+ *
+ * A claim is a key that marks a job as taken.  A pop with `to` = "taken/" leaves the job "mail/1"
+ * in place, and creates the claim "taken/mail/1".  So a pop, too, can create a key. */
 static bool may_supply(const struct kv_op *earlier, const struct kv_op *pop)
 {
     if (earlier->type == KV_POP && earlier->to.size > 0)
@@ -39,11 +41,12 @@ static bool may_supply(const struct kv_op *earlier, const struct kv_op *pop)
     return kv_op_writes(earlier) && may_overlap(earlier, pop->key);
 }
 
-/* Returns a dry-run pop that tests whether the pop `ops[index]` would find a job (a key in its
- * queue), without taking one.
+/* `ops[index]` is a pop, which takes the first key from a queue (the keys under a prefix).  Returns
+ * a read-only copy of that pop.  The copy only tests whether the queue has enough keys for this pop
+ * and for the earlier pops from the same queue.
  *
- * Sets *depends_on_write if an earlier set, append or delete in `ops` can change what the pop
- * finds. */
+ * Sets *depends_on_write if an earlier write in `ops` can change which keys are available to this
+ * pop.  Earlier pops do not set the flag. */
 static struct kv_op test_for_pop(const struct kv_op *ops, uint32_t index, bool *depends_on_write)
 {
     const struct kv_op *pop = &ops[index];
@@ -58,8 +61,9 @@ static struct kv_op test_for_pop(const struct kv_op *ops, uint32_t index, bool *
                  (may_overlap(earlier, pop->key) || overlaps_claims_of(earlier, pop)))
             *depends_on_write = true;
     }
-    /* A batch that supplies its own job needs none in the queue beforehand.  For example, "put
-     * jobs/1, then pop from jobs/" succeeds even if the queue is empty. */
+    /* The read-only test returned below passes if the queue has at least `min_jobs` keys.  Use 0 if
+     * an earlier operation may add a key: "put jobs/1, then pop from jobs/" succeeds even on an
+     * empty queue. */
     uint64_t min_jobs = batch_may_supply_job ? 0 : n_jobs;
     return (struct kv_op){ .type = KV_POP,
                            .scope = SCOPE_PREFIX,
@@ -177,8 +181,9 @@ static struct wake_range range_of_new_jobs(const struct kv_op *pops, const struc
     return range_of(widest, true, false);
 }
 
-/* Returns true if an earlier operation of the same request may supply the job that `pop` is to
- * take, as in "put jobs/1, then pop from jobs/".  `pop` must come from test_for_pop. */
+/* Returns true if an earlier operation of the same request may provide a key for `pop` to take, as
+ * in "put jobs/1, then pop from jobs/".  `pop` must come from test_for_pop, which has already
+ * worked out the answer and encoded it in `pop->number`. */
 static bool earlier_op_may_supply_job(const struct kv_op *pop)
 {
     /* test_for_pop requires at least one job in the queue, except in this case. */
@@ -197,13 +202,13 @@ static uint32_t ranges_of_pop(const struct kv_op *pops, const struct kv_op *pop,
     if (claim_prefix.size == 0)
         return 1;
 
-    /* The pop skips each job that has a claim: a key such as "taken/mail/1" for the job "mail/1".
-     * Deleting the claim makes the job available again, so watch the claims too. */
+    /* `pop` skips the queue's key "mail/1" while a key such as "taken/mail/1" (a claim) marks it as
+     * taken.  Deleting the claim makes "mail/1" available again, so watch the claims too. */
     struct slice job_prefix = out[0].lower;
-    /* If an earlier operation of the request may supply the job, watch all claims ("taken/"), not
-     * just this queue's ("taken/mail/").  That operation may be a pop from "taken/" itself, which
-     * deletes the first key there.  Once another client deletes "taken/fax/1", the first key may be
-     * "taken/mail/1", and the request then frees its own job. */
+    /* Watch the claims of all queues if an earlier operation of the request may free a job.  For
+     * example, the request first pops from "taken/", which holds "taken/fax/1" and "taken/mail/1".
+     * If another client deletes "taken/fax/1", that first pop will remove "taken/mail/1", and so
+     * free the job "mail/1". */
     if (earlier_op_may_supply_job(pop))
         job_prefix = slice_of(NULL, 0);
     out[1] = range_of_claims(claim_prefix, job_prefix);

@@ -1,19 +1,19 @@
-/* wait_condition.h - builds the *condition* that a write with ?wait= waits for.  These functions
- * read no state.
+/* wait_condition.h - builds the *condition* for a write that a client has asked to wait (?wait=).
+ * These functions read no state.
  *
  * Two kinds of write can wait:
  *   - A transaction waits until its comparisons (KV_GUARD) are true.
- *   - A batch waits until each KV_POP finds a key to take from its queue, which is a key prefix.
+ *   - A batch of operations waits until each KV_POP finds a key to take under its prefix.
  *
- * The condition is a read-only program with the flag `must_be_ready` (command_program.h), so a node
- * can test it locally, without a log entry.  For example:
+ * The condition is a read-only command, so a node can test it locally, without a log entry.  Its
+ * flag `must_be_ready` makes it fail with ERR_NOT_READY while the condition is false.  Examples:
  *
- *   the write                                      its condition
- *   if count(slots/) < 3, then append to slots/    count(slots/) < 3
- *   put x, then pop from jobs/                     jobs/ has at least 1 key
+ *   the write                                    its condition
+ *   if slots/ has under 3 keys, then put a key   slots/ has under 3 keys
+ *   put x, then pop from jobs/                   jobs/ has at least 1 key
  *
- * If the condition is false, the write cannot succeed yet.  If it is true, the write may still have
- * to wait: for example, the write may itself delete the key that it was to pop. */
+ * A true condition does not guarantee success, because it ignores the write's own deletes.  "Delete
+ * jobs/1, then pop from jobs/" must go on waiting if jobs/1 is the only key. */
 #ifndef NODE_REQUESTS_WAIT_CONDITION_H
 #define NODE_REQUESTS_WAIT_CONDITION_H
 
@@ -23,8 +23,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/slice.h>
 
-/* A client may send WAITING_OPS_MAX operations in a request with ?wait=.  Encoding a transaction
- * adds one more, which jumps over its "else" branch. */
+/* A client may send WAITING_OPS_MAX operations in a request with ?wait=.  If the request is a
+ * transaction, its encoded form has one extra operation: a jump over the "else" branch. */
 enum { CONDITION_OPS_MAX = WAITING_OPS_MAX + 1 };
 
 /* What a write with ?wait= is waiting for, such as "jobs/ has at least 1 key". */
@@ -32,12 +32,12 @@ struct wait_condition {
     /* An encoded read-only command that tests whether the condition holds now.  It runs without a
      * permission check. */
     struct blob *query;
-    /* Tells apart writes that have the same `query`, but do not become ready together.  For
-     * example, if only jobs/1 exists, "pop from jobs/" is ready, but "delete jobs/1, then pop from
-     * jobs/" is not.
+    /* A checksum of the whole write if the write changes a queue before popping from it, otherwise
+     * 0.
      *
-     * For a write like the second, which changes a queue before popping from it, the field is a
-     * checksum of the whole write.  Otherwise it is 0. */
+     * The checksum keeps such a write from sharing its condition with other writes.  For example,
+     * "pop from jobs/" and "delete jobs/1, then pop from jobs/" have the same `query`: "jobs/ has a
+     * key".  But if jobs/1 is the only key, only the first write can succeed. */
     uint64_t write_checksum;
 };
 
@@ -65,9 +65,9 @@ enum { WAKE_RANGES_MAX = 2 };
 
 /* Fills `out` with the key ranges to watch while `condition` is false, and returns their number.
  *
- * `failed_op` is the index, within the condition, of the comparison or pop that failed.  Pass the
- * `failed_op` of the ERR_NOT_READY result, whether that came from running `condition->query` or
- * from attempting the write. */
+ * A condition is a list of tests, such as "jobs/ has at least 1 key".  `failed_op` is the index of
+ * the test that failed.  Take it from the ERR_NOT_READY result of running either `condition->query`
+ * or the write that waits for `condition`. */
 uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t failed_op,
                                struct wake_range out[WAKE_RANGES_MAX]);
 /* Returns true if `count` satisfies the comparison in `range`.  `range` must have been made from a

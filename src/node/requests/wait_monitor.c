@@ -15,12 +15,14 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    /* How long a lagging node may take to catch up and evaluate a write's wait condition.  After
-     * that, the node submits the write without knowing whether the condition holds. */
+    /* A client's write can wait for a condition, such as "the queue has a job", which this node
+     * tests with a local read.  This timeout applies to that read if the node lags and must first
+     * catch up.  After a timeout, the write is submitted untested. */
     LAGGING_CONDITION_TIMEOUT_MS = 5000,
-    /* How long an up-to-date node may take to evaluate a write's wait condition.  After that, the
-     * node submits the write anyway.  The limit is generous because giving up is costly: every node
-     * then has to evaluate the same slow condition when it applies the write. */
+    /* The timeout for testing a waiting write's condition on an up-to-date node.  The test can be
+     * slow if it reads many keys.  Allow it as long as a watch may wait, because a timeout is
+     * costly: the write then enters the log, and every node runs the slow test when it applies the
+     * write. */
     CONDITION_TIMEOUT_MS = WATCH_WAIT_MAX_MS,
 };
 
@@ -32,9 +34,8 @@ static void change_state(struct wait_monitor *monitor, enum monitor_state state)
 
 /* ---- watching */
 
-/* Returns true if `change` may have made true the condition that a write is waiting for.  If that
- * condition compares a key count, also updates monitor->count, which is cheaper than counting the
- * keys again. */
+/* Returns true if `change` may have made the monitor's condition true.  If the condition compares a
+ * key count, also updates monitor->count, which is cheaper than counting the keys again. */
 static bool note_change(struct monitor_watch *watch, const struct kv_change *change)
 {
     struct wait_monitor *monitor = watch->monitor;
@@ -44,10 +45,10 @@ static bool note_change(struct monitor_watch *watch, const struct kv_change *cha
         monitor->count--;
     else if (change->item.version == 1)
         monitor->count++;
-    /* `count` may be too low, because the state machine stops counting once the result of the
-     * comparison is certain.  After a few deletes, "count < 3" may therefore seem true although
-     * many keys remain.  That is harmless: returning true just leads to a new test against the real
-     * keys. */
+    /* `monitor->count` starts from the last test of the condition, and may be too low: a test of
+     * "count < 3" on 100 keys stops counting once the result is certain.  After a few deletes, the
+     * condition then seems true.  That is harmless, because returning true only causes a new test
+     * against the real keys. */
     return wait_condition_accepts_count(&watch->range, monitor->count);
 }
 
@@ -158,8 +159,8 @@ void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint
     struct node *node = monitor->node;
     bool lags = statemachine_revision(node->sm) < min_revision;
     uint64_t timeout_ms = lags ? LAGGING_CONDITION_TIMEOUT_MS : CONDITION_TIMEOUT_MS;
-    /* If this node lags, use a linearizable read.  The leader then sends its commit index at once,
-     * so this node need not wait for the next heartbeat to catch up. */
+    /* If this node lags, use a linearizable read.  Such a read asks the leader for its commit index
+     * (ReadIndex), so this node need not wait for the next heartbeat to catch up. */
     enum consistency consistency = lags ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     stop_watching(monitor);
     monitor->state = MONITOR_TESTING;

@@ -26,9 +26,9 @@
 enum monitor_state {
     MONITOR_UNKNOWN,
     MONITOR_TESTING,
-    /* The owner should now submit the write that is waiting for `condition`.  Either the condition
-     * was true, or testing it failed with an error.  Such an error is dropped, because the client
-     * gets the outcome of the write itself. */
+    /* The write that is waiting for `condition` should now be submitted.  Either the condition was
+     * true, or testing it failed with an error.  Such an error is ignored, because the condition is
+     * tested again when the write runs, and the client gets that outcome. */
     MONITOR_READY,
     MONITOR_NOT_READY,
     MONITOR_WATCHING,
@@ -71,13 +71,13 @@ struct wait_monitor {
     } watches[WAKE_RANGES_MAX];
 };
 
-/* Starts a read that tests whether `monitor->condition` holds, at `min_revision` or later.  The
- * read counts as a request of `client` for fair scheduling.  Call in any state except
- * MONITOR_TESTING. */
+/* Starts a read that tests whether `monitor->condition` holds, at `min_revision` or later.  When
+ * the read ends, the monitor updates `state` and calls `on_change`.  The read counts as a request
+ * of `client` for fair scheduling.  Do not call while `state` is MONITOR_TESTING. */
 void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client);
-/* Cancels the read that wait_monitor_test started.  The monitor soon enters MONITOR_UNKNOWN, or
- * MONITOR_NOT_READY if the read still finishes and finds the condition false.  Call in
- * MONITOR_TESTING. */
+/* Cancels the read that wait_monitor_test started.  If the read still finishes and finds the
+ * condition false, the monitor enters MONITOR_NOT_READY.  In every other case it soon enters
+ * MONITOR_UNKNOWN.  Call in MONITOR_TESTING. */
 void wait_monitor_cancel_test(struct wait_monitor *monitor);
 /* Begins to watch for a change after monitor->revision.  Call in MONITOR_NOT_READY. */
 void wait_monitor_watch(struct wait_monitor *monitor);
@@ -85,8 +85,9 @@ void wait_monitor_watch(struct wait_monitor *monitor);
  * for the condition.  That write may make the condition false again, for example by taking the last
  * job from a queue. */
 void wait_monitor_forget(struct wait_monitor *monitor);
-/* Enters MONITOR_NOT_READY.  Call when a write that waited for the condition was submitted, but
- * found the condition false (ERR_NOT_READY).  `result` is the result of that write. */
+/* Enters MONITOR_NOT_READY.  Call when a write that waited for `monitor->condition` was submitted,
+ * but failed with ERR_NOT_READY.  The write's `result` tells the monitor which part of the
+ * condition was false, and at which revision. */
 void wait_monitor_set_not_ready(struct wait_monitor *monitor, const struct command_result *result);
 /* Ends the watches, and frees what the monitor owns.  Call in any state except MONITOR_TESTING. */
 void wait_monitor_fini(struct wait_monitor *monitor);

@@ -1,12 +1,12 @@
 /* waiters.c - queues the writes that wait for a condition, and decides when to submit each of them.
  *
  * Writes with the same condition share a *wait queue*.  When the condition holds, the first write
- * is submitted.  This is only an *attempt*: if the condition is false again when the write is
- * applied, the write goes on waiting.
+ * is submitted.  Each submission is called an *attempt*, because the condition may be false again
+ * when the write is applied.  The write then goes on waiting.
  *
  * While the condition keeps holding, the writes are submitted in *rounds*: first 1 write, then 2,
- * then 4, and so on.  A round begins when the previous one has ended.  So few attempts are wasted
- * if only one write can succeed, yet a thousand writes need only ten rounds if all can.
+ * then 4, and so on.  A round begins when the previous one has ended.  If only one write can
+ * succeed, this wastes few attempts.  If a thousand can succeed, they need only ten rounds.
  *
  * Other modules call this file's callbacks while they iterate over their own lists.  So a callback
  * must not submit a request or free a wait queue.  It leaves that to waiters_run. */
@@ -40,8 +40,8 @@ enum {
     /* The interval between scans of all waiting writes.  A scan finds the writes that need not wait
      * any longer, for example because they were cancelled or have lost their permissions. */
     SCAN_MS = 200,
-    /* The interval grows by 1 ms for every SCANNED_PER_MS waiting writes, to limit the scans' share
-     * of the processor time. */
+    /* The interval between scans is SCAN_MS, plus 1 ms for every SCANNED_PER_MS waiting writes.
+     * That limits the scans' share of the processor time. */
     SCANNED_PER_MS = 64,
     /* When a condition comes true, the writes that waited for it wake up and are executed.  There
      * may be far more of them than the node's write queues can hold.  So limit the number and total
@@ -74,8 +74,9 @@ struct waiter {
     struct node *node;
     struct op *op;
     /* The submitter's original op->done and op->user, which are restored when the request ends.
-     * Until then, on_attempt_done intercepts each completion.  So a write that finds its condition
-     * false can wait again, without the submitter seeing a failure. */
+     * Until then, on_attempt_done intercepts the write's completion.  If the write failed because
+     * the condition that it waits for was false, on_attempt_done makes it wait again, and the
+     * submitter sees no failure. */
     void (*done)(struct op *op);
     void *user;
     enum waiter_state state;
@@ -115,14 +116,14 @@ struct wait_queue {
     /* How many of `waiters` are writes that followers have forwarded to this leader. */
     uint32_t n_forwarded;
     uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
-    /* How many writes of the current round have completed.  The waiting writes are submitted in
-     * rounds of 1, 2, 4, ... writes, until a write finds the condition false.  Starting small
-     * avoids wasting log entries if only one write can succeed.  Doubling drains a long queue
-     * quickly. */
+    /* How many writes of the current round have completed.  While this queue's condition holds, its
+     * writes are submitted in rounds of 1, 2, 4, ... writes.  Starting small saves log entries if
+     * the first write makes the condition false, for example by taking the only job.  Doubling
+     * drains a long queue quickly. */
     uint32_t n_completed;
-    /* The highest revision in the results of this queue's completed writes.  The next test of the
-     * queue's condition waits until the local state has reached this revision.  Otherwise a lagging
-     * follower could still see, for example, a job that one of those writes has already popped. */
+    /* The highest revision in the results of this wait queue's completed writes.  This node must
+     * reach that revision before it evaluates `monitor.condition` again.  Otherwise it could still
+     * see a job that one of those writes has taken, and submit the next write in vain. */
     uint64_t min_revision;
 };
 
@@ -292,9 +293,9 @@ static void finish(struct waiter *waiter, enum err err)
     bool reached_state_machine = op->write.result != NULL;
     /* The state machine rejects a bad token before it looks up the write's idempotency key. */
     bool was_key_looked_up = reached_state_machine && err != ERR_UNAUTHENTICATED;
-    /* An earlier attempt may have gone to a leader that never answered (`may_be_applied`).  The
-     * state machine finds out whether that attempt took effect when it looks up the idempotency key
-     * for the current attempt.  If the current attempt did not get that far, the outcome is
+    /* An earlier attempt at this write may have gone to a leader that never answered
+     * (`may_be_applied`).  Only a lookup of the idempotency key reveals whether that leader applied
+     * the write.  If the latest attempt did not get as far as that lookup, the outcome is
      * unknown. */
     if (waiter->may_be_applied && !was_key_looked_up) {
         op->write.result = NULL;
@@ -331,9 +332,10 @@ static bool may_attempt(const struct waiters *all)
     return all->in_flight_bytes < memory_budget(IN_FLIGHT_BYTES_MAX);
 }
 
-/* The write `op` waited in `queue` until its condition was true, and was then submitted.  Call when
- * that attempt ends.  `lost_race` means that the condition was false again by the time the write
- * ran, for example because another client took the last job. */
+/* Updates `queue` when an attempt to execute one of its writes, `op`, has ended.  A write is
+ * attempted once the condition that it waits for, such as "jobs/ has a key", is true.  `lost_race`
+ * means that the condition was false again when the write ran, for example because another client
+ * took the key first. */
 static void queue_on_attempt_done(struct wait_queue *queue, const struct op *op, bool lost_race)
 {
     queue->n_attempting--;
@@ -407,9 +409,9 @@ static void begin_round(struct node *node, struct wait_queue *queue)
     queue->n_completed = 0;
     wait_monitor_forget(&queue->monitor);
     TAILQ_FOREACH_SAFE (waiter, &queue->waiters, link, next) {
-        /* `n_to_submit` limits how many writes are tried at once.  A follower has already applied
-         * such a limit to the writes that it forwards.  Do not limit them twice: count consecutive
-         * writes from one follower as one. */
+        /* Count consecutive writes from the same follower as one write.  The follower runs this
+         * function too, so its own `n_to_submit` has already limited how many writes it
+         * forwarded. */
         bool is_next_from_same_follower =
             next != NULL && is_forwarded(waiter) && next->follower == waiter->follower;
         if (!is_next_from_same_follower)
@@ -420,11 +422,11 @@ static void begin_round(struct node *node, struct wait_queue *queue)
     }
 }
 
-/* Replies ERR_NOT_READY, without a log entry, to the writes in `queue` that came from followers.
- * Each follower then watches the condition in its own state, and retries.  The leader's own writes
- * stay queued.
+/* Call on the leader, when the ?wait= condition that the writes in `queue` share was found false.
  *
- * Call on the leader, after a test has found the queue's condition false. */
+ * Replies ERR_NOT_READY to the writes that followers have forwarded, instead of proposing them.
+ * Each follower then waits for the condition locally, and retries.  The leader's own writes stay
+ * queued. */
 static void refuse_forwarded(struct node *node, struct wait_queue *queue)
 {
     const struct command_result result = { .err = ERR_NOT_READY,
@@ -448,15 +450,16 @@ static void step_queue(struct node *node, struct wait_queue *queue)
 {
     struct wait_monitor *monitor = &queue->monitor;
     struct waiter *first = TAILQ_FIRST(&queue->waiters);
-    /* If no write waits any more, cancel the read that tests the condition.  It would otherwise
-     * keep running without counting against any client's limits. */
+    /* No write waits in this queue any more, so cancel the read that is still testing the queue's
+     * condition.  Such reads count against no client's limits, so they could otherwise pile up. */
     if (monitor->state == MONITOR_TESTING && first == NULL)
         wait_monitor_cancel_test(monitor);
     if (monitor->state == MONITOR_TESTING || queue->n_attempting > 0)
         return;
-    /* A follower that has forwarded a write expects a prompt reply, so test the condition now
-     * instead of watching for changes.  If the test fails, refuse_forwarded replies
-     * ERR_NOT_READY. */
+    /* On the leader, a write that a follower has forwarded needs a prompt reply, so it cannot wait
+     * for the watch to see a change.  The last test of the condition may be out of date, so test
+     * again now.  If the condition is false, the follower gets ERR_NOT_READY, and does the waiting
+     * itself. */
     bool follower_awaits_reply = queue->n_forwarded > 0;
     bool needs_test = monitor->state == MONITOR_UNKNOWN ||
                       (monitor->state == MONITOR_WATCHING && follower_awaits_reply);
@@ -514,9 +517,10 @@ void waiters_submit(struct node *node, struct op *op)
 void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op)
 {
     struct waiters *all = node->waiters;
-    /* Normally the leader queues `op` and tests its wait condition first, to avoid a log entry for
-     * a write that is not ready.  That is only an optimization.  So if the queued writes from
-     * followers already use too much memory, submit `op` directly. */
+    /* `op` is a write that waits for a condition, such as "jobs/ has a key".  Normally the leader
+     * holds it as a waiter and tests the condition first, to save a log entry.  Skip that if
+     * forwarded waiters already use too much memory.  Applying the write tests the condition too,
+     * and the follower does the waiting if it is false. */
     if (all->forwarded_bytes >= memory_budget(IN_FLIGHT_BYTES_MAX)) {
         writes_submit(node, op);
         return;
@@ -545,8 +549,9 @@ static bool has_stored_result(const struct waiter *waiter)
     return statemachine_has_result(waiter->node->sm, waiter->token, waiter->idempotency_key);
 }
 
-/* Adds a write to the wait queue for its condition.  If the write has no reason to wait, submits it
- * at once instead, so that the client gets its answer. */
+/* Puts a newly arrived write into the queue of the writes that wait for the same condition, such as
+ * "jobs/ has a key".  If waiting cannot change the answer, for example because the client lacks
+ * permission, executes the write at once instead. */
 static void admit(struct node *node, struct waiter *waiter)
 {
     struct command command;
@@ -565,8 +570,9 @@ static void admit(struct node *node, struct waiter *waiter)
         return;
     }
     struct slice bytes = blob_slice(waiter->op->write.command);
-    /* wait_condition_of compares each KV_POP with every earlier operation of the command.  Charge
-     * an estimate of that quadratic cost to the budget of processor time. */
+    /* If the write waits to pop keys, wait_condition_of below takes quadratic time: it checks each
+     * pop against every earlier operation, which might touch the same keys.  Subtract the worst
+     * case, `command.n` pops, from the remaining time budget `node->work`. */
     uint64_t work_per_pop = command.n + bytes.size / BYTES_COMPARED_PER_WORK;
     if (program_awaited_type(command.ops, command.n) == KV_POP)
         node_spend(node, command.n * work_per_pop);
@@ -579,8 +585,9 @@ static void admit(struct node *node, struct waiter *waiter)
 static void time_out(struct node *node, struct waiter *waiter)
 {
     struct write_op *write = &waiter->op->write;
-    /* A write that a follower has forwarded gets here only if this leader was too busy to handle it
-     * before the request's deadline.  It is now too late to submit the write. */
+    /* For a forwarded write, the follower keeps track of the client's waiting time.  What has
+     * expired here on the leader is the deadline for answering the follower.  The leader did not
+     * get to the write in time, so report overload. */
     if (is_forwarded(waiter)) {
         fail(waiter, ERR_OVERLOADED);
         return;
@@ -613,8 +620,9 @@ static void check_waiter(struct node *node, struct waiter *waiter)
     /* The root token can become invalid without any change to the replicated state, so check that
      * token every time. */
     enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
-    /* At shutdown, most waiting writes fail because the watch on their keys fails.  A write whose
-     * condition is still being tested has no such watch, so fail it here. */
+    /* At shutdown, fail every waiting write.  This is a fallback.  Most wait queues are watching
+     * their keys, and fail their writes when the shutdown ends that watch.  But a queue stops
+     * watching while it tests its condition. */
     if (node->modes.stopping)
         err = ERR_SHUTTING_DOWN;
     if (err != OK || is_cancelled(waiter)) {
@@ -655,9 +663,9 @@ static struct waiter *first_timed_out(struct node *node)
     return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
 }
 
-/* Handles at most one newly arrived waiter, one waiter that has timed out, and one wait queue from
- * the list `due`.  Taking only one of each keeps any of the three from starving the others.
- * Returns false if there was nothing to do. */
+/* Admits one newly arrived write, ends the wait of one write that has timed out, and advances one
+ * wait queue in which something has changed.  Taking only one of each keeps any of the three from
+ * starving the others.  Returns false if there was nothing to do. */
 static bool take_steps(struct node *node)
 {
     struct waiters *all = node->waiters;
@@ -685,8 +693,8 @@ void waiters_run(struct node *node)
         all->auth_version = statemachine_auth_version(node->sm);
         all->auth_epoch++;
     }
-    /* Hold back half of the processor time while scan() checks all waiters.  Otherwise a long scan
-     * could leave no time for the loop below, which serves them. */
+    /* `node->work` is the remaining budget of processor time.  Let scan() use only half of it, so
+     * that a long scan leaves time for the loop below. */
     uint64_t half = node->work / 2;
     node->work -= half;
     scan(node);
@@ -705,8 +713,9 @@ uint64_t waiters_deadline(const struct node *node)
     struct waiters *all = node->waiters;
     if (all->n == 0)
         return UINT64_MAX;
-    /* While too many writes are in flight, waiters_run does not time out any waiter, so ignore the
-     * waiters' deadlines.  The next write that completes wakes the node. */
+    /* Ignore the writes' timeouts (`until_ms`) while the limit on writes in flight is reached.  A
+     * write whose wait times out must still be submitted, to get its result, and there is no room
+     * for that now.  The next write that completes wakes the node. */
     if (!may_attempt(all))
         return all->scan_ms;
     const struct waiter *first = RB_MIN(waiter_tree, &all->by_time);

@@ -30,8 +30,8 @@ void watch_reads_clear(struct watch_reads *recent)
     recent->n_made = 0;
 }
 
-/* Empties the cache if, since the last call, entries were applied or the node began to delete more
- * of the compacted history.  The cached reads may then be out of date. */
+/* Empties the cache if the cached reads may be out of date: since the last call, entries were
+ * applied, or the oldest readable revision (the horizon) has moved. */
 static void clear_if_state_changed(struct watch_reads *recent, const struct statemachine *sm)
 {
     if (recent->applied != statemachine_applied(sm) || recent->horizon != statemachine_horizon(sm))
@@ -101,9 +101,10 @@ static enum err read_anew(struct watch_reads *recent, struct node *node,
 enum err watch_reads_next(struct watch_reads *recent, struct node *node,
                           struct watch_cursor *cursor, uint64_t work_max, struct change_page **page)
 {
-    /* Changes from the revision `previous_from` on are returned with the values that they replaced.
-     * If this read starts at revision 50, a `previous_from` of 10 or 20 has the same effect as 50.
-     * Use 50 then, so that such watches have equal queries and can share one read. */
+    /* Changes from the revision `previous_from` on are returned together with the key's previous
+     * value.  Raising `previous_from` to the read's first revision does not affect the result, but
+     * lets more watches share a read.  For example, two watches at revision 50, with
+     * `previous_from` 10 and 20, now have equal queries. */
     uint64_t previous_from = max_u64(cursor->previous_from, cursor->next.revision);
     const struct changes_query query = {
         .lower = cursor->lower,

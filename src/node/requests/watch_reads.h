@@ -13,8 +13,9 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* How many recent reads of the change history are cached.  One would be enough for watches that
-     * are up to date, but watches that have fallen behind read at different revisions. */
+    /* How many recent reads of the change history are cached for watches to share.  A single read
+     * would be enough for watches that are up to date, but watches that have fallen behind read at
+     * different revisions. */
     WATCH_READS_KEPT = 16,
     /* The limit on the total size of the changes in all remembered reads.  Above it, the oldest
      * reads are forgotten.  The latest read is remembered even if it alone is larger. */
@@ -42,11 +43,12 @@ struct watch_reads {
     uint64_t horizon; /* The oldest revision that is still readable (statemachine_horizon). */
 };
 
-/* Reads the next key changes from the history, starting at `cursor`, and advances the cursor.  Sets
- * *page to a new reference to the changes, or to NULL if there are none or the read fails.
+/* Reads the next key changes from the history, starting at `cursor`, and advances the cursor.
+ * Reuses a read from the cache `recent` if possible.  Sets *page to the changes, or to NULL if
+ * there are none or the read fails.  Release the page with change_page_unref.
  *
  * The processor time for the read is subtracted from the budget node->work.  Once the read has used
- * `work_max` units, it finishes the current revision and stops. */
+ * `work_max` units (of about 50 ns), it finishes the current revision and stops. */
 MUST_CHECK enum err watch_reads_next(struct watch_reads *recent, struct node *node,
                                      struct watch_cursor *cursor, uint64_t work_max,
                                      struct change_page **page);

@@ -1,13 +1,13 @@
 /* watches.c - delivers changes to watches.
  *
+ * A watch request is answered once.  To get later changes, the API handler submits a new request.
+ *
  * All waiting watches on the same range of keys form a *topic*.  An index finds the topics whose
  * range contains a changed key.  So a change costs one lookup, however many watches there are.
  *
- * A topic that has a change moves from the index to a queue, so that further changes need not match
- * it again.  Each of its watches then reads its changes (watch_reads.h), and completes.  The topic
- * is freed when its last watch has left.
- *
- * To get later changes, the API handler submits a new watch request. */
+ * When a key in its range changes, a topic moves from the index to a queue, so that later lookups
+ * skip it.  Each of its watches then reads its changes (watch_reads.h), and completes.  The topic
+ * is freed when its last watch has left. */
 
 #include "watches.h"
 
@@ -39,14 +39,16 @@ enum {
     /* The interval at which all watches are checked for deadlines and cancellation. The check
      * visits every watch, so it must not run often. */
     SCAN_MS = 200,
-    /* The assumed speed of watches_scan, in watches per millisecond.  watches_scan_soon waits for
-     * as long as one scan would take, so that scans do not run back to back. */
+    /* The estimated number of watches that one scan can check per millisecond.  Besides the
+     * periodic scans, watches_scan_soon schedules a scan to remove cancelled watches.  It delays
+     * that scan by the estimated duration of one scan, so that scans do not run back to back. */
     SCANNED_PER_MS = 1000,
     /* A watch that has `needs_leader` set fails once the node has been without a leader for
      * NO_LEADER_RETRIES * node_retry_ms().  An ordinary election takes less time. */
     NO_LEADER_RETRIES = 3,
-    /* The processor time that a new or newly woken watch may spend on searching the history for its
-     * changes.  A longer search continues later, so that it does not hold up other watches. */
+    /* The processor time (in units of about 50 ns) that a new or newly woken watch may spend on
+     * searching the history.  A longer search continues later, so that it does not hold up other
+     * watches. */
     WORK_FIRST_SEARCH = WORK_SLICE / 8,
     /* The processor time that completing one watch request costs, in the units of `node->work`
      * (about 50 ns). */
@@ -56,8 +58,10 @@ enum {
     SENT_BYTES_PER_WORK = 8,
     /* The first revision that can have a change. Revision 1 is the empty store. */
     FIRST_CHANGE = 2,
-    /* The number of slots in the hash table `last_of_connection`.  Collisions are harmless, because
-     * the table is only a hint for ordering watches. */
+    /* The number of slots in `last_of_connection`, a hash table that maps a client connection to
+     * its newest waiting watch.  The table is used to keep a connection's watches together, so that
+     * one socket write can send all their events.  A collision at worst costs extra socket
+     * writes. */
     CONNECTION_SLOTS = 4096,
 };
 
@@ -87,11 +91,11 @@ struct watches {
      * not belong to any `struct topic`. */
     struct op_list submitted;
     /* Watches that have searched part of the history without finding a change, and must search
-     * further.  They do not belong to any `struct topic`. */
+     * further.  Their op->watch.topic is NULL, because they are not waiting for new changes yet. */
     struct op_list behind;
     /* A hash table that maps a client connection to its newest waiting watch, or to NULL.  park()
-     * queues the connection's next watch right behind that one, so that one socket write can send
-     * the events of both. */
+     * uses the table to keep a connection's watches adjacent in a topic's list, so that one socket
+     * write can send all their events. */
     struct op *last_of_connection[CONNECTION_SLOTS];
     struct op_list ops; /* Every watch that has not completed yet, linked through op->link. */
     uint32_t n; /* The number of pending watches, without those that have `is_internal` set. */
@@ -251,16 +255,17 @@ static bool has_undispatched(const struct node *node)
  * (`no_wait`). */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
-    /* A watch must report every change that reads can already see.  That includes a large delete
-     * that is still being applied, so statemachine_applied_revision would be too low here. */
+    /* A watch must report every change that reads can already see.  Reads can see a large delete
+     * before it is fully applied.  So compare with statemachine_revision, which includes such a
+     * delete. */
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
-/* Returns true if a watch with a key pattern has passed its deadline or was cancelled.
+/* Returns true if `op` has a key pattern, and has passed its deadline or was cancelled.
  *
- * Other watches need no such check: a change in their key range completes them, and watches_scan
- * ends them if there is no change.  But with a pattern, keys in the range can keep changing without
- * ever matching, and the watch would never end. */
+ * A watch request ends when it finds changes to return, or else when the periodic watches_scan
+ * times it out.  But the scan skips a watch that has unread changes.  If keys keep changing without
+ * matching the pattern, neither happens, so this check must end the request. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&
@@ -309,9 +314,9 @@ void watches_run(struct node *node)
     struct watches *all = node->watches;
     struct op *op;
     if (statemachine_readable_index(node->sm) > statemachine_applied(node->sm))
-        /* A log entry with a large delete is only partly applied.  Reads already treat all of its
-         * keys as deleted, but watches must wait until each key has really been deleted and has
-         * produced its change. */
+        /* A large delete is only partly applied.  Ordinary reads already treat all of its keys as
+         * deleted.  But watches read their events from the history, so they must wait until every
+         * deletion is recorded there. */
         return;
     /* `node->work` is this function's budget of processor time.  The first loop matches new changes
      * against the watched key ranges, and may spend a quarter of the budget.  The two loops after
@@ -322,13 +327,14 @@ void watches_run(struct node *node)
     while (work > 0 && has_undispatched(node))
         dispatch(node, &work);
     node->work -= quarter - work;
-    /* Give each watch a small budget to search the history for its changes.  That is enough for
-     * most watches.  A watch that needs longer moves to the list `behind`, so that it does not hold
-     * up the others. */
+    /* Give each watch a little processor time to search the history for changes to its keys.  That
+     * is enough for most watches.  A watch that needs longer moves to the list `behind`, so that it
+     * does not hold up the others. */
     while (node->work > quarter && (op = next_ready(all)) != NULL)
         serve_watch(node, op, WORK_FIRST_SEARCH);
-    /* The watches in `behind` need a long search.  Guarantee them their `quarter` of the budget,
-     * even if the loop above has overspent. */
+    /* The watches in `behind` need a long search.  They get a quarter of this function's initial
+     * budget.  If less than that is left, top `node->work` up.  If more is left, the excess
+     * (`work_to_keep`) stays unspent. */
     node->work = max_u64(node->work, quarter);
     uint64_t work_to_keep = node->work - quarter;
     while (node->work > work_to_keep && (op = TAILQ_FIRST(&all->behind)) != NULL)
@@ -390,8 +396,9 @@ static bool has_changes(const struct op *op)
 static void expire(struct node *node, struct op *op, enum err err)
 {
     bool is_waiting_for_change = op->watch.topic != NULL && !has_changes(op);
-    /* Skip the changes that are already known to lie outside the watch's key range, so that the
-     * client's next request need not search them again. */
+    /* All changes before `dispatched.revision` have been checked, and none has woken this watch.
+     * Advance its cursor to that revision, so that the client's next request need not search that
+     * history again. */
     if (is_waiting_for_change)
         skip_to(op->watch.cursor, node->watches->dispatched.revision);
     leave(node->watches, op);

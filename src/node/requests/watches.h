@@ -1,13 +1,14 @@
 /* watches.h - serves clients that wait for changes to a key or to a range of keys (OP_WATCH).
  *
- * A watch that has seen all changes waits in an index of ranges, and costs nothing until a key in
- * its range changes.  A watch that starts in the past must first search the history.  That search
- * gets a limited amount of processor time in each iteration of the event loop.
+ * A watch is a series of requests, each of which ends when it delivers changes.  A watch that has
+ * seen all changes waits in an index of ranges, and costs nothing until a key in its range changes.
+ * A watch that starts in the past must first search the history.  That search gets a limited amount
+ * of processor time in each iteration of the event loop.
  *
- * Example: at revision 7, three watches on [a,b) share one entry of the index.  Revision 8 sets the
- * key "ab", so the entry moves from the index to a list of ready entries.  watches_run then
- * completes each of the three watches with the change to "ab", and leaves their cursors at revision
- * 9. */
+ * Example: at revision 7, three watches on [a,b) share one range in the index.  Revision 8 sets the
+ * key "ab", so that range moves from the index to a list of changed ranges.  watches_run then
+ * completes each of the three watches with the change to "ab".  Their next requests continue from
+ * revision 9. */
 #ifndef NODE_REQUESTS_WATCHES_H
 #define NODE_REQUESTS_WATCHES_H
 

@@ -4,9 +4,10 @@
  * and a transaction that returns 4 MiB.  Such a write delays all later entries, on every node.  So
  * the leader proposes expensive writes one at a time, and pauses between them.
  *
- * A *moderately expensive* write reads or returns only a little more data than an ordinary write
- * may, and takes a millisecond or less.  A commit and a pause for each would take far longer than
- * the write itself.  So the leader proposes these writes in groups. */
+ * A write counts as ordinary if the data that it reads and returns stays within fixed limits.  A
+ * *moderately expensive* write exceeds those limits only a little, and takes a millisecond or less.
+ * Giving each such write its own commit and pause would take far longer than the write itself.  So
+ * the leader proposes these writes in groups. */
 #ifndef NODE_REQUESTS_WRITE_COST_H
 #define NODE_REQUESTS_WRITE_COST_H
 
@@ -14,11 +15,12 @@
 #include <stdint.h>
 
 /* A write that is expensive to apply (enum write_cost) delays all other writes.  So the leader
- * pauses after each expensive write, before it proposes the next.  This struct describes that
- * pause.  Initialise it with zeros.
+ * pauses after each expensive write, before it proposes the next expensive one.  This struct
+ * describes that pause.  Initialise it with zeros.
  *
  * The leader extends the pause while ordinary writes keep arriving.  It stops extending the pause
- * once the next expensive write is one second old, so that this write does not time out. */
+ * once the next expensive write has been queued for one second, so that this write does not time
+ * out. */
 struct cost_pause {
     uint64_t ended_us;   /* When the last expensive write ended, and the pause began. */
     uint64_t base_us;    /* The length of the pause if no ordinary writes arrive. */
@@ -33,8 +35,9 @@ struct cost_pause {
  * answered. */
 void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,
                       uint64_t now_us);
-/* Returns true if the next expensive write may be proposed now. `submitted_us` is the time at which
- * that write was submitted. */
+/* Returns true if the next expensive write may be proposed now.  `submitted_us` is when that write
+ * was queued on this node.  The pause lasts at least `pause->base_us` microseconds.  It is extended
+ * while ordinary writes keep arriving, but not beyond one second after `submitted_us`. */
 bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us);
 
 /* Paces the writes of the cost class MODERATELY_EXPENSIVE, which take somewhat longer to apply than

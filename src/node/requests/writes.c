@@ -45,9 +45,9 @@
 #include <holdfast/statemachine_charges.h>
 
 enum {
-    /* The leader may delay a batch, so that more writes can share its commit.  A batch larger than
-     * this is never delayed.  Up to this size, a commit takes about the same time however many
-     * writes it holds. */
+    /* The size in bytes up to which the leader may delay a batch, so that more writes can join it.
+     * Up to this size, a Raft commit takes about the same time however many writes the batch
+     * has. */
     SMALL_BATCH_BYTES = 128 * 1024,
     /* The estimated processor time to decide whether one waiting write can be admitted, in units of
      * about 50 ns.  The decision may have to read from the state. */
@@ -58,7 +58,7 @@ enum {
  *
  *   GATHERING      ordinary writes that are ready for the leader's next batch
  *   NO_SPACE       writes that wait until a majority has disk space for them
- *   NOT_ADMITTED   writes that the leader must still check, or that a follower must forward
+ *   NOT_ADMITTED   writes that await the leader's checks in admit(), or forwarding by a follower
  *   KEEPALIVES     lease keepalives, which the leader answers without a log entry (leases.c)
  *
  * Writes that are expensive to apply have separate queues, in struct writes. */
@@ -88,8 +88,9 @@ struct writes {
     /* The leader proposes MODERATELY_EXPENSIVE writes in groups.  It pauses after each group,
      * instead of after each write. */
     struct cost_groups groups;
-    /* A lower bound on when this node began to apply the latest group of writes: the time at which
-     * it finished applying the log entry just before that group. */
+    /* The time at which this node finished applying the entry that precedes the latest group.  The
+     * node cannot have begun to apply the group before this time, nor before the group was
+     * committed.  So the group's duration is measured from the later of the two. */
     uint64_t group_earliest_start_us;
     /* True if MODERATELY_EXPENSIVE writes are queued, and wait only for the time
      * `groups.due_ms`. */
@@ -189,8 +190,9 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_TOO_LARGE;
     bool at_limit =
         node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX);
-    /* Accept this node's own COMMAND_LIMITS even if the write queues are full.  That command raises
-     * the limit on disk usage, and all the queued writes may be waiting for the higher limit. */
+    /* Accept a COMMAND_LIMITS write that this node has generated, even if the write queues are
+     * full.  That command raises the limit on disk usage, and all the queued writes may be waiting
+     * for the higher limit. */
     if (at_limit && !is_own_limits_command(op))
         return ERR_OVERLOADED;
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
@@ -218,7 +220,8 @@ static void enqueue(struct node *node, struct op *op)
 
 /* Marks a write as expensive if that is evident from the command alone.  This is so for a
  * transaction with many operations, and for a revert, which restores any number of keys to an
- * earlier revision.  Other writes turn out to be expensive only when they are applied. */
+ * earlier revision.  Applying either may read much data.  Whether any other write is expensive
+ * shows only when it is applied. */
 static void classify_cost(struct op *op, const struct command *command)
 {
     /* An encoded transaction has one extra operation, which jumps over its "else" branch. */
@@ -250,8 +253,9 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         return;
     }
     bool permitted = statemachine_permits(node->sm, &command);
-    /* The leader queues expensive writes round-robin by `op->client`.  All writes with the same
-     * token (`command.as`) count as one client, whichever node has forwarded them. */
+    /* Identify the client by its token's id (`command.as`), if it has one.  Writes that are slow to
+     * apply are later scheduled round-robin by `op->client`.  One token thus gets one share,
+     * whichever nodes its writes came through. */
     if (command.as != 0)
         op->client = command.as;
     if (permitted && op->write.charge == 0)
@@ -277,16 +281,16 @@ static void wait_for_space(struct node *node, struct op *op, uint64_t needed_byt
     node_wake(node);
 }
 
-/* Returns true if `op` renews a lease without a log entry.  Such a request passes through this
- * module only to reach the leader, which answers it directly (leases.h). */
+/* Returns true if `op` is a lease keepalive.  A keepalive's command is never proposed.  The request
+ * passes through this module only to reach the leader, which answers it directly (leases.h). */
 static bool is_keepalive(const struct op *op)
 {
     return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
 }
 
-/* Puts the write aside until the next writes_run.  A leader will then check it like a new write
- * (see admit), and a follower will forward it to the leader.  Because the write starts over, any
- * disk space and queue capacity that were reserved for it are released. */
+/* Puts the write aside until the next writes_run.  This node then treats it like a new write: a
+ * leader checks the write, and a follower forwards it to the leader.  Because the write starts
+ * over, any disk space and queue capacity that were reserved for it are released. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue = &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
@@ -383,9 +387,9 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         /* Put the batch back at the front of its queue, for a later iteration. */
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
-        /* These writes passed the check for disk space earlier, but the log's free space may have
-         * shrunk since.  If even the first write no longer passes, retrying the batch would not
-         * help.  Move that write to the queue of writes that wait for space. */
+        /* If the log had no room for the batch, check whether the disks still have room for its
+         * first write alone.  If not, retrying the batch would not help, so move that write to the
+         * queue of writes that wait for space. */
         if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0))
             wait_for_space(node, op_list_pop(from), 0, ERR_NO_SPACE);
         return;
@@ -458,12 +462,12 @@ struct op *writes_take_keepalive(struct node *node)
     return op;
 }
 
-/* Returns true if all expensive writes proposed so far, of any cost class, are applied.  The leader
- * waits for that before it proposes the next expensive write.
+/* Returns true if every expensive (slow to apply) write proposed so far has been applied.  The
+ * leader waits for that before it proposes the next one.
  *
- * The reason is that the leader measures how long each expensive write takes, and pauses
- * accordingly afterwards.  If an earlier write were still being applied, its time would count
- * toward the new write, and make the pause too long. */
+ * The reason is that the leader times each expensive write, and delays the following one in
+ * proportion.  If an earlier write were still being applied, its time would be counted too, and
+ * make the delay too long. */
 static bool expensive_are_applied(const struct node *node)
 {
     for (int i = 0; i < NOT_EXPENSIVE; i++)
@@ -480,9 +484,10 @@ static bool expensive_is_due(const struct node *node, enum write_cost cost)
            cost_pause_is_over(&w->expensive[cost].pause, next->write.since_us, node_now_us(node));
 }
 
-/* Moves several MODERATELY_EXPENSIVE writes (a group) from their own queue to the ordinary writes
- * that the leader will propose next.  Does nothing until the pause after the previous group has
- * ended. */
+/* Moves several queued MODERATELY_EXPENSIVE writes (a *group*) to the front of queues[GATHERING],
+ * so that the leader proposes them next.  Groups are spaced out to leave time for ordinary writes.
+ * So this function does nothing until all earlier expensive writes are applied, and the time
+ * `groups.due_ms` has come. */
 static void gather_group(struct node *node)
 {
     struct writes *w = node->writes;
@@ -583,10 +588,10 @@ static void run_as_leader(struct node *node)
         admit(node, op_list_pop(waiting), false);
     admit_as_space_allows(node);
     if (node->modes.stopping) {
-        /* A write that waits for disk space can proceed only after propose_limits has announced
-         * more space.  A leader that is shutting down skips that step, so refuse those writes.
-         * Also refuse the writes that are expensive to apply, because they would delay the transfer
-         * of leadership. */
+        /* A write that waits for disk space needs a log entry that raises the cluster's limit on
+         * disk usage.  A leader that is shutting down proposes no such entry, so refuse those
+         * writes.  Also refuse the writes that are expensive to apply, because they would delay the
+         * transfer of leadership. */
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
         refuse_expensive(node, ERR_SHUTTING_DOWN);
     } else {
@@ -599,10 +604,10 @@ static void run_as_leader(struct node *node)
         return;
     /* EXPENSIVE_READS is the class of writes that have to read much data when they are applied. */
     raft_index slow_entry = node->writes->expensive[EXPENSIVE_READS].index;
-    /* Propose nothing until the last slow entry, such as a large delete, is fully applied.  An
-     * entry committed behind the delete would block linearizable reads: they would have to wait for
-     * that entry, and so for the whole delete.  As long as the delete is the last entry, reads can
-     * proceed, because they treat its keys as gone early (statemachine_readable_index). */
+    /* Propose nothing until `slow_entry` is fully applied.  This matters if it is a large delete.
+     * Reads can run during such a delete, because they treat its keys as already gone
+     * (statemachine_readable_index).  But if a later entry were committed, linearizable reads would
+     * have to wait for that entry, and so for the whole delete. */
     if (statemachine_applied(node->sm) < slow_entry)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS)) {
@@ -725,9 +730,11 @@ void writes_applied(struct node *node, const struct record *record,
     resolve_proposed(node, record->index, record->term, result);
     if (record->index + w->groups.size == w->expensive[MODERATELY_EXPENSIVE].index)
         w->group_earliest_start_us = node_now_us(node);
-    /* If `record` was an expensive write, or the last of a group of them, delay the next such write
-     * in proportion to how long this one took.  resolve_proposed above formats the response, and
-     * must run first so that its time counts too. */
+    /* If `record` is the last proposed write of an expensive class, start the pause before the next
+     * write of that class.  The pause is proportional to the time that `record` took.
+     * (MODERATELY_EXPENSIVE writes are proposed and timed several at once, as a group.)
+     *
+     * Keep this loop after resolve_proposed, so that the time includes formatting the response. */
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
         if (w->expensive[i].index != record->index)
             continue;
@@ -803,11 +810,12 @@ static bool is_outdated(const struct node *node, const struct op *op)
 {
     if (op->write.only_term != 0 && op->write.only_term != node->term)
         return true;
-    /* `local_only` (do not forward) is set on the writes that followers have forwarded to this
-     * node, and on those that this node has generated itself. */
+    /* Every write that a follower has forwarded has `local_only` (do not forward again) set.  This
+     * node's internal writes have it too, but they have no idempotency key, so the test below does
+     * not drop them. */
     bool may_be_from_follower = op->write.local_only;
-    /* If the write has an idempotency key, the follower resends it to the new leader, so drop this
-     * copy.  Otherwise the write could be executed twice:
+    /* If a write has an idempotency key, a follower resends it to the new leader, so drop this
+     * copy.  If this copy were kept, the write could be executed twice:
      *   1. The resent copy is executed, and the client gets its answer.
      *   2. The client tells the cluster to forget the idempotency key.
      *   3. This copy is proposed, and is no longer recognized as a duplicate. */
@@ -857,9 +865,10 @@ void writes_new_leader(struct node *node)
 
 /* ---- timeouts */
 
-/* Fails the writes in `list` whose deadline has passed.  `outcome` must be OUTCOME_UNKNOWN if the
- * writes were already proposed or forwarded, and OUTCOME_NOT_APPLIED otherwise.  With
- * OUTCOME_NOT_APPLIED, cancelled writes are failed too. */
+/* Fails the writes in `list` whose deadline has passed, and reports `outcome` to their clients.
+ * `outcome` must be OUTCOME_UNKNOWN if the writes were already proposed or forwarded, and
+ * OUTCOME_NOT_APPLIED otherwise.  With OUTCOME_NOT_APPLIED, cancelled writes fail too, even before
+ * their deadline. */
 static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enum outcome outcome)
 {
     struct op_list over;
@@ -869,8 +878,8 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     else if (outcome == OUTCOME_NOT_APPLIED && node->leader == 0)
         err = ERR_NO_LEADER;
     else if (outcome == OUTCOME_NOT_APPLIED && list != &node->writes->queues[NO_SPACE])
-        /* The write timed out in a queue, which means that the node is overloaded.  The queue
-         * NO_SPACE is excluded, because its writes were waiting for disk space.  They get
+        /* The write timed out in a queue, before it was proposed or forwarded, so the node is
+         * overloaded.  A wait for disk space (NO_SPACE) is no sign of overload, and keeps
          * ERR_TIMEOUT. */
         err = ERR_OVERLOADED;
     op_list_expire(list, now_ms, outcome == OUTCOME_NOT_APPLIED, &over);

@@ -29,9 +29,9 @@ void writes_start(struct node *node);
  * ERR_OVERLOADED if the number or the total size of the pending writes has reached its limit. */
 void writes_submit(struct node *node, struct op *op);
 /* Submits a write that the leader makes on its own behalf, such as the expiry of a lease, and takes
- * ownership of `command`. The write needs no permissions, and fails unless it is proposed in the
- * current term. `done` may be NULL if the outcome does not matter. Otherwise `done` must free the
- * request with internal_op_done. */
+ * ownership of `command`. The write needs no permissions, and fails if the term changes before it
+ * is proposed. `done` may be NULL if the outcome does not matter. Otherwise `done` must free its
+ * `op` with internal_op_done. */
 void writes_submit_own(struct node *node, struct blob *command, uint64_t deadline_ms,
                        void (*done)(struct op *op), void *user);
 /* The leader proposes the next batch of writes, if one is due. A follower forwards its queued
@@ -44,8 +44,8 @@ struct op *writes_take_keepalive(struct node *node);
  * a batch or to pause between groups of expensive writes.  Returns UINT64_MAX if there is no such
  * delay. */
 uint64_t writes_deadline(const struct node *node);
-/* Returns true if the leader has no newly arrived writes, and no writes ready for its next batch.
- * A leader that is shutting down waits for this before it hands over the leadership.
+/* Returns true if the leader has no writes left to check, and no checked writes left to propose.  A
+ * leader that is shutting down waits for this before it hands over the leadership.
  *
  * Ignores lease keepalives, writes that wait for disk space, and writes that the leader is delaying
  * because they are expensive to apply. */

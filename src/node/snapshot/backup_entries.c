@@ -1,7 +1,8 @@
-/* backup_entries.c - copies a run of applied entries from the log into a block (entry_block.h).
+/* backup_entries.c - answers a backup client's request for applied log entries.  The reply is a
+ * block: a header and a run of consecutive entries (entry_block.h).
  *
- * One request gets one slice of processor time.  The block ends when that time is spent, or when
- * the block is full, and the client then asks for the rest. */
+ * Each request gets a fixed amount of processor time.  The block ends when that time is spent, or
+ * when the block is full, and the client then asks for the rest. */
 #include "backup_entries.h"
 
 #include "../health/backup_lag.h"
@@ -18,8 +19,8 @@
 
 enum {
     BLOCK_BYTES = 2 * 1024 * 1024, /* A block ends with the entry that takes it to this size. */
-    /* Reading, verifying and copying an entry costs WORK_PER_ENTRY units of work, and one more unit
-     * for each BYTES_PER_WORK of its bytes. */
+    /* Reading, verifying and copying an entry costs WORK_PER_ENTRY units of processor time (about
+     * 50 ns each), and one more unit for each BYTES_PER_WORK of its bytes. */
     WORK_PER_ENTRY = 4,
     BYTES_PER_WORK = 64,
 };
@@ -29,8 +30,8 @@ struct reading {
     struct entries_op *op;
     size_t capacity; /* The allocated size of op->buffer. */
     uint64_t work;   /* The request's remaining processor budget, in units of about 50 ns. */
-    /* The wall-clock time up to which the client's backup is complete: the time stamp of the first
-     * entry that is missing from the backup, or the current time if none is missing. */
+    /* The client has already saved every write made before this wall-clock time.  The value is the
+     * time stamp of the first entry that the client lacks, or the current time if it lacks none. */
     uint64_t complete_ms;
 };
 
@@ -63,8 +64,9 @@ static bool take_entry(void *arg, raft_index index, struct slice record)
            !log_writer_should_yield(reading->node, index + 1);
 }
 
-/* Returns the header for a block of the log entries that follow `after_index`.  The header also
- * describes this node's current state.  The caller appends the entries. */
+/* Returns the header of a reply (struct entry_block) that will carry the log entries after
+ * `after_index`.  The header also records how far this node has applied the log.  The caller
+ * appends the entries, and fills in `begin.fingerprint`, which is 0 here. */
 static struct entry_block block_header(const struct node *node, raft_index after_index)
 {
     const struct statemachine *sm = node->sm;

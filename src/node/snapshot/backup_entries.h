@@ -11,9 +11,11 @@
 #include <holdfast/op.h>
 
 /* Copies the applied log entries that follow the index op->after into the response, op->block.
- * Stops early if the block is full or one time slice is used up.  Subtracts the processor time used
- * from the budget `*work`.  Returns ERR_COMPACTED if the log no longer has the first requested
- * entry. */
+ * Returns ERR_COMPACTED if the log no longer has the first requested entry.
+ *
+ * Stops early if the block is full, or after WORK_SLICE units of processor time (about 50 ns each).
+ * Afterwards subtracts the units used from `*work`, stopping at 0.  A small `*work` does not
+ * shorten the call. */
 MUST_CHECK enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t *work);
 
 #endif

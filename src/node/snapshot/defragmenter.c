@@ -54,8 +54,8 @@ static const char INSTALL_ROW[] = "install";
 
 enum phase {
     IDLE,
-    /* Waits until the state is flushed to its file, and the old versions of keys that compactions
-     * have discarded are gone from that file. */
+    /* Waits until the state is flushed to its file.  The flush must include the deletion of all
+     * compacted key versions. */
     FLUSHING,
     /* Waits until the log has dropped the entries that the flushed state covers. */
     DROPPING,
@@ -84,9 +84,9 @@ struct defrag {
     uint64_t compacted;
     unsigned round;
     uint64_t begun_ms, dropping_ms, copying_ms;
-    /* Before it copies the files, a defragmentation waits for state flushes and log compactions.
-     * These fields detect that the wait is stuck.  `writes` is the node's total number of flushes
-     * and compactions, and `progress_ms` is when that number last changed. */
+    /* These two fields let abort_if_needed detect a stuck defragmentation.  Before copying the
+     * files, a defragmentation waits for state flushes and log compactions.  `writes` is the last
+     * seen total of both, and `progress_ms` is when that total last changed. */
     uint64_t writes, progress_ms;
     struct snapshot_job job;
 };
@@ -278,10 +278,10 @@ static bool abort_if_needed(struct node *node, uint64_t now_ms)
     if (writes != defrag->writes)
         defrag->progress_ms = now_ms;
     defrag->writes = writes;
-    /* If this node is fetching a snapshot, that snapshot will replace the state that is being
-     * defragmented.  So move the running requests back to the queue, to be served afterwards.  With
-     * `running` empty, the call of finish below ends this defragmentation without failing any
-     * request. */
+    /* A snapshot that this node is fetching will replace the state, so the defragmentation must
+     * start over afterwards.  Move the clients' requests from `running` back to `waiting`.  The
+     * empty `running` makes the code below end this defragmentation, without sending an error to
+     * any client. */
     if (!fetch_is_idle(node))
         TAILQ_CONCAT(&defrag->waiting, &defrag->running, link);
     if (node->modes.stopping || TAILQ_EMPTY(&defrag->running))

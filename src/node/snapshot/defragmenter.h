@@ -19,8 +19,9 @@ void defrag_submit(struct node *node, struct op *op);
 void defrag_run(struct node *node);
 /* Call when the snapshot store has finished the SNAPSHOT_REWRITE job, which copies the state. */
 void defrag_job_done(struct node *node, const struct snapshot_job *job);
-/* Call for each finished write to the log store.  If `job` has saved the marker that says "install
- * the defragmented copy of the state", this function begins the installation. */
+/* Call for each finished write to the log store.  A defragmentation records in the log store that
+ * it will install its copy of the state.  If `job` is the write of that record, this function
+ * begins the installation. */
 void defrag_saved(struct node *node, const struct log_job *job);
 bool defrag_is_running(const struct node *node);
 /* Describes the progress of the defragmentation in `out`. Returns false if none is running. */

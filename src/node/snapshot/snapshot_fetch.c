@@ -55,8 +55,8 @@ enum {
     /* The size of each requested chunk, unless the configuration sets another. */
     CHUNK_BYTES = 256 * 1024,
     CHUNKS_AHEAD = 8, /* At most this many chunks are requested but not yet stored. */
-    /* An unanswered request to the snapshot's sender is repeated after this many election timeouts.
-     * timeouts_ms converts this and the other *_TIMEOUTS to milliseconds. */
+    /* An unanswered request for a snapshot or a chunk is repeated after this many election
+     * timeouts. */
     RETRY_TIMEOUTS = 4,
     /* After this many election timeouts without progress, the fetch restarts. */
     NO_PROGRESS_TIMEOUTS = 10,
@@ -80,8 +80,8 @@ struct fetch {
         READING,
         VERIFYING,
         /* The node waits until its log store has durably recorded that the snapshot is to be
-         * installed.  Only then may the state's file be replaced.  With this order, a crash leaves
-         * either the complete old state or the complete new one. */
+         * installed.  Only then may the state's file be replaced.  After a crash, the node finds
+         * that record and finishes the installation. */
         SAVING,
         INSTALLING, /* The state store replaces its file by the snapshot. */
     } phase;
@@ -161,9 +161,9 @@ static bool is_needed_for_majority(const struct node *node)
            others <= configs_voters(configs_current(node)) / 2;
 }
 
-/* Sets `node->modes.logs_only` if this node is out of disk space, but the other voters cannot form
- * a majority without it.  In that mode the node still accepts log entries, although it cannot apply
- * them. */
+/* Updates `node->modes.logs_only`.  The mode is on while this node is out of disk space, but the
+ * other voters cannot form a majority without it.  The node then still stores entries as far as its
+ * log has room, although it cannot apply them. */
 static void update_logs_only_mode(struct node *node)
 {
     bool is_needed = node_is_out_of_space(node) && is_needed_for_majority(node);
@@ -214,9 +214,9 @@ static raft_index min_useful_index(const struct node *node)
     /* A node that has lost its state needs a snapshot that leaves no gap before its log. */
     if (node->modes.stateless)
         return max_u64(raft_first_index(node->raft), 2) - 1;
-    /* A node with a full disk may have to delete its state to make room for the snapshot.  To
-     * protect acknowledged entries, is_state_dispensable allows that only if the snapshot's index
-     * is greater than the log's last index.  So ask for such a snapshot. */
+    /* This node's disk is full, so the node may have to delete its state to make room for the
+     * snapshot.  is_state_dispensable allows that only for a snapshot beyond this node's last log
+     * index, because such a snapshot covers every entry that this node has acknowledged. */
     if (space_is_stalled(node))
         return raft_last_index(node->raft) + 1;
     return statemachine_applied(node->sm) + 1;
@@ -348,8 +348,10 @@ static bool is_state_dispensable(const struct node *node)
     bool must_keep_state = node->fetch->sets_state_aside;
     if (node->modes.stateless || must_keep_state)
         return false;
-    /* This node must not lose entries that it has acknowledged.  Those entries are safe on the
-     * sender's disk if the snapshot reaches beyond this node's log. */
+    /* Deleting the state loses this node's copy of the older writes, which the log has dropped.
+     * That is safe only if the sender durably holds everything that this node has acknowledged.
+     * This node has acknowledged nothing beyond its last log index, so require a snapshot from
+     * beyond that index. */
     return node->fetch->info.index > raft_last_index(node->raft);
 }
 
@@ -450,9 +452,10 @@ static bool core_accepts(struct node *node)
         .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
     };
     bool must_keep_old_state = source.set_aside.what == SET_ASIDE_STATE;
-    /* The old state must be kept if it has data that the snapshot may lack.  But the installation
-     * keeps it only if that was planned when the fetch began (`sets_state_aside`).  If the need has
-     * arisen since, reject the snapshot. */
+    /* If the sender's committed entries conflict with this node's, this node's state may have data
+     * that the snapshot lacks.  The snapshot store must then keep that state in a separate folder.
+     * But the store is told so only when the fetch begins (`sets_state_aside`).  If the conflict
+     * has appeared only since then, reject the snapshot. */
     bool would_lose_data = must_keep_old_state && !fetch->sets_state_aside;
     /* This node may have caught up through the log during the fetch. */
     bool is_newer = fetch->info.index > statemachine_applied(node->sm) &&
@@ -615,9 +618,9 @@ static uint64_t progress_timeout_ms(const struct node *node)
     return timeouts_ms(node, is_old_leader ? OLD_LEADER_TIMEOUTS : NO_PROGRESS_TIMEOUTS);
 }
 
-/* Returns when this node should start a snapshot fetch on its own, or UINT64_MAX for never.
- * Normally a message from the leader triggers a fetch.  But a node that has lost its state file
- * follows no leader, so it uses this timer. */
+/* Returns the time at which this node should start a snapshot fetch on its own, or UINT64_MAX for
+ * never.  Normally a message from the leader triggers a fetch.  But a node that has lost its state
+ * file ignores all Raft messages, so it uses a timer and asks the other members in turn. */
 static uint64_t next_attempt_ms(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
@@ -644,8 +647,8 @@ void fetch_run(struct node *node)
     }
     if ((fetch->phase != OPENING && fetch->phase != READING) || node->modes.stopping)
         return;
-    /* On a slow link, receiving one chunk can take longer than the fetch's timeout.  So it counts
-     * as progress if any message from the snapshot's sender is currently arriving. */
+    /* On a slow link, receiving one chunk can take longer than the fetch's timeout.  So restart the
+     * timeout while any message from the snapshot's sender is still arriving. */
     if (fetch->phase == READING && peers_link_status(node, fetch->from).receiving) {
         fetch->progress_ms = now;
         send_keepalive(node, now);

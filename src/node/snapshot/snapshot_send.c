@@ -54,8 +54,8 @@ enum {
      * the follower must repeat them. */
     FOLLOWER_CHUNKS_MAX = 16,
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
-    /* The --snapshot-rate limit allows a burst after a pause.  The burst is at most as many bytes
-     * as that rate permits in this many microseconds. */
+    /* After a pause, transfers may exceed --snapshot-rate in a burst of up to rate * BURST_US,
+     * which is an eighth of a second's worth of data. */
     BURST_US = 125 * 1000,
     /* A snapshot transfer treats its follower as gone if the follower has requested nothing for
      * this many election timeouts. */
@@ -86,9 +86,10 @@ struct snapshot {
     /* While the snapshot is still being created (FILE_CREATING), only info.index is set.  The
      * finished snapshot will have at least that index. */
     struct snapshot_info info;
-    /* The snapshot's history is compacted up to this revision, and the discarded values are
-     * physically gone.  A backup may reuse the snapshot only if this revision is high enough, so
-     * that the backup contains no discarded values. */
+    /* The revision up to which compacted values have been erased from this snapshot.  A backup may
+     * use the snapshot only if `compacted_revision` is at least the revision to which the history
+     * was compacted when the backup was requested.  Otherwise the backup could contain a secret
+     * that a compaction was meant to erase. */
     uint64_t compacted_revision;
     /* The encoded cluster configuration at info.index.  It is NULL if the state has not applied any
      * configuration entry from the log. */
@@ -108,8 +109,8 @@ struct receiver {
     /* For a backup, its pending OP_BACKUP_OPEN or OP_BACKUP_READ request.  NULL if there is
      * none. */
     struct op *op;
-    /* The snapshot that this receiver reads.  It is NULL while a backup waits for a flush of the
-     * state, or for a free slot in which to create its snapshot. */
+    /* The snapshot that this receiver reads.  NULL while a backup cannot get a snapshot yet, for
+     * example because the state must be flushed first, or too many snapshots are open. */
     struct snapshot *snapshot;
     bool opening; /* True while the receiver waits for its snapshot to be ready. */
     bool wait_logged;
@@ -120,8 +121,8 @@ struct receiver {
      * that index, to include all earlier writes. */
     raft_index applied;
     /* For a backup, the revision up to which the history was compacted at the time of the request.
-     * An operator may compact in order to erase a secret, so the backup must not contain the
-     * compacted values. */
+     * The backup's snapshot must be compacted at least this far, because an operator may have
+     * compacted in order to erase a secret. */
     uint64_t compacted;
     uint64_t max_size; /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;
@@ -132,8 +133,8 @@ struct receiver {
     bool had_entries_at_start;
     bool complete; /* True once the last chunk has been sent to the follower. */
     uint64_t read; /* How many bytes were sent in this transfer. */
-    /* The offset at which the furthest chunk sent so far ends.  It is larger than `read` if the
-     * follower resumed an earlier transfer, and so did not start at offset 0. */
+    /* The highest offset in the snapshot that this transfer has reached.  It exceeds the number of
+     * bytes sent if the follower resumed an earlier transfer, and so did not start at offset 0. */
     uint64_t furthest_offset;
 };
 
@@ -142,8 +143,8 @@ struct chunk {
     enum { CHUNK_NONE, CHUNK_WAITING, CHUNK_READING } state;
     /* The slot of the follower or backup that has requested the chunk. */
     struct receiver *receiver;
-    /* The value of receiver->number at the time of the request. If that value has changed, the
-     * transfer has ended, and the chunk is discarded. */
+    /* A copy of receiver->number, taken when the chunk was requested.  If the two differ, the
+     * transfer that requested the chunk has ended, and the chunk is discarded. */
     uint64_t number;
     uint64_t request;
     struct snapshot_job job;
@@ -361,30 +362,31 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
     return log_has_later_entries && is_ahead_of_follower && fits(receiver, snapshot->info.space);
 }
 
-/* Returns the lowest log index that a snapshot for a follower must include.
+/* Returns the lowest log index that a snapshot for a follower must include.  That is the index of
+ * the latest cluster configuration if it is committed, and otherwise of the last applied one.
  *
- * A snapshot is sent together with the cluster configuration at its index.  The state machine
- * remembers only the last configuration that it has applied, so a snapshot from before that
- * configuration could not be sent. */
+ * A snapshot is sent together with the configuration that was in force at its index.  An older
+ * snapshot would need an older configuration, which the state machine does not keep. */
 static raft_index min_snapshot_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
-    /* If the latest configuration is committed, the state machine has applied it or soon will.  So
-     * the snapshot must include that configuration. */
+    /* Once the latest configuration is committed, the state machine applies it and forgets the
+     * previous one.  So the snapshot's index must be at least `latest`. */
     if (latest <= node->commit)
         return latest;
     raft_index last_applied_configuration = node->configs->at[0].index;
     return last_applied_configuration;
 }
 
-/* Returns true if the state's file is recent enough to make a snapshot for `receiver`.  A snapshot
- * is read from that file, so it lacks the changes that have not been flushed yet.
+/* Returns true if enough of the state has been flushed to make a snapshot for `receiver`.  A
+ * snapshot contains only flushed changes.
  *
- * For a follower, the file must be ahead of what the follower has applied, and must reach
- * min_snapshot_index().
+ * For a follower, the flushed index must be above the follower's applied index, or the snapshot
+ * would bring nothing new.  It must also be at least min_snapshot_index().
  *
- * For a backup, the file must include everything that this node had applied when the client asked.
- * The key versions that were compacted by then must also be gone from the file. */
+ * For a backup, everything that this node had applied when the client asked must be flushed.  Key
+ * versions that were compacted by then must also be gone from the flushed state, because they may
+ * hold a secret that the compaction was meant to erase. */
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable_index(node->sm);
@@ -523,8 +525,9 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver)) {
             /* If this node's disk is slow, the follower may time out and reopen the same snapshot
-             * while its chunks are still being read.  Those reads are tagged with the old transfer
-             * number.  Keep that number, so that the chunks are not discarded and read again. */
+             * while this node is still reading chunks for it.  Those reads are tagged with the old
+             * `receiver->number`.  Keep that number, so that the chunks are not discarded and read
+             * again. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
             return;
@@ -621,8 +624,8 @@ static uint64_t chunk_due_us(const struct node *node, const struct chunk *chunk)
 }
 
 /* Passes the requested chunks to the snapshot store for reading, as far as the rate limits allow.
- * If a chunk exhausts a limit, the next call starts at the chunk after it, so that the receivers
- * are served round-robin. */
+ * If one chunk exhausts a limit, the next call starts at the following slot of `chunks`, so that
+ * the same receiver is not always served first. */
 static void read_chunks(struct node *node)
 {
     struct snapshot_sender *s = node->sender;
@@ -637,9 +640,9 @@ static void read_chunks(struct node *node)
             continue;
         }
         if (is_capped(node, chunk)) {
-            /* Delay the next chunk by the time that this chunk takes at `rate`.  After a pause,
-             * count that delay from up to BURST_US in the past, which allows a short burst above
-             * the rate. */
+            /* Delay the next chunk by the time that this chunk takes at `rate`.  Up to BURST_US of
+             * earlier idle time counts toward that delay, which allows a short burst above the
+             * rate. */
             uint64_t start_us = max_u64(s->next_us, saturating_sub(now_us, BURST_US));
             s->next_us = start_us + chunk->job.size * 1000000 / rate;
         }
@@ -732,9 +735,11 @@ static void on_read(struct node *node, struct chunk *chunk)
 /* ---- jobs that the snapshot store has finished */
 
 /* Copies the cluster configuration from the state machine into `snapshot`, because a follower needs
- * it to install the snapshot.  The configuration must be the one in effect at the snapshot's index,
- * but the state machine keeps only its latest one.  So this function returns false if an entry
- * after the snapshot has changed the configuration. */
+ * it to install the snapshot.  Copies nothing, and returns true, if no configuration entry has been
+ * applied yet.
+ *
+ * Returns false if an entry after the snapshot has changed the configuration.  The state machine
+ * keeps only its latest configuration, so it no longer has the one that the snapshot needs. */
 static bool take_configuration(struct node *node, struct snapshot *snapshot)
 {
     struct configuration configuration;
@@ -758,8 +763,8 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
     struct peer *peer = peers_find(node, snapshot->follower);
     /* Delay the next snapshot for this follower by three times as long as this snapshot took to
-     * create.  Even if the follower rejects every snapshot, creating them then keeps the disk busy
-     * only a quarter of the time. */
+     * create.  So even if the follower rejects every snapshot, the disk spends only a quarter of
+     * its time creating new ones. */
     if (peer != NULL && !snapshot->damaged)
         peer->next_snapshot_ms = node_now(node) + CREATE_PAUSE_FACTOR * took_ms;
     snapshot_space_on_created(node, &snapshot->space, &snapshot->job);

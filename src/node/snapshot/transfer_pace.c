@@ -11,8 +11,9 @@
 
 enum {
     GROWTH_DIVISOR = 8, /* Raising the rate limit adds 1/GROWTH_DIVISOR of its value. */
-    /* A transfer that is behind its schedule may catch up by at most this much time.  Without
-     * catching up, timers that fire late would keep the transfer below its rate limit. */
+    /* A transfer that is behind its schedule may catch up by sending up to this many microseconds'
+     * worth of data at once.  Otherwise, timers that fire late would keep the transfer below its
+     * rate limit. */
     BURST_US = 2000,
 };
 

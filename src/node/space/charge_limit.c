@@ -29,14 +29,15 @@ struct charge_limit {
     struct space_quorum quorum;
     /* True if every voter has reported its disk space, or is known to be down. */
     bool has_all_reports;
-    /* In a cluster of two data nodes and a witness, the free space of whichever data node has less.
-     * In other clusters, UINT64_MAX. */
+    /* How many more bytes both data nodes can store, in a cluster of two data nodes and a witness
+     * (a voter without data).  Further writes would have a copy on only one node.  The value is
+     * UINT64_MAX in other clusters. */
     uint64_t copies_free_bytes;
     /* The time at which `quorum`, `has_all_reports` and `copies_free_bytes` must be recomputed.  It
      * is reset to 0 when a member sends a new report of its disk space. */
     uint64_t valid_until_ms;
     /* The value of `space_sample.changes` when `quorum` was last computed.  That counter grows when
-     * this node's report of its disk space changes, and `quorum` must then be recomputed. */
+     * this node's own report of its disk space changes, and `quorum` must then be recomputed. */
     uint32_t local_report_changes;
     /* The log index of the configuration whose voters `quorum` describes. */
     raft_index configuration_index;
@@ -185,10 +186,10 @@ enum space_outcome charge_limit_request_space(struct node *node, const struct op
 
 struct blob *charge_limit_next_command(const struct node *node)
 {
-    /* The decision below depends on the current charge limit (the cap on the disk space that writes
-     * may use), as the state machine knows it.  On a new leader, that value may be outdated,
-     * because the log may hold a newer limit that is not applied yet.  So wait until an entry of
-     * this term has been applied. */
+    /* The limit on disk usage is set by log entries, and is proposed again only if it differs
+     * enough from the value in the applied state.  On a new leader, that value may be outdated,
+     * because earlier entries are not applied yet.  So wait until an entry of this term has been
+     * applied. */
     if (statemachine_applied_term(node->sm) != node->term)
         return NULL;
     struct leader_facts leader = leader_facts(node);

@@ -22,9 +22,9 @@ void charge_limit_start(struct node *node);
  * disk space for that write on this node. */
 void charge_limit_on_report(struct node *node, raft_id from, const struct frame *frame);
 
-/* On the leader, recomputes from the members' reports how much a majority of the voters can still
- * store.  The functions below use the result.  Call this in each loop iteration, before writes are
- * admitted. */
+/* On the leader, recomputes from the members' reports how many more bytes a majority of the voters
+ * can store.  The functions below use the result.  Call this in each loop iteration, before writes
+ * are admitted. */
 void charge_limit_run(struct node *node);
 
 /* Returns a command (COMMAND_LIMITS) that tells all nodes how much data may be written, according
@@ -39,21 +39,31 @@ bool charge_limit_admits(const struct node *node, const struct op *op, uint64_t 
 
 enum space_outcome { SPACE_ADMITTED, SPACE_AWAITED, SPACE_REFUSED };
 
-/* Checks whether the write `op` fits on the members' disks, like charge_limit_admits.  If not,
- * tries to get space: the leader may ask the members to grow their files, transfer the leadership,
- * or compact the history.  Call this for the oldest waiting write, and again in each loop iteration
- * while it returns SPACE_AWAITED. */
+/* Checks whether the write `op` fits on the members' disks, like charge_limit_admits.  If not, the
+ * leader may try one of these remedies, and the result is then SPACE_AWAITED:
+ *   - It asks the members to grow their files.
+ *   - It hands the leadership to a member that has more space.
+ *   - It compacts the history.
+ * After SPACE_REFUSED the leader may compact the history too, to make room for a retry.
+ *
+ * Call this for the oldest waiting write, and again in each loop iteration while it returns
+ * SPACE_AWAITED. */
 enum space_outcome charge_limit_request_space(struct node *node, const struct op *op,
                                               uint64_t pending_charge);
 
-/* Returns how many bytes the leader should free by compacting the history, so that a waiting or
- * recently refused write fits.  Returns 0 if there is no such write, or if the write already fits.
- * Also returns 0 if handing the leadership to another member would make the write fit. */
+/* Returns how many bytes the leader should free by compacting the history, to make room for a write
+ * that is waiting or was refused.  Returns 0 if no space is lacking.
+ *
+ * Also returns 0 if the other voters have enough space to commit the write without this node, and
+ * one of them can take over as leader.  A handover then avoids the compaction. */
 uint64_t charge_limit_lacking_bytes(const struct node *node);
 
-/* Returns how many more bytes can be stored on both data nodes, in a cluster of two data nodes and
- * a witness (a voter without data).  Beyond that amount, writes would have only one copy.  Returns
- * UINT64_MAX in any other cluster, and while the other data node is down or lags behind. */
+/* Returns how many more bytes can be written with a copy on both data nodes, in a cluster of two
+ * data nodes and a witness (a voter without data).  While this number is low, the caller compacts
+ * the history to keep the history from growing.
+ *
+ * Returns UINT64_MAX in any other cluster.  Also returns UINT64_MAX while the follower with data is
+ * down or lags, because new writes then have only one copy anyway. */
 uint64_t charge_limit_copies_free_bytes(const struct node *node);
 
 #endif

@@ -59,8 +59,10 @@ void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
 void snapshot_space_run(struct node *node, struct snapshot_space *space)
 {
     struct snapshot_facts facts = snapshot_facts(node, space);
-    /* Track the growth of the state file from which this snapshot is read.  If that file has been
-     * replaced, the node's measurements describe the new file, so ignore them. */
+    /* Keep `space->file_bytes` up to date: it is the size of the state file that the outgoing
+     * snapshot has open.  If that file is replaced, for example by a defragmentation, the size
+     * tells how much space aborting the transfer would free.  Stop updating it then, because the
+     * node's measurements describe the new file. */
     if (!facts.is_file_replaced) {
         uint64_t allocated_bytes = space_last_sample(node)->state.space.allocated_bytes;
         space->file_bytes = max_u64(space->file_bytes, allocated_bytes);

@@ -22,9 +22,9 @@ struct snapshot_space {
      * each time the file is replaced, for example by a defragmentation. */
     uint64_t file_generation;
     uint64_t file_bytes; /* The size of the LMDB file from which this snapshot is taken. */
-    /* Open read transactions *pin* freed pages: LMDB cannot reuse them.  This many bytes were
-     * already pinned when the snapshot was created.  It is the baseline for measuring how much the
-     * transfer adds. */
+    /* The bytes of freed pages that LMDB could not reuse, because of open read transactions, when
+     * this snapshot was created.  Any growth beyond this baseline is blamed on the snapshot's own
+     * read transaction. */
     uint64_t pinned_at_start_bytes;
     struct snapshot_job spool;
 };

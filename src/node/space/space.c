@@ -1,10 +1,10 @@
-/* space.c - periodically measures how much disk space the node's log and state can still use, and
- * acts on the result.
+/* space.c - measures how much disk space the node's log and state can still use.
  *
- * Each measurement computes the space budgets of the log and of the state, asks the stores to
- * allocate blocks ahead of their writes, and updates the report for the other members.  Measuring
- * takes system calls, so it is not done for every write.  It is done once a second, after each
- * flush and allocation, and after every 64 pages of writes. */
+ * After each measurement, the node works out how much it may still write to each of the two files,
+ * grows the files ahead of need, and updates its report for the other members.
+ *
+ * Measuring takes system calls, so it is not done for every write.  It is done once a second, after
+ * a flush of the state, after a file has grown, and after every 64 pages written to a file. */
 #include "space.h"
 
 #include "../modes.h"
@@ -37,11 +37,12 @@ enum {
 /* The node's record of the disk space that it has asked one store to allocate. */
 struct allocator {
     struct store_demand demand;
-    /* The time at which `demand.wanted_bytes` was last requested.  A request that is not repeated
-     * within TICK_MS is dropped. */
+    /* The last time at which a write that is waiting for disk space asked for
+     * `demand.wanted_bytes`.  Unless a write asks again within TICK_MS, `wanted_bytes` is reset to
+     * 0. */
     uint64_t wanted_ms;
-    /* True if we asked the store to allocate more disk blocks after the last measurement.  The file
-     * may then have grown, so space_on_storage measures again. */
+    /* True if the last measurement of disk space led the node to ask this store to grow its file.
+     * That measurement may now be outdated, so space_on_storage takes a new one. */
     bool is_allocating;
 };
 
@@ -57,8 +58,9 @@ struct space {
 
     struct allocator state_allocator;
     struct state_budget state_budget;
-    /* The value of statemachine_account().charged when disk space was last measured.  `charged` is
-     * a running estimate of the disk space that all writes have used. */
+    /* The value of statemachine_account().charged when disk space was last measured.  That counter
+     * sums the worst-case sizes of all writes.  So the counter minus this field is an upper bound
+     * on the space that writes have used since the measurement. */
     uint64_t measured_charged;
     /* The value of `node->stats.flushes` when disk space was last measured. */
     uint64_t measured_flushes;
@@ -147,8 +149,9 @@ const struct space_sample *space_sample_now(struct node *node)
         /* Keep the leader from counting this node among those that have space for a write. */
         sample->report.free_bytes = 0;
         bool is_needed_for_majority = node->modes.logs_only;
-        /* Normally report the log as full too.  But if the majority depends on this node, the
-         * leader must keep sending entries here, so that deletes can commit and free space. */
+        /* Also report no room for log entries.  But a node that the cluster needs for a majority
+         * must keep storing entries, even if it cannot apply them, so that deletes can still commit
+         * and free space. */
         if (!is_needed_for_majority)
             sample->report.entry_bytes = 0;
     }
@@ -160,9 +163,9 @@ const struct space_sample *space_sample_now(struct node *node)
     return sample;
 }
 
-/* Measures the disk space again, unless the file system has just refused an allocation for the
- * state's file.  Measuring would not help then, because the free space that the file system reports
- * has proved to be wrong.  Only a successful allocation can show that space is available again. */
+/* Measures the disk space again, unless the last measurement found that the file system had refused
+ * to let the state's LMDB file grow.  A new measurement would then prove nothing: a file system can
+ * report free space and still refuse to allocate it, for example under a quota. */
 void space_refresh(struct node *node)
 {
     if (!node->space->sample.state.space.was_refused)
@@ -221,9 +224,9 @@ bool space_wants_flush(const struct node *node)
 
 /* Returns true if a lack of disk space keeps the node from applying entries.
  *
- * A flush may free space.  So while there are changes to flush, this returns true only after the
- * flush itself has been blocked for BLOCKED_FLUSH_MS.  With nothing to flush, it returns true as
- * soon as an entry waits for space. */
+ * While there are changes to flush, the flush may free space.  So the result is true only once the
+ * flush itself has been blocked by a lack of space for BLOCKED_FLUSH_MS.  With nothing to flush,
+ * the result is true as soon as an entry waits for space. */
 static bool cannot_apply(const struct node *node)
 {
     const struct space *space = node->space;
@@ -244,11 +247,12 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* A node that has no space to apply the log can catch up from a snapshot instead, because it may be
- * able to delete its old state to make room.
+/* A node that has no space to apply the log can catch up from a snapshot instead.  To make room for
+ * the snapshot, the node may be able to delete its old state.
  *
- * Do not ask for a snapshot while another process (`pinned_by`) has an LMDB read transaction open.
- * That transaction keeps free pages from being reused, and the space returns when it ends. */
+ * No snapshot is needed if the shortage is caused by another process's LMDB read transaction, which
+ * keeps free pages from being reused.  (`pinned_by` is that process's pid.)  Waiting is enough
+ * then, because the pages become usable when the transaction ends. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
@@ -269,9 +273,10 @@ bool space_reserve_for_log(struct node *node, uint64_t bytes)
     const struct store_space *file = &space->sample.log.space;
     /* The entries may leave most of their last page empty, so count one extra page. */
     bytes += file->page_bytes;
-    /* `appended_bytes` estimates the space consumed since the last measurement, assuming that LMDB
-     * reuses freed pages.  An old read transaction prevents that reuse (`pinned_bytes` > 0), and
-     * appends then consume more.  In that case, measure the free space before every append. */
+    /* `appended_bytes` estimates the space consumed since the last sample.  It ignores the pages
+     * that LMDB copies in each commit, because their originals are normally reused.  An old read
+     * transaction prevents that reuse (`pinned_bytes` > 0), so take a new sample before every
+     * append in that case. */
     bool is_sample_outdated =
         space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
     if (is_sample_outdated || !log_can_append(space, bytes))
@@ -284,9 +289,10 @@ bool space_reserve_for_log(struct node *node, uint64_t bytes)
     return true;
 }
 
-/* Two kinds of entry are accepted without a check for space.  Entries up to `node->commit` need no
- * space, because this node already has them.  No-op and configuration entries are small, and the
- * cluster cannot work without them, so they use pages that the log keeps in reserve. */
+/* Returns true if this follower has space for the entries.  Entries up to `node->commit` need no
+ * space, because this node already has them.  No-op and configuration entries are not counted
+ * either: they are small, the cluster cannot work without them, and the log keeps pages in reserve
+ * for them. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -296,13 +302,13 @@ bool space_accepts_entries(struct node *node, const struct record *records,
             size += bytes[i].size;
     if (size == 0)
         return true;
-    /* Refuse new entries while this node has no space to apply them.  To catch up, the node may
-     * have to delete its state and fetch a snapshot.  It may do that only if the snapshot is ahead
-     * of its own log, or it could lose entries that it has acknowledged.  So the log must stop
-     * growing, to let a snapshot overtake it.
+    /* Refuse new entries while this node has no space to apply them.  The node may have to catch up
+     * from a snapshot, and delete its state to make room for it.  That is safe only if the snapshot
+     * covers every entry that the node has acknowledged (is_state_dispensable), so the log must
+     * stop growing.
      *
-     * But if the other voters have no majority without this node (`logs_only`), refusing would stop
-     * the cluster.  The node then keeps accepting entries. */
+     * In the mode `logs_only`, accept the entries anyway.  That mode means that the other voters
+     * have no majority without this node. */
     if (space_is_stalled(node) && !node->modes.logs_only)
         return false;
     return space_reserve_for_log(node, size);

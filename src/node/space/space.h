@@ -44,14 +44,17 @@ const struct space_sample *space_last_sample(const struct node *node);
 /* Measures the disk space now, and returns the new measurement.  Also starts to preallocate disk
  * blocks for the log or the state file if they need more. */
 const struct space_sample *space_sample_now(struct node *node);
-/* Measures the space again before a status request is answered.  The last measurement may be
- * outdated, because some file systems free the space of a removed file only after a delay. */
+/* Measures the disk space again.  Call before answering a status request: the last measurement may
+ * be too low, because some file systems free a removed file's space only after a delay.
+ *
+ * Does nothing if the file system has just refused to let the state's file grow.  A new measurement
+ * could then show free space that a file system quota forbids this node to use. */
 void space_refresh(struct node *node);
 void space_status(const struct node *node, struct node_status *out);
 
 /* Asks this node to allocate disk blocks for a write that is waiting for space.  `charge` is an
- * upper bound on the bytes that the write adds to the state.  The caller must repeat this call
- * every second while it still needs the space. */
+ * upper bound on the bytes that the write adds to the state's file.  Repeat the call every second
+ * for as long as the space is wanted. */
 void space_want(struct node *node, uint64_t charge);
 /* Call when this node, as the leader, refuses a write for lack of disk space.  Raises the alarm
  * `no_space`, which then stays on for a few seconds. */
@@ -59,12 +62,12 @@ void space_note_refusal(struct node *node);
 
 /* ---- the state */
 
-/* Limits how many rows the state machine may change, so that the changes fit on the disk.  The
- * function does so by returning `work`, lowered if necessary.  `work` is the state machine's budget
- * of processor time, in units of about 50 ns, and changing a row costs at least WORK_ROW_MIN units.
+/* Returns `work`, the state machine's budget of processor time (in units of about 50 ns), lowered
+ * if disk space is short.  Changing a row costs at least WORK_ROW_MIN units, so a lower budget also
+ * limits the changed rows to what the disk can take.
  *
- * `entry_bytes` is the size of the log entry to be applied, whose values need disk space too.  It
- * is 0 if the work is not to apply an entry, but to delete compacted versions of keys. */
+ * `entry_bytes` is the size of the log entry to be applied, whose values need disk space too.  Pass
+ * 0 if the work is not to apply an entry, but to delete old versions of keys after a compaction. */
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
 /* Returns true if the write buffer should be flushed now in order to free disk space. */
 bool space_wants_flush(const struct node *node);

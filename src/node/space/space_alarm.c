@@ -128,8 +128,8 @@ static bool is_disk_low(const struct space_sample *sample, const struct state_ac
     /* Warn if less than 1/LOW_DIVISOR of the total is free, where total = keys_bytes + free
      * space. */
     uint64_t warn_below = max_u64(keys_bytes / (LOW_DIVISOR - 1), DISK_RESERVE_BYTES);
-    /* This node's own writes always leave LOG_LEAVES_DISK_BYTES free.  If less is free, another
-     * program is filling the disk. */
+    /* The log leaves the last 4 MiB of the disk (LOG_LEAVES_DISK_BYTES) free, and so do this node's
+     * other writes.  If less is free, another program is filling the disk. */
     bool is_disk_exhausted = store_usable_disk_bytes(&sample->state.space) < LOG_LEAVES_DISK_BYTES;
     return sample->report.free_bytes < warn_below || is_disk_exhausted;
 }
@@ -159,9 +159,9 @@ void space_alarm_status(const struct space_alarm *alarm, const struct node *node
     out->no_space = alarm->is_raised || out->at_quota;
     out->space_low = is_disk_low(sample, &account) || is_near_quota(&account);
     out->pinned_by = alarm->pinned_by;
-    /* Report which resource is running out.  The state store and the log store each name one, and
-     * say SHORTAGE_BLOCKS (a full disk) if they know of no other cause.  So if the state store says
-     * SHORTAGE_BLOCKS, use the log store's answer, which may be more specific. */
+    /* Report which resource is running out.  The state store and the log store each name one.
+     * SHORTAGE_BLOCKS (a full disk) is also what a store reports by default, so prefer a more
+     * specific cause, such as a lack of inodes. */
     if (alarm->is_raised || is_disk_low(sample, &account))
         out->shortage =
             state->space.shortage != SHORTAGE_BLOCKS ? state->space.shortage : log->space.shortage;

@@ -27,8 +27,9 @@ struct space_alarm {
     /* The value of the quota when a write was last refused for exceeding it, or 0.  Reset to 0 when
      * the quota changes, or the data shrinks below `refused_data_bytes`. */
     uint64_t refused_quota;
-    /* After the quota has caused a write to be refused, the quota counts as used up until the data
-     * shrinks below this size. */
+    /* After a write is refused for exceeding the quota, the alarm stays on until the data shrinks
+     * below this size.  It is the size of the data at the last refusal, capped at the quota, so
+     * that the alarm stays on while the data still exceeds the quota. */
     uint64_t refused_data_bytes;
     /* True if this node has logged a warning that its --quota differs from the leader's, and the
      * two still differ. */
@@ -45,9 +46,8 @@ void space_alarm_on_refusal(struct space_alarm *alarm, const struct node *node,
 /* Records whether the quota is used up, judging by the `result` of an applied log entry. */
 void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
                             const struct command_result *result);
-/* Call when a snapshot has replaced the state.  The alarm counts the quota as used up once a write
- * has been refused for exceeding it.  This function forgets such a refusal, which concerned the old
- * state. */
+/* Clears the alarm's record that a write was refused for exceeding the quota.  Call when a snapshot
+ * has replaced the state, because that refusal concerned the old state. */
 void space_alarm_on_new_state(struct space_alarm *alarm);
 /* Logs the warnings that are due.  Call once a second. */
 void space_alarm_tick(struct space_alarm *alarm, const struct node *node,

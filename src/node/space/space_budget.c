@@ -115,25 +115,29 @@ struct log_budget space_budget_log(const struct log_facts *facts)
 /* ---- the state */
 
 enum {
-    /* DISK_RESERVE_BYTES of the disk are normally kept free for the log.  A flush may use up to
-     * half of them, so that a nearly full node can still apply committed entries. */
+    /* A flush of the write buffer must leave this many bytes of the disk free for the log.  That is
+     * only half of the log's reserve.  The flush may use the other half, so that a nearly full node
+     * can still store the changes of committed entries. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* On a copy-on-write file system, blocks that the store has preallocated are no guarantee of
-     * space: after a file system snapshot, overwriting them needs new blocks.  So new data must
-     * also fit into the disk's free space, with this many bytes left over. */
+    /* On a copy-on-write file system, even overwriting a preallocated block may need a new block,
+     * for example after a file system snapshot.  So there, new data must also fit into the disk's
+     * free space, with this many bytes to spare. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
     /* If a write is waiting for N bytes of space, the node tries to allocate WANTED_FACTOR * N.
-     * The write may be a transaction that ran out of space halfway, and N is then only what it had
-     * needed so far.  With just N bytes, the retry would run out again at its next put. */
+     * The write may be a transaction that ran out of space halfway, so N may cover only the puts up
+     * to that point.  With just N bytes, each retry would get only one put further. */
     WANTED_FACTOR = 2,
-    /* With less free space than this, a burst of writes could soon fill the state file.  The node
-     * then hurries to reclaim space (`is_tight`). */
+    /* Space counts as tight if the state file can take fewer than this many more pages, even by
+     * growing.  A burst of writes could then soon fill the file, so the node hurries to reclaim
+     * space. */
     TIGHT_PAGES = AHEAD_PAGES_MAX,
 };
 
 /* Returns the bytes to reserve so that a node with a full disk can still delete every key.  The
- * reserve covers the pages that LMDB copies during a flush, a tombstone for each key, and the
- * stored results of deletes that have an idempotency key. */
+ * reserve covers:
+ *   - the pages that LMDB copies during a flush;
+ *   - the row that each delete will add to the key's history, charged in advance (`prepaid`);
+ *   - the stored results of deletes that have an idempotency key. */
 static uint64_t state_reserve(const struct state_facts *facts)
 {
     uint64_t for_copied_pages = pages(&facts->file, STATE_RESERVE_PAGES);
@@ -147,9 +151,10 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t occupied = unusable + state_reserve(facts);
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = saturating_sub(capacity_bytes, occupied);
-    /* The state machine adds each write's worst-case size to a running total, `charged`, and
-     * refuses a write that would take the total above `charge_limit`.  So let the total grow by as
-     * much as the file has free, `allocated_bytes - occupied`, counting from the last flush. */
+    /* The state machine adds each write's worst-case size to a running total, and refuses a write
+     * that would take the total above `charge_limit`.  At the last flush of the write buffer, the
+     * total was `flushed.charged`.  All later writes must fit into `allocated_bytes` -
+     * `occupied`. */
     uint64_t charge_limit =
         saturating_sub(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
@@ -186,14 +191,13 @@ bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
 /* ---- the write buffer */
 
 enum {
-    /* Applying log entries must leave this many of the state file's spare pages unused.  This is a
-     * safety margin.  The state machine gets a limit on the rows that it may change
-     * (space_budget_rows), but cannot stop in the middle of an operation.  So it may exceed the
-     * limit by a few rows, and those rows need pages too. */
+    /* A safety margin: the row limit for applying log entries (space_budget_rows) leaves this many
+     * pages free.  The state machine cannot stop in the middle of an operation, so it may change a
+     * few rows more than the limit allows.  Those rows use the margin. */
     ENTRY_MARGIN_PAGES = STATE_RESERVE_PAGES / 2,
-    /* Deleting compacted history must leave this many of the state file's spare pages unused.  This
-     * margin is smaller than ENTRY_MARGIN_PAGES, so that the deletion can still run, and free
-     * space, when log entries no longer fit. */
+    /* The same kind of margin for a sweep, which deletes old versions of keys after a compaction.
+     * A sweep frees space, but first needs pages for LMDB's copies.  Its margin is smaller, so that
+     * it can still run when the state file is too full to apply log entries. */
     SWEEP_MARGIN_PAGES = STATE_RESERVE_PAGES / 4,
     /* In the worst case, a flush of the write buffer turns one existing page into two new ones:
      * LMDB copies the page, and then splits the copy. */
@@ -213,8 +217,9 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
                            const struct buffer_facts *buffer, uint64_t entry_bytes)
 {
     uint64_t buffered = largest_flush(state, &buffer->open) + largest_flush(state, &buffer->sealed);
-    /* Leave space for the values in the log entry that is about to be applied.  They take at most
-     * `chargeable_bytes`, because the state machine refuses a write that adds more. */
+    /* Leave space for the values in the log entry that is about to be applied.  The state machine
+     * refuses a write that needs more than `chargeable_bytes` of disk space, so never leave more
+     * than that. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
     uint64_t left_pages = entry_bytes > 0 ? ENTRY_MARGIN_PAGES : SWEEP_MARGIN_PAGES;
     uint64_t spare =

@@ -62,22 +62,23 @@ struct state_budget {
     /* The free space that the file must keep allocated, so that every key can still be deleted when
      * the disk is full. */
     uint64_t reserve_bytes;
-    /* The sum of three sizes: `reserve_bytes`, the pages in use, and the free pages that cannot be
-     * reused while LMDB read transactions are open. */
+    /* The bytes of the file that new data cannot use: `reserve_bytes`, the pages in use, and the
+     * freed pages that open LMDB read transactions keep from being reused. */
     uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
-    /* The state machine keeps a running total, `charged`, of the worst-case sizes of all writes.
-     * The file has room for writes until that total reaches this limit.  For example, a total of
-     * 900 MB and room for 100 MB more give a limit of 1000 MB.  Unlike a number of free bytes, the
-     * limit stays valid while more writes are applied. */
+    /* The file has room for writes until state_account.charged reaches this limit.  That counter is
+     * the sum of the worst-case sizes (*charges*) of all writes so far.  For example, if the
+     * counter is at 900 MB and the file has room for 100 MB more, the limit is 1000 MB.  Applying a
+     * write raises the counter, so the limit needs no update. */
     uint64_t charge_limit;
     /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  This figure
      * ignores the changes in the write buffer, which will use some of the space when they are
      * flushed. */
     uint64_t free_bytes;
-    /* The most space that flushes may use.  A flush stores committed writes, and so must not fail.
-     * Unlike `free_bytes`, this figure therefore includes the space reserved for deletes, and half
-     * of the disk space reserved for the log. */
+    /* The most space that flushes of the write buffer may use.  A flush stores committed writes and
+     * must not fail, so it may use two reserves that `free_bytes` excludes:
+     *   - all of `reserve_bytes`, which is kept for deletes;
+     *   - half of the DISK_RESERVE_BYTES that are kept for the log. */
     uint64_t flushable_bytes;
     /* True if the state has so little free space that the node should reclaim space at once. */
     bool is_tight;
@@ -87,11 +88,11 @@ struct state_budget {
 
 struct state_budget space_budget_state(const struct state_facts *facts);
 
-/* Returns how many more rows the state machine may change, such that the next flush still fits into
- * `flushable_bytes`.
+/* Returns how many more rows the state machine may change, such that the next flush still takes at
+ * most `flushable_bytes` of disk space.
  *
- * `entry_bytes` is the size of the log entry to be applied, whose values take some of that space.
- * Pass 0 when deleting compacted history, which needs no log entry. */
+ * `entry_bytes` is the size of the log entry to be applied, whose values must be flushed too.  Pass
+ * 0 when deleting compacted history, which needs no log entry. */
 uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_bytes,
                            const struct buffer_facts *buffer, uint64_t entry_bytes);
 

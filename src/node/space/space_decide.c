@@ -13,12 +13,14 @@
 /* ---- writes */
 
 enum {
-    /* The free space that a write should leave, in steps of 64 pages.  A write that would leave
-     * less waits for a compaction, if one could help.  Without this margin, a workload that only
-     * overwrites keys would fill the disk with old versions, and raise the alarm `no_space`. */
+    /* The free space that a write should leave, as a multiple of `step_bytes` (64 LMDB pages).  A
+     * write that would leave less waits for a compaction, if one could help.  Without this margin,
+     * a workload that only overwrites keys would fill the disk with old versions, and raise the
+     * alarm `no_space`. */
     HEADROOM_STEPS = 2,
-    /* A leader that lacks space for a write may hand the leadership to a member with more space.
-     * That member must have space for the write, plus a margin of this many steps of 64 pages.
+    /* A leader that lacks space for a write may hand the leadership to a member that has space for
+     * the write plus a margin of this many times `step_bytes` (64 LMDB pages).
+     *
      * Members with equally full disks report slightly different free space at any moment.  Without
      * the margin, they would keep passing the leadership back and forth. */
     SUCCESSOR_EXTRA_STEPS = 8,
@@ -46,9 +48,9 @@ static bool fits_log(const struct leader_facts *leader, const struct write_facts
     return write->command_bytes + left_for_deletes < space->entry_bytes;
 }
 
-/* Returns true if the write may wait for a compaction to raise the free space to `bytes`.  A
- * revert, which restores keys to an earlier revision, never waits: it needs the history that the
- * compaction would drop. */
+/* Returns true if a compaction could provide the `bytes` of free space that the write needs, and
+ * the write is allowed to wait for that.  A revert, which restores keys to an earlier revision,
+ * never waits: it needs the history that the compaction would drop. */
 static bool compaction_may_help(const struct leader_facts *leader, const struct write_facts *write,
                                 uint64_t bytes)
 {
@@ -90,8 +92,9 @@ static bool has_guaranteed_space(const struct leader_facts *leader, const struct
      * charges, and would refuse a write that takes the total above `charge_limit`. */
     if (total_before + write->charge > logged->charge_limit)
         return false;
-    /* The voters may have less disk space now than when `charge_limit` was written to the Raft log.
-     * So check against their latest reports too, if there are any. */
+    /* The voters may have less disk space now than when `logged->charge_limit` was computed.  So
+     * also check the limit that follows from their latest reports of disk space, if a majority has
+     * reported. */
     return !quorum->is_known ||
            total_before + needed_by(leader, write) <= quorum->with_leader.charge_limit;
 }
@@ -102,9 +105,9 @@ static bool successor_may_help(const struct leader_facts *leader, const struct w
                                uint64_t *free_bytes)
 {
     const struct space_report *others = &leader->quorum.without_leader;
-    /* A stalled leader has no space to apply any entry, not even a delete.  A successor without
-     * free space is still an improvement, because it can apply deletes, which use reserved
-     * space. */
+    /* A stalled leader has no space to apply its next committed entry, so it cannot reach any later
+     * entry, not even a delete.  A member that has managed to apply that entry can still apply
+     * deletes, because they use reserved space.  So require no free space of the successor. */
     if (leader->is_stalled) {
         *free_bytes = 0;
         return true;
@@ -141,8 +144,9 @@ struct write_decision space_decide_write(const struct leader_facts *leader,
         return (struct write_decision){ WRITE_REFUSE_TOO_LARGE, 0 };
     if (!logs_fit || write->is_revert)
         return (struct write_decision){ WRITE_REFUSE_FULL, 0 };
-    /* Refuse the write, but ask for a compaction that frees space for the client's retry.  Cap the
-     * amount, so that one huge write cannot cause much of the history to be discarded. */
+    /* Refuse the write.  So that the client's retry can succeed, the leader then discards old
+     * versions of keys until `for_retry` bytes are free.  The cap keeps one huge write from costing
+     * too many old versions.  The minimum, headroom(), is the usual margin of free space. */
     uint64_t for_retry = min_u64(write->charge, COMMAND_SIZE_MAX);
     for_retry = max_u64(for_retry, headroom(leader));
     return (struct write_decision){ WRITE_REFUSE_FULL, for_retry };
@@ -170,28 +174,28 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 
 /* ---- the history */
 
-/* `need.free_bytes` is a target: the leader discards old versions of keys (the history) until a
- * majority of the voters has that much free disk space.  Returns `need` with the target adjusted to
- * the voters' current free space, and to `compacted`, the revision up to which the history is
- * already discarded. */
+/* Recomputes `need.free_bytes` from the voters' latest disk space, and returns the updated `need`.
+ * The leader compacts the history (old versions of keys) until a majority of the voters has
+ * `need.free_bytes` free.  `compacted` is the revision up to which it has already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted)
 {
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* A refused write may have raised the target.  Once the history from before that refusal is
-     * compacted, lower the target to the normal margin of free space, headroom().  If the write can
-     * never fit, its target would never be reached, and the leader would keep discarding all new
-     * history. */
+    /* When the leader refuses a write, it may raise the target, `need.free_bytes`, to make room for
+     * a retry.  The write may never fit, and the leader must not keep discarding new history for
+     * it.  So once all revisions up to the refusal are compacted, cap the target at the usual
+     * margin of free space, headroom(). */
     bool is_compacted_up_to_refusal = compacted >= need.refused_revision;
     if (is_compacted_up_to_refusal)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));
 
     uint64_t min_deleted_bytes = headroom(leader);
     bool has_deleted_enough = data_bytes + min_deleted_bytes <= need.peak_data_bytes;
-    /* Deleted values stay on disk until the history is compacted.  So after clients have deleted
-     * data from a full cluster, raise `need.free_bytes` above 0, which makes the leader compact. */
+    /* Clients have deleted data if `data_bytes` is well below its peak.  The deleted values stay on
+     * disk until the history is compacted.  So raise the free space that compaction aims for to the
+     * usual margin, headroom().  If that much is already free, the last check below undoes this. */
     if (has_deleted_enough)
         need.free_bytes = max_u64(need.free_bytes, headroom(leader));
     bool is_full = quorum->with_leader.free_bytes < headroom(leader);
@@ -251,14 +255,14 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 /* ---- outgoing snapshots */
 
 enum {
-    /* The read transaction of an outgoing snapshot or backup pins freed pages: LMDB cannot reuse
-     * them.  While a transfer makes progress, the pinned pages may grow by this many bytes from its
-     * start, even on a full disk.  Without this allowance, a backup of a full node would be
-     * aborted. */
+    /* An outgoing snapshot or backup has a read transaction, which pins freed pages: LMDB cannot
+     * reuse them.  Even on a full disk, the node tolerates this many more pinned bytes than at the
+     * transfer's start, so that a full node can still be backed up.  A transfer whose receiver has
+     * stalled gets no such allowance. */
     PINNED_BYTES_ALLOWED = 1024 * 1024,
     /* An outgoing snapshot's read transaction keeps LMDB from reusing freed pages.  Once those
-     * pages exceed 1/SPOOL_DIVISOR of the snapshot's size, it pays to copy the snapshot to a
-     * temporary file and end the transaction. */
+     * pages have grown by more than a quarter of the snapshot's size, it pays to copy the snapshot
+     * to a temporary file and end the transaction. */
     SPOOL_DIVISOR = 4,
 };
 
@@ -272,16 +276,17 @@ bool space_decide_spool(const struct snapshot_facts *facts)
     return facts->is_file_replaced || facts->is_node_stalled || pins_much || pins_more_than_is_free;
 }
 
-/* Returns true if a snapshot transfer must be aborted in order to end its LMDB read transaction.
- * Call only after copying the snapshot to a temporary file has failed. */
+/* Returns true if a snapshot transfer must be aborted, in order to end its LMDB read transaction
+ * and free the disk space that the transaction holds.  Aborting is the last resort: call only after
+ * an attempt to move the snapshot into a temporary file has failed. */
 static bool must_abort_read_txn(const struct snapshot_facts *facts)
 {
     if (facts->is_node_stalled)
         return true;
     if (facts->is_file_replaced) {
         /* The state file has been replaced, but the old file stays on disk until this transfer
-         * ends.  Aborting would free the old file's space.  That is worth considering only if it
-         * would more than double the free space. */
+         * ends.  Abort only if the old file is larger than the remaining free space, and either the
+         * receiver has stalled or this node is running out of space (`is_tight`). */
         bool is_old_file_large = facts->file_bytes > facts->free_bytes;
         return is_old_file_large && (facts->is_receiver_stalled || facts->is_tight);
     }
@@ -296,8 +301,9 @@ bool space_decide_abort_transfer(const struct snapshot_facts *facts)
     switch (facts->held) {
     case HELD_STREAMED:
     case HELD_SPOOLING:
-        /* No need to abort yet: copying the snapshot to a temporary file (space_decide_spool) can
-         * still release the LMDB pages that the snapshot holds. */
+        /* Do not abort the transfer yet, although its read transaction keeps LMDB from reusing
+         * pages.  The snapshot can still be copied to a temporary file (or, in HELD_SPOOLING, is
+         * being copied).  The transfer then reads that file, and the transaction can end. */
         return false;
     case HELD_COPY:
         return exceeds_free_space && facts->is_receiver_stalled;

@@ -3,8 +3,8 @@
  *
  * Terms used in this file:
  *   charge         the most bytes that one write can add to the state's file
- *   charge limit   a cap on the sum of the charges of all writes so far; the members
- *                  guarantee disk space for the writes up to this cap
+ *   charge limit   how far the running total of all charges may grow.  The leader adjusts the
+ *                  limit to the voters' free disk space, so that writes within the limit fit.
  *   step           64 pages, the unit in which safety margins and thresholds are given */
 #ifndef NODE_SPACE_SPACE_DECIDE_H
 #define NODE_SPACE_SPACE_DECIDE_H
@@ -37,9 +37,9 @@ struct leader_facts {
 
 struct write_facts {
     uint64_t command_bytes;
-    /* An estimate of how many bytes the write will add to the state's file.  It is 0 for a write
-     * that must get through even when the disks are full, such as a delete
-     * (statemachine_expected_charge). */
+    /* How many bytes the write will add to the state's file, as estimated by
+     * statemachine_expected_charge.  It is 0 for a write that must get through even when the disks
+     * are full, such as a delete. */
     uint64_t charge;
     /* The sum of `charge` over the writes that the leader has accepted, but not yet applied. */
     uint64_t pending_charge;
@@ -56,8 +56,8 @@ enum write_verdict {
     /* A majority of the voters has allocated disk space for the write, so the leader proposes
      * it. */
     WRITE_ADMIT,
-    /* The write waits until the members have preallocated disk space for it, and the leader has
-     * appended a log entry that raises the limit on stored data (`charge_limit`).  Chosen if the
+    /* The write waits for two steps: the members preallocate disk space for it, and the leader then
+     * appends a log entry that raises the limit on disk usage (`charge_limit`).  Chosen if the
      * disks of a majority have room for the write, or if their free space is not known yet. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
@@ -74,20 +74,22 @@ enum write_verdict {
 
 struct write_decision {
     enum write_verdict verdict;
-    /* An amount of free disk space, whose meaning depends on the verdict:
-     *   WRITE_WAIT_FOR_*    what the write needs on a majority of the voters
-     *   WRITE_HAND_OVER     what the next leader must have
-     *   WRITE_REFUSE_FULL   what the client's retry will need.  The leader compacts the history
-     *                       until that much is free.  0 if a compaction would not help. */
+    /* The free disk space that the verdict calls for, on each member concerned:
+     *   WRITE_WAIT_FOR_*    The write waits until a majority of the voters has this much.
+     *   WRITE_HAND_OVER     The next leader must have this much.
+     *   WRITE_REFUSE_FULL   The leader discards old versions of keys until a majority has this
+     *                       much, so that a retry fits.  0 if discarding would not help.
+     *   any other verdict   0 */
     uint64_t bytes;
 };
 
 struct write_decision space_decide_write(const struct leader_facts *leader,
                                          const struct write_facts *write);
 
-/* Returns true if the leader should append a log entry that updates the two limits on space: the
- * configured quota, and the amount of data that a majority can store now.  `has_waiter` is true if
- * a write is waiting for space. */
+/* Returns true if the leader should append a log entry that tells all nodes its two current limits
+ * on space: its --quota, and the most data that fits on the disks of a majority.  `has_waiter` is
+ * true if a write is waiting for space.  Even a small rise of the second limit is then worth an
+ * entry. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter);
 
 /* ---- on the leader: when to compact the history of old versions, to make space */
@@ -100,23 +102,23 @@ struct compaction_need {
     uint64_t free_bytes;
     /* The state machine's revision when the leader last refused a write for lack of space. */
     uint64_t refused_revision;
-    /* The largest size that the live data has had since the cluster became full.  If the data is
-     * now smaller than this, clients have deleted some, and a compaction can free that space.
-     * While the cluster is not full, this field simply follows the current size. */
+    /* While the cluster is not full, the current size of the live data.  While it is full, the
+     * largest size since it became full.  A size below this peak shows that clients have deleted
+     * data, whose space a compaction can free. */
     uint64_t peak_data_bytes;
 };
 
-/* Decides whether the leader should compact the history to gain disk space.  The result's
- * `free_bytes` is the amount of free space to aim for, or 0 if no compaction is needed.
+/* Returns `need` with an updated goal for compaction.  The leader should compact the history until
+ * each voter of some majority has the returned `free_bytes` free.  0 means no compaction is needed.
  *
- * `need` is the result of the previous call, which the caller keeps.  `compacted` is the revision
- * up to which the history is already compacted. */
+ * For `need`, pass the struct that the previous call returned, or a zeroed one on the first call.
+ * `compacted` is the revision up to which the history is already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted);
 
-/* Returns true if the other voters can form a majority in which each has `needed_bytes` free.
- * Changing the leader then solves the lack of space.  Each voter must also have a margin to spare
- * (SUCCESSOR_EXTRA_STEPS), so that the leadership does not bounce between nearly full members. */
+/* Returns true if the followers alone can form a majority in which each has `needed_bytes` free,
+ * plus a margin.  Changing the leader then solves the lack of space.  The margin keeps the
+ * leadership from bouncing between nearly full members. */
 bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t needed_bytes);
 
 /* ---- on every member */

@@ -20,19 +20,19 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
                                .demand = demand };
 }
 
-/* Returns the `used_bytes` to assume for the state while a flush is in progress.  `used_before` is
- * the value from before the flush. */
+/* Returns how many bytes of the state file to count as used while a flush is in progress.
+ * `used_before` is the count from before the flush. */
 static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
 {
-    /* On a copy-on-write file system, the store computes its allocated size as `now->used_bytes`
-     * plus a reserve.  If the flush has freed pages, subtracting the larger `used_before` from that
-     * size would show too little free space.  So return the new value. */
+    /* The free space is later computed as `allocated_bytes - used_bytes`.  On a copy-on-write file
+     * system, both figures fall when the flush frees pages.  Subtracting the old `used_before` from
+     * the new `allocated_bytes` would then give too little free space. */
     bool has_shrunk = now->used_bytes < used_before;
     if (now->space.copies_on_write && has_shrunk)
         return now->used_bytes;
-    /* Otherwise keep the old value.  The writes that are being flushed are still counted separately
-     * as unflushed, and `now->used_bytes` may already include them, which would count them
-     * twice. */
+    /* `now->used_bytes` may already include the writes that are being flushed.  But until the flush
+     * ends, space_budget_state adds those writes separately.  So return the count from before the
+     * flush, to avoid counting them twice. */
     return used_before;
 }
 

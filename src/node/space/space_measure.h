@@ -17,14 +17,15 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
 /* Refreshes `stats` from the state store, and returns the inputs for computing the state's disk
  * space budget.
  *
- * On entry, `stats` must hold the previous measurement, because its `used_bytes` is reused while a
- * flush is in progress.  A fresh value could count the writes of that flush twice: in `used_bytes`,
- * and again as unflushed. */
+ * On entry, `stats` must hold the previous measurement, whose `used_bytes` is kept while a flush is
+ * in progress.  A newly measured `used_bytes` could include the writes being flushed, which the
+ * returned struct already counts in its field `unflushed_charge`. */
 struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,
                                        struct store_demand demand);
 
-/* Returns the facts about the write buffer that space management needs.  It reads only memory, so
- * it is cheap enough to call for every log entry. */
+/* Returns how much the write buffer holds, and by how many bytes the state can still grow before
+ * writes are refused.  This function reads only memory, so it is cheap enough to call for every log
+ * entry. */
 struct buffer_facts space_measure_buffer(const struct node *node);
 
 /* Returns the most bytes by which the state's file can grow when all writes applied so far are

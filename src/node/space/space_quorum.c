@@ -1,6 +1,6 @@
-/* space_quorum.c - computes how much disk space a majority of the voters has.  From the amounts
- * that the members have reported, it takes the largest that a majority has.  Raft finds the commit
- * index from the match indexes in the same way. */
+/* space_quorum.c - computes how much disk space a majority of the voters has.  The result is the
+ * largest N such that every voter of some majority has reported at least N bytes.  Raft finds the
+ * commit index from the match indexes in the same way. */
 #include "space_quorum.h"
 
 #include <holdfast/arithmetic.h>

@@ -26,14 +26,15 @@ struct space_sample {
     uint64_t reserve_bytes;
     /* How many more bytes the log may use to keep old entries for followers. */
     uint64_t log_free_bytes;
-    /* The size of 64 pages, in bytes.  Decisions about disk space use this amount as their margin.
-     * For example, a node with less free space than this counts as full. */
+    /* The size of 64 LMDB pages, in bytes.  This *step* is the unit for thresholds of disk space.
+     * For example, a node with less than one step of free space counts as full. */
     uint64_t step_bytes;
-    /* True if the log is short of space.  It should then drop every entry whose changes are already
-     * flushed to the state's file. */
+    /* True if disk space for the log is running out.  The log should then drop every entry whose
+     * changes are already flushed to the state's file. */
     bool is_log_short;
-    /* True if the state has less than 16,384 pages of free space.  Compacted history and unused
-     * snapshots should then be removed at once. */
+    /* True if the state file is nearly full: it has room for fewer than TIGHT_PAGES more pages.
+     * The node should then at once delete the old versions that a compaction has left on disk, and
+     * the snapshots that it is not sending to anyone. */
     bool is_tight;
 };
 

@@ -233,8 +233,8 @@ static void run_round(struct discoverer *discoverer, const struct contacts *seen
         send_whois(discoverer, seen->at[i]);
     for (uint32_t i = 0; i < known->n; i++)
         send_whois(discoverer, known->at[i]);
-    /* Also ask the node at --donor-addr, which may offer a restored backup (donor.h).  Its address
-     * stays out of `seen`, so that it never becomes an initial member of a new cluster. */
+    /* Also ask the node at --donor-addr, which may offer a restored backup (donor.h).  Do not add
+     * that node to `seen`, the list from which a new cluster's initial members are chosen. */
     if (discoverer->options->donor_addr[0] != '\0')
         send_whois(discoverer, discoverer->options->donor_addr);
     while (discoverer->n_pending > 0)
@@ -261,7 +261,8 @@ bool discoverer_pause(struct discoverer *discoverer, uint32_t ms)
  * cluster has existed before, so this node must not create an empty one.  To be safe, also returns
  * true if an error leaves the file's existence unknown.
  *
- * The file's first line, if there is one, replaces `advice`, a message for the operator. */
+ * The caller fills `advice` with a default message for the operator.  If the file's first line is
+ * not empty, that line overwrites the default. */
 static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
 {
     char line[MARKER_ADVICE_MAX];
@@ -276,9 +277,11 @@ static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
     return true;
 }
 
-/* The node at --donor-addr may offer a cluster that it has restored from a backup.  Erases that
- * node's reply from `round` if joining it is unsafe, because another node may still have newer
- * data.  Returns true if it has erased the reply. */
+/* The donor (--donor-addr) is an extra node that restores a backup as a new cluster, for nodes that
+ * have lost their disks to join.  But if another node still has data, the original cluster may
+ * still exist, and joining would leave two clusters.
+ *
+ * If that cannot be ruled out, erases the donor's reply from `round`, and returns true. */
 static bool ignore_unsafe_donor(struct round *round, const struct options *options)
 {
     for (uint32_t i = 0; i < round->n; i++) {
@@ -292,15 +295,15 @@ static bool ignore_unsafe_donor(struct round *round, const struct options *optio
     return false;
 }
 
-/* Asks the nodes in DNS for their state once, and decides whether this node bootstraps a cluster,
- * joins one, or waits. */
+/* Runs one round of discovery: looks up the nodes' addresses (--discover), and asks each node for
+ * its state.  Then decides whether this node bootstraps a cluster, joins one, or waits. */
 static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char *why)
 {
     const struct options *options = discoverer->options;
     char advice[MARKER_ADVICE_MAX] =
         "restore a backup, or delete the file in --bootstrap-marker to begin with an empty cluster";
-    /* The marker file forbids creating an empty cluster.  Read it every time, so that deleting it
-     * takes effect without a restart. */
+    /* While the file --bootstrap-marker exists, this node must not create an empty cluster.  Check
+     * in every round, so that the operator can delete the file without restarting the node. */
     bool has_marker = read_marker(options->bootstrap_marker, advice);
     /* `expect` is the number of nodes with which to create a new cluster.  0 means never create
      * one. */

@@ -12,15 +12,17 @@
  *
  * The rules:
  *
- *   1. A node becomes ready for a set S of --expect nodes, itself included, if one of these holds:
+ *   1. S must include the node itself, and have the size given by --expect.  The node becomes ready
+ *      for S if one of these holds:
  *        - Two DNS lookups in a row return exactly the nodes of S, and none of them is a member.
- *        - A member reports that its cluster began with S, and that this node has yet to start.
+ *        - A member reports that its cluster began with S, and that this node has never started.
  *   2. A node that is ready for S asks all other nodes of S for their states again.  It bootstraps
  *      with S if all are *committed* to S: ready for S, or in the cluster that began with S.
  *      All these answers must come from the same round of questions.
- *   3. A node may stop being ready for S, but others may already have bootstrapped with S.  So
- *      before it turns to another set or cluster, it must know that no majority of S is committed.
- *      For example, if A leaves S = {A, B, C}, then B or C must report that it is not committed.
+ *   3. A node that stops being ready for S must not turn to another set or cluster until it knows
+ *      that no majority of S is committed to S.  For example, A stops being ready for {A, B, C}.
+ *      B and C could form that cluster without A, so A waits until one of them reports that it is
+ *      not committed.
  *
  * docs/internals/MEMBERSHIP.md, "Finding the others", has the proof and its limits. */
 #include "discover_rules.h"
@@ -142,9 +144,9 @@ static bool may_leave_set(const struct discovery *discovery, const struct round 
 
 /* ---- rule 1: choose the set of nodes to bootstrap with */
 
-/* Returns true if an existing cluster lists this node as an initial member, and is still waiting
- * for this node to start for the first time.  `out` then receives the cluster's initial members.
- * Returns false if any member reports that this node has started before. */
+/* Returns true if an existing cluster is still waiting for this node, one of its initial members,
+ * to start for the first time.  `out` then receives the initial members.  Every member whose reply
+ * lists this node (in `reply->set`) must agree that it has never started (`reply->vacant`). */
 static bool is_awaited(const struct discovery *discovery, const struct round *round,
                        struct address_list *out)
 {
@@ -270,10 +272,13 @@ uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes)
     return sum != 0 ? sum : 1;
 }
 
-/* A donor is an extra node that offers a restored backup to nodes that have lost their disks
- * (donor.h).  Returns true if the cluster that was backed up is gone: either all nodes are empty,
- * or some have already joined the donor.  Joining any earlier would create a second cluster, with
- * older data. */
+/* Returns true if this node may join the cluster of `donor`, an extra node that has restored a
+ * backup (donor.h).  The cluster that the backup came from must be gone, or there would be two
+ * clusters.
+ *
+ * The old cluster counts as gone if all nodes except the donor report that they have no data.  It
+ * also counts as gone if some node has already joined the donor's cluster, because the first node
+ * to join has made this check. */
 bool discovery_may_join_donor(const struct round *round, const struct whois_reply *donor,
                               uint32_t n_nodes)
 {
@@ -299,9 +304,9 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* This node offers to form a cluster with the nodes in `ready`.  It made the same offer to
-         * the nodes in `withdrawn`, and then took it back.  Either group may have acted on the
-         * offer, so keep asking both whether they have formed a cluster. */
+        /* `ready` is the set of nodes with which this node now offers to form a cluster.
+         * `withdrawn` is the set from an earlier offer, which this node has taken back.  Either set
+         * may have acted on its offer, so keep asking both whether they have formed a cluster. */
         bool is_in_offer = has(&discovery->ready, reply->raft_addr) ||
                            has(&discovery->withdrawn, reply->raft_addr);
         /* An address that has not answered may belong to one of those nodes. */
@@ -325,8 +330,9 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         wanted_set(discovery, round, is_confirmed, &want, reason);
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
-        /* This round has found neither a cluster to join nor a set of nodes to bootstrap with.
-         * Wait, and leave any earlier offer to bootstrap (`ready`) in place. */
+        /* This round has found neither a cluster to join nor a set of nodes to bootstrap with
+         * (`want` is empty), so wait.  If this node has already announced that it is ready to
+         * bootstrap, it stays ready. */
         if (want.n == 0)
             return DISCOVERY_WAIT;
     }

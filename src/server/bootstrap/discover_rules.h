@@ -31,12 +31,12 @@ struct whois_reply {
     /* Only for WHOIS_WAITING: the value of the answering node's --expect flag, or 0 if the flag was
      * not given. */
     uint32_t expect;
-    /* The raft addresses of a cluster's initial members.  For WHOIS_MEMBER, the answering node's
-     * cluster began with these members.  For WHOIS_WAITING, the answering node offers to form a new
-     * cluster with these members, and an empty list means that it makes no offer. */
+    /* The raft addresses of a cluster's initial members.  If `kind` is WHOIS_MEMBER, this is the
+     * cluster that the answering node belongs to.  If `kind` is WHOIS_WAITING, it is the cluster
+     * that the node offers to form, and an empty list means no offer. */
     struct address_list set;
-    /* Only for WHOIS_MEMBER: true if the asking node is one of the cluster's initial members, and
-     * the cluster is still waiting for that node to start for the first time. */
+    /* Only for WHOIS_MEMBER: true if the asking node is an initial member of the answering node's
+     * cluster, but has never run in that cluster. */
     bool vacant;
 };
 
@@ -45,8 +45,9 @@ enum { REPLIES_MAX = 2 * CONTACTS_MAX };
 /* The results of one round of discovery: the addresses that DNS returned (`seen`), and the `n`
  * replies to GET /raft/whois.
  *
- * Rounds must not overlap: send this round's requests only after discovery_decide has returned for
- * the previous round.  Acting on an older reply could create two clusters. */
+ * Send a round's requests only after discovery_decide has returned for the previous round.  A reply
+ * to an earlier request could contain an offer to form a cluster that its sender has since
+ * withdrawn.  Acting on that offer could create two clusters. */
 struct round {
     struct contacts seen;
     uint32_t n;
@@ -58,17 +59,20 @@ struct discovery {
     const char *raft_addr;
     uint64_t nonce;
     uint32_t expect; /* The value of --expect.  With 0, the node only joins an existing cluster. */
-    /* The nodes with which this node is ready to form a new cluster, or an empty list.  This node
-     * announces the list in its replies to GET /raft/whois. */
+    /* The initial members, including this node, of the new cluster that this node offers to form.
+     * Empty if it makes no offer.  This node announces the list in its replies to GET
+     * /raft/whois. */
     struct address_list ready;
-    /* An earlier value of `ready`, which this node announced and then withdrew.  The other nodes in
-     * this list may still act on the old announcement. */
+    /* The members of a cluster that this node offered to form, before it withdrew the offer.  Those
+     * members may have formed the cluster anyway.  So this node enters no other cluster until their
+     * replies rule that out (may_leave_set). */
     struct address_list withdrawn;
     /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
     struct contacts before;
     bool has_previous;
-    /* The addresses to query in the next round even if DNS no longer returns them, so that this
-     * node keeps hearing from the nodes in `ready` and `withdrawn`. */
+    /* The addresses of the nodes in `ready` and `withdrawn`, and any unresponsive addresses that
+     * might be theirs.  Those nodes may have formed a cluster that includes this node, so this node
+     * keeps querying them even if DNS no longer lists them. */
     struct contacts known;
 };
 
@@ -82,28 +86,31 @@ enum discovery_verdict {
 /* Returns true if any reply in `round` comes from a member of an existing cluster. */
 bool discovery_found_member(const struct round *round);
 
-/* Returns true if `round` shows that a cluster of `n_nodes` nodes has lost all its data, and can
- * only wait for a restored backup.  All of these must hold:
+/* Returns true if the replies in `round` show that a cluster of `n_nodes` nodes has lost all its
+ * data.  All of these must hold:
  *
  *   - Every address that the DNS lookup returned has answered.
  *   - At least `n_nodes` different nodes have answered.
  *   - No node has data.
- *   - Every node reports that it will only join a cluster, and not create one. */
+ *   - Every node reports that it will only join a cluster, not create one.  Nodes report that, for
+ *     example, while the --bootstrap-marker file shows that this is not the cluster's first
+ *     start. */
 bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes);
 
-/* Returns 0 unless discovery_found_all_empty is true.  Otherwise returns a number that identifies
- * this loss of all data, and is computed from the nonces of the empty nodes.
+/* If all nodes have lost their data (discovery_found_all_empty), returns a nonzero id that
+ * distinguishes this loss from earlier and later ones.  Otherwise returns 0.
  *
- * A node gets data only by restarting, which changes its nonce, or by ending its search for a
- * cluster.  So if two rounds give the same id, no cluster has run on these nodes in between. */
+ * The id is the sum of the nonces, the random numbers that the nodes pick at each start.  A node
+ * that has run in a cluster reports "no data" again only after a restart, and so with a new nonce.
+ * So if two rounds give the same id, no cluster has run on these nodes in between. */
 uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes);
 
-/* Returns true if this node may join the cluster of a donor, an extra node that serves a restored
- * backup (donor.h).  `donor` points to the donor's reply in `round`.  `n_nodes` is the value of
- * --expect.
+/* Returns true if this node may join the donor's cluster.  A donor is an extra node that serves a
+ * restored backup (donor.h).  `donor` points to the donor's reply among the discovery replies in
+ * `round`.  `n_nodes` is the expected size of the cluster (--expect).
  *
- * Joining is allowed if another node has already joined the donor, or if only the donor has data.
- * It is never allowed if a member of another cluster has replied. */
+ * Joining is allowed if another node is already in the donor's cluster, or if no node except the
+ * donor has data.  It is never allowed if a member of another cluster has replied. */
 bool discovery_may_join_donor(const struct round *round, const struct whois_reply *donor,
                               uint32_t n_nodes);
 

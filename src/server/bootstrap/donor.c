@@ -88,9 +88,10 @@ static bool is_for_other_loss(const struct donor_offer *offer)
 /* Returns the reason why this node must stop serving its restored backup, or NULL to go on. */
 const char *donor_judge_offer(const struct donor_offer *offer)
 {
-    /* Once a second node is a voter, the restored backup has become the cluster's live data, so
-     * keep it.  This node can then no longer hand the data out on its own, because adding a member
-     * needs a Raft majority. */
+    /* Once a second node is a voter, the restored backup has become the cluster's live data, so go
+     * on serving it.  Even if the other nodes lose their disks again, this node cannot rebuild the
+     * cluster from outdated data: adding a member needs a majority, and this node alone is no
+     * longer one. */
     if (offer->other_voters > 0)
         return NULL;
     if (is_for_other_loss(offer) && !offer->has_just_admitted)
@@ -201,9 +202,12 @@ static void log_changes(const struct donor_facts *before, const struct donor_fac
         log_info("the nodes no longer all wait for data", "");
 }
 
-/* Waits for the disaster that a donor (a standby node with access to the backup) exists for.
- * Returns true once two things hold: all other nodes have lost their data, and the backup has been
- * restored into this node's data directory.  Returns false after SIGTERM or SIGINT. */
+/* Stands by for a disaster, polling the other nodes.  Returns true once both conditions hold:
+ *   - All other nodes have lost their data.
+ *   - This node's data directory contains a restored backup.  With --restore-from, this function
+ *     restores the backup itself.  Otherwise the operator does.
+ *
+ * Returns false after SIGTERM or SIGINT. */
 static bool await_loss(struct process *process, struct discoverer *discoverer)
 {
     static const struct round no_answers;
@@ -304,8 +308,9 @@ const char *donor_find_outdated(const struct process *process)
     return donor_judge_offer(&offer);
 }
 
-/* Returns the "loss_id" in the body of a join request, or 0 if there is none.  That id identifies
- * the disaster in which, according to the sender, all nodes lost their data. */
+/* Returns the "loss_id" in the body of a join request, or 0 if there is none.  A joining node sends
+ * this id if it has found that all nodes have lost their data.  The id tells one such loss from
+ * another (discovery_loss_id). */
 static uint64_t read_loss_id(struct http_request *request)
 {
     uint64_t id;
@@ -345,9 +350,11 @@ bool donor_refuse_request(struct process *process, struct http_request *request,
     return false;
 }
 
-/* The directory is kept, because the donor has been a working cluster of one, and may have
- * acknowledged writes.  It replaces the previous such directory, so that the backup's disk does not
- * fill up. */
+/* Renames the data directory, and restarts the process.  The directory is kept for the operator,
+ * because this node may have acknowledged writes while it served the restored backup.
+ *
+ * A directory that an earlier call has renamed is deleted first, so that the disk does not fill
+ * up. */
 int donor_retire_and_restart(const struct process *process)
 {
     char retired[ASIDE_PATH_MAX], message[STORAGE_MESSAGE_MAX];
@@ -392,8 +399,9 @@ void donor_leave_if_done(struct process *process)
     node_submit(process->node, &request);
 }
 
-/* Deleting this node's data is safe, because its removal from the cluster is committed.  A majority
- * of the remaining voters therefore has the whole log up to that removal. */
+/* Deletes the data directory and restarts, after this node has given the restored backup to the
+ * other nodes and has left the cluster.  No data is lost: this node's removal is committed, so a
+ * majority of the remaining voters has the whole log up to that removal. */
 int donor_delete_and_restart(const struct process *process)
 {
     char message[STORAGE_MESSAGE_MAX];

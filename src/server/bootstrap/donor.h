@@ -1,4 +1,4 @@
-/* donor.h - with --donor, gives the data of a backup to nodes that have lost all their disks.
+/* donor.h - with --donor, rebuilds a cluster from a backup after all nodes have lost their disks.
  *
  * `holdfast restore` normally runs once for each node, so each node must be able to read the
  * backup.  But a Kubernetes volume can usually be mounted on one machine only.  A *donor* is an
@@ -7,27 +7,18 @@
  *   1. The donor stands by, and polls the nodes that it finds in DNS (--discover).
  *   2. A disaster wipes the disks.  All three nodes answer that they have no data, and that they
  *      are forbidden to create an empty cluster.
- *   3. An operator runs `holdfast restore` to create the donor's data directory, called the *copy*.
- *      With --restore-from, the donor restores the latest state of the backup by itself.
- *   4. The donor starts as a cluster of one.  The three nodes find it at their --donor-addr, and
- *      join it like any other cluster.
+ *   3. A backup is restored into the donor's data directory, called the *copy*.  A donor with
+ *      --restore-from restores the latest state by itself.  Otherwise an operator runs `holdfast
+ *      restore`.
+ *   4. If no node reports that it has data, the donor starts as a cluster of one.  The three nodes
+ *      find it at their --donor-addr, and join it like any other cluster.
  *   5. Once all three are voters, the donor removes itself from the cluster, deletes the copy, and
  *      stands by again.
  *
- * The donor never takes step 4 while any node reports that it has data.
- *
- * A copy that is left lying around would bring back outdated data in a later disaster.  So the
- * donor deletes an unused copy in three cases:
- *   - The donor's process starts.
- *   - The copy is an hour old, and some node reports that it has data.
- *   - The donor has made the copy itself, and then finds a node with data, or a new loss id.
- *
- * A disaster can also strike twice, unseen by the donor: the nodes get their disks back, accept
- * writes, and lose the disks again.  A copy from the first disaster lacks those writes.  The *loss
- * id* tells the two disasters apart.  It is the sum of random numbers that the empty nodes pick
- * each time they start (discovery_loss_id).  The donor remembers the loss id for its copy, and each
- * empty node sends the loss id that it sees when it asks to join.  If the two differ, the donor
- * refuses the node, gives up the copy, and stands by again.
+ * A copy that was made for one disaster may be outdated in the next.  So each disaster has a *loss
+ * id*: the sum of the random numbers that the empty nodes picked when they started.  The donor
+ * remembers the loss id for its copy, and a joining node sends the current one.  If the two differ,
+ * the donor refuses the node, moves the copy aside, and stands by again.
  *
  * docs/internals/MEMBERSHIP.md, "After the loss of all disks", has the details and exceptions. */
 #ifndef SERVER_BOOTSTRAP_DONOR_H
@@ -43,9 +34,9 @@ struct round;
 enum {
     DONOR_COPY_LIFETIME_MS = 60 * 60 * 1000,
     DONOR_RESTORE_AGAIN_MS = 60 * 1000,
-    /* How old the information in a join request can be.  The sender polls the other nodes, finds
-     * them all without data, and then repeats its request for DISCOVER_AGAIN_MS.  This limit adds
-     * time for the timeouts of the poll and of the requests. */
+    /* The maximum age of the "loss_id" field in a join request (discovery_loss_id).  A joining node
+     * recomputes the field every DISCOVER_AGAIN_MS, and this limit adds a margin for network
+     * timeouts.  docs/internals/MEMBERSHIP.md, "After the loss of all disks", explains its use. */
     DONOR_LOSS_AGE_MAX_MS = 60 * 1000,
 };
 
@@ -66,65 +57,71 @@ struct donor_facts {
 
 enum donor_action { DONOR_WAIT, DONOR_RESTORE, DONOR_START, DONOR_DISCARD };
 
-/* Updates `has_member`, `lost_rounds` and `loss_id` in `facts` after one poll of the other nodes.
- * `round` contains their replies.  `expect` is the number of nodes that the cluster should have. */
+/* Records in `facts` what one poll of the other nodes has shown: whether any node is a cluster
+ * member, and whether all nodes have lost their data.  `round` contains the replies to that poll.
+ * `expect` is the number of nodes that the cluster should have. */
 void donor_note_round(struct donor_facts *facts, const struct round *round, uint32_t expect);
 enum donor_action donor_decide(const struct donor_facts *facts);
 
 /* What a donor knows while it serves its copy. */
 struct donor_offer {
     uint32_t other_members, other_voters;
-    /* Identifies the disaster for which this process serves the restored backup.  0 if an earlier
-     * process began to serve it. */
+    /* A fingerprint of the data-less processes that were running on the other nodes when this node
+     * began to serve its restored backup (discovery_loss_id).  0 if this node has restarted since.
+     *
+     * If a join request has a different fingerprint, the nodes may have accepted writes and lost
+     * their disks a second time.  The restored backup would lack those writes. */
     uint64_t loss_id;
     uint64_t age_ms; /* For how long this process has served the copy. */
     /* The loss id in the join request that has just arrived, or 0. */
     uint64_t joiner_loss_id;
-    /* True if this node has let a join request through within the last DONOR_LOSS_AGE_MAX_MS.
-     * After a restart, earlier requests are unknown, so the restart counts as one. */
+    /* True if this node may have admitted a new member within the last DONOR_LOSS_AGE_MAX_MS.  It
+     * has either passed a join request on to the normal handler in that time, or it has restarted
+     * in that time and so cannot know. */
     bool has_just_admitted;
 };
 
 /* Returns the reason why the donor must give up the copy that it serves, or NULL. */
 const char *donor_judge_offer(const struct donor_offer *offer);
 
-/* Deletes the data directory if it holds a restored backup that no node has ever run on.  Call this
- * before the node's identity is read.  On failure, returns false with a message in `why` (WHY_MAX
- * bytes). */
+/* Deletes the data directory if it holds a restored backup that no node has ever run on.  Left in
+ * place, that backup could bring back outdated data in a later disaster.  Call this before the
+ * node's identity is read.  On failure, returns false with a message in `why` (WHY_MAX bytes). */
 bool donor_discard_unused_copy(const struct process *process, char *why);
 
-/* Keeps a donor, a standby node for disaster recovery, waiting until it is needed.  The wait ends
- * when all other nodes have lost their data and the backup has been restored into this node's data
- * directory.  The function then reads the node's identity from that directory.
+/* Makes a donor, a spare node that rebuilds the cluster from a backup, wait until it is needed.
+ * The wait ends once both conditions hold:
+ *   - All other nodes have lost their data.
+ *   - This node's data directory contains a restored backup.  With --restore-from, this function
+ *     restores the backup itself.  Otherwise the operator must run `holdfast restore`.
  *
- * With --restore-from, this function restores the backup itself.  Without that flag, it waits for
- * the operator to run `holdfast restore`.
- *
- * Sets process->stopped_early if a signal ends the wait.  On failure, returns false with a message
- * in `why` (WHY_MAX bytes). */
+ * Then reads the node's identity from that directory.  Sets process->stopped_early if a signal ends
+ * the wait.  On failure, returns false with a message in `why` (WHY_MAX bytes). */
 bool donor_stand_by(struct process *process, char *why);
 
-/* Checks whether this node must stop serving its restored backup (--donor), for example because no
- * node has joined within an hour.  Returns the reason as a message, or NULL if the node may go on
- * or serves no backup.  Call about once a second. */
+/* Returns the reason why this donor must shut down and stop offering its restored backup to the
+ * other nodes, or NULL to go on.  One such reason is that no node has joined within an hour.
+ * Returns NULL if the node runs without --donor.  Call about once a second. */
 const char *donor_find_outdated(const struct process *process);
 
-/* Keeps a node with --donor from handing out a restored backup that may be outdated.  Call before
- * the node handles a `request` on its raft port.  Returns true if this function has refused the
- * request, with status 503.
+/* Keeps other nodes from getting an outdated backup from this donor.  Call before the node handles
+ * a `request` on its raft port.  If the restored backup may be outdated, answers the request with
+ * 503, and returns true.
  *
- * If the node must also stop serving the backup, sets *outdated to a message that says why.
- * Otherwise sets *outdated to NULL. */
+ * If the donor must give up the backup, sets *outdated to the reason.  The caller must then shut
+ * the node down and call donor_retire_and_restart.  Otherwise sets *outdated to NULL.  For example,
+ * the donor may refuse one node, but keep the backup for another that is still joining. */
 bool donor_refuse_request(struct process *process, struct http_request *request,
                           const char **outdated);
 
-/* Moves the data directory aside, and restarts the process.  Call after the restored backup in that
- * directory has turned out to be outdated, and the node has been closed.  Returns only on failure,
- * with the exit status. */
+/* Moves the data directory aside, and restarts the process.  Call if the directory holds a restored
+ * backup that may lack the cluster's latest writes.  The node must already be closed.  Returns only
+ * on failure, with the exit status. */
 int donor_retire_and_restart(const struct process *process);
 
-/* Call about once a second while this node serves the restored backup.  Requests this node's
- * removal from the cluster once the expected number of other nodes (--expect) are voters. */
+/* A donor is a temporary member, needed only to copy a restored backup to the other nodes.  This
+ * function requests the donor's removal from the cluster once the expected number of other nodes
+ * (--expect) are voters.  Call about once a second while the donor is a member. */
 void donor_leave_if_done(struct process *process);
 
 /* Call after this node has been removed from the cluster and closed.  Deletes the data directory,

@@ -130,10 +130,10 @@ static void use_stored_members(struct process *process)
 /* Empties the data directory if the node has never voted or stored an entry.  The operator can thus
  * correct a typo in --peers or --join, and simply start the node again.
  *
- * Even such a directory is kept in three cases:
- *   - The node has already joined a cluster.
- *   - Neither --peers nor --join is given.
- *   - The node is no witness, and the ids that it computes from --peers equal the stored ones.
+ * Does nothing in these cases:
+ *   - Neither flag is given.
+ *   - An existing cluster has already admitted this node as a new member.
+ *   - The cluster id and node id, if they can be computed from the flags, equal the stored ones.
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */
@@ -147,10 +147,10 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
     if ((!has_peers && !joins) || server_has_joined(stored))
         return true;
     bool has_witness = stored->witness || process->options.witness;
-    /* Most nodes compute the cluster id from --peers, and can keep the directory if the id is
-     * unchanged.  A witness or a node with --join learns the id from the members, so it clears the
-     * directory and asks them again.  Even unchanged flags prove nothing on a witness: the members
-     * have a new id if they were restored from a backup meanwhile. */
+    /* A witness or a node with --join cannot compute the cluster id from its flags, and gets it
+     * from the members.  The stored id may be outdated, because a restore from a backup changes the
+     * cluster id.  So such a node empties an unused directory in any case, and then gets the id
+     * anew. */
     bool flags_determine_identity = !joins && !has_witness;
     if (flags_determine_identity) {
         /* The flags may now describe another cluster, for example if a typo in --peers was

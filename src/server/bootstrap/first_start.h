@@ -11,9 +11,9 @@
 
 struct process;
 
-/* Fills process->config from the options and the data directory.  If there is no directory yet, the
- * node either gets its identity as an initial member of a new cluster, or must first look for its
- * cluster.  In the second case, the function sets process->must_join or process->must_discover.
+/* Fills process->config from the options and the data directory.  If there is no directory yet,
+ * sets process->must_discover (with --discover) or process->must_join (with --join).  With neither
+ * flag, the node gets its identity as an initial member of a new cluster.
  *
  * On failure, writes a message to `why` (WHY_MAX bytes).  The error is ERR_CORRUPT if the log is
  * damaged, ERR_NOT_FOUND if the directory's disk is not mounted, and otherwise ERR_BAD_REQUEST. */

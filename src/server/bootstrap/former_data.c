@@ -40,8 +40,8 @@
  * found is reported. */
 enum evidence {
     EVIDENCE_NONE,
-    /* The search has found the data directory of a stopped node that is not listed in --peers.  The
-     * stopped node may be this node, under an earlier name and address. */
+    /* A directory in or near --data-dir has the data of a stopped node that is not in --peers.
+     * Since no peer owns the data, it may be our own, from before a change of name and address. */
     EVIDENCE_UNKNOWN_NODE,
     EVIDENCE_ETCD,
     /* The node's own directory contains a state or a log under an unexpected name, such as
@@ -75,8 +75,8 @@ struct search {
     const struct node_config *config;
     char own_path[DATA_PATH_MAX];
     /* `evidence` is the strongest evidence found so far that this node has had data before.  `path`
-     * is the directory in which it was found.  If that is some node's data directory, `node` says
-     * which node stored its data there. */
+     * is the directory in which it was found.  If that is a data directory, `node` has the name and
+     * address recorded in it. */
     enum evidence evidence;
     char path[PATH_MAX];
     struct stored_node node;
@@ -149,8 +149,9 @@ static enum evidence judge_node(const struct stored_node *node, const struct nod
     if (strcmp(node->name, config->identity.name) == 0 ||
         strcmp(node->raft_addr, config->identity.raft_addr) == 0)
         return EVIDENCE_FORMER_SELF;
-    /* Ignore a directory that belongs to another node in --peers.  That node will find its data
-     * when it starts, and so will not help to create an empty cluster. */
+    /* Several nodes may share one --data-dir.  If the directory that we found belongs to another
+     * node in --peers, ignore it.  That is safe: a new, empty cluster cannot form without that
+     * peer, and the peer will not create one when it finds its own data. */
     bool belongs_to_peer = is_first_member(config, node->raft_addr);
     return belongs_to_peer ? EVIDENCE_NONE : EVIDENCE_UNKNOWN_NODE;
 }
@@ -222,8 +223,9 @@ static void examine_own_entry(struct search *search, const char *path, const cha
         note_evidence(search, EVIDENCE_LEFTOVER, path);
 }
 
-/* Looks for this node's old data in DATA_DIR/`name` and in DATA_DIR/`name`/ID, where DATA_DIR and
- * ID are the values of --data-dir and --id.  `path` is DATA_DIR/`name`. */
+/* Searches `path`, the entry `name` of --data-dir, for this node's old data.  Examines `path`
+ * itself, unless it is this node's current directory (the one named after --id).  Also examines the
+ * subdirectory of `path` that is named after --id. */
 static void examine_sibling(struct search *search, const char *path, const char *name)
 {
     char deeper[PATH_MAX];

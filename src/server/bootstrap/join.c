@@ -40,8 +40,9 @@
 
 enum { RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, NO_SUCH_MEMBER_RETRIES = 20 };
 
-/* A node that joined its cluster stores this prefix in identity.members, before the addresses.  A
- * node that bootstrapped the cluster stores only the addresses. */
+/* identity.members stores a list of the members' raft addresses.  The list begins with this prefix
+ * if the node has joined an existing cluster, and has no prefix if the node was one of the
+ * cluster's initial members. */
 static const char JOINED[] = "joined ";
 
 bool server_has_joined(const struct identity *identity)
@@ -240,13 +241,14 @@ static enum joining judge_response(struct process *process, const char *address,
 
 bool join_must_discover_again(const struct join_attempt *attempt)
 {
-    /* A member has answered that the name in --replace is unknown.  The operator sees that error
-     * only after NO_SUCH_MEMBER_RETRIES such answers.  Discovering the members again would reset
-     * the count, so do not. */
+    /* Keep asking the same members if one has answered that the name in --replace is unknown.  The
+     * operator sees that error only after NO_SUCH_MEMBER_RETRIES such answers, and discovering the
+     * members again would reset the count. */
     if (attempt->n_unknown > 0)
         return false;
-    /* --cluster-key-file may contain two TLS secrets, and a member may accept only one of them.
-     * Each request tries one secret, so trying everything takes two requests per address. */
+    /* Before discovering again, try every address with every TLS secret.  That takes two requests
+     * per address, because --cluster-key-file may contain two secrets, and a member may accept only
+     * one of them. */
     bool has_tried_all = attempt->n_requests >= 2 * attempt->n_addresses;
     return has_tried_all && attempt->elapsed_ms >= DISCOVER_AGAIN_MS;
 }
@@ -344,8 +346,9 @@ void server_ask_cluster_id(struct process *process)
         struct refusal refusal;
         question_ask(&question, tries / peers->n, address, &response);
         cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
-        /* A peer with other initial members, or one that has finished bootstrapping, may belong to
-         * an unrelated cluster.  Do not adopt its cluster id. */
+        /* read_cluster adopts the peer's cluster id.  Do that only if the peer is still
+         * bootstrapping, and has the same list of initial members as this node.  Any other peer may
+         * belong to an unrelated cluster. */
         if (answer_id(json, "cluster_id", &cluster) && cluster != 0 &&
             awaits_same_members(json, identity))
             read_cluster(json, identity);
@@ -359,8 +362,10 @@ void server_ask_cluster_id(struct process *process)
         }
         if (cluster != 0)
             break;
-        /* Once every peer has been tried without success, tell systemd that this node is ready
-         * anyway.  A startup script may be waiting for that before it starts the peers. */
+        /* Once every peer has been asked for the cluster id, report readiness to systemd even
+         * without an answer.  `systemctl start` blocks until then.  A script that starts the nodes
+         * one after another would otherwise wait for this node, while this node waits for its
+         * peers. */
         if (tries + 1 >= peers->n)
             systemd_ready();
         question_pause(&question, RETRY_MS / peers->n);

@@ -21,17 +21,18 @@ bool server_join(struct process *process, char *why);
  * cluster.  The witness cannot always compute the id itself: if the other members were restored
  * from a backup, the id depends on that backup.
  *
- * Waits until a node in --peers reports a cluster id.  If that node is founding a cluster with the
- * same members, the witness adopts the id.  Otherwise the witness keeps the id that it has computed
- * from its own flags. */
+ * Waits until a node in --peers reports a cluster id.  The witness adopts that id if the node is
+ * still bootstrapping, with the same initial members as the witness.  Otherwise the id may belong
+ * to an unrelated cluster, so the witness keeps the id computed from its own flags. */
 void server_ask_cluster_id(struct process *process);
 
 /* Returns true if the node with this identity has joined an existing cluster, and false if it
  * was one of the cluster's initial members. */
 bool server_has_joined(const struct identity *identity);
 
-/* A node with --discover looks up the members again if none has admitted it within this time.  The
- * members found earlier may have lost their data since, and so be unable to admit any node. */
+/* How long a node that runs with --discover keeps asking the same members to admit it.  After this
+ * time it repeats the discovery, because those members may have lost their data, and so be unable
+ * to admit any node. */
 enum { DISCOVER_AGAIN_MS = 10 * 1000 };
 
 /* How far a node has got with asking `n_addresses` members to admit it. */

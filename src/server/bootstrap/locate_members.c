@@ -1,20 +1,21 @@
 /* locate_members.c - finds members that have moved to other addresses.
  *
- * A member that moves tells the others its new address when it connects to them.  But if the others
- * have moved too, it cannot reach any of them, and without a leader the log cannot spread the new
- * addresses.  So while any member is silent, this node asks which node is running at each address
- * that it knows, by sending GET /raft/whois once a second.  It tries the members' addresses, and
- * those from --join, --peers and --discover.
+ * A member that moves tells the others its new address when it connects to them.  But if all
+ * members have moved, none can reach another, and without a leader the log cannot spread the new
+ * addresses.  So while some member has not been heard from for SILENT_MS, this node sends GET
+ * /raft/whois once a second to every address that it knows.  Those are the members' addresses, and
+ * the ones from --join, --peers and --discover.
  *
- * An answer only changes the address at which this node looks for a member.  It never changes the
- * Raft configuration, and the transport still checks the member's identity when it connects.
+ * A new address in an answer changes only where this node looks for the member, not the Raft
+ * configuration.  The transport still checks the member's identity when it connects.
  *
  * The answers serve three more purposes:
  *
- *   - A node without a leader learns of members that were added while it was away.  That
- *     matters if such a member is now the leader and cannot connect to this node.
- *   - A firewall may keep a new node from connecting to any member.  The new node then answers
- *     GET /raft/whois with its request to join, and this node relays the request (question.h).
+ *   - A node without a leader learns of members that were added while it was away.  That matters if
+ *     such a member is now the leader and cannot connect to this node.
+ *   - A polled address may belong to a new node that a firewall keeps from connecting to any
+ *     member.  Its answer then contains its request to join, which we forward to the cluster
+ *     (question.h).
  *   - An answer may show that another cluster has formed at a voter's address
  *     (survivor_notice.h). */
 #include "locate_members.h"
@@ -79,9 +80,9 @@ struct locator {
         /* Peer TLS may be configured with several pre-shared keys ("cluster keys").  This is the
          * index of the key to try, modulo the number of keys. */
         unsigned key;
-        /* A random number from the new node at `contact`, if we are relaying its request to join
-         * (question.h).  We must send the number back with the cluster's response, or the new node
-         * rejects the response. */
+        /* A random number from the reply to our GET /raft/whois, if the node at `contact` is new
+         * and has asked us to forward a request to the cluster (question.h).  We must include the
+         * number when we send the cluster's response back to that node. */
         uint64_t ticket;
     } requests[REQUESTS_MAX];
 };
@@ -156,8 +157,8 @@ static void on_answer_sent(void *arg, const struct http_client_response *respons
     request->client = NULL;
 }
 
-/* Called with the cluster's response to a request that this node has relayed on behalf of a new
- * node.  Posts the response to the new node. */
+/* Completes relay_request, which submitted a new node's request (to join, or for the cluster id) to
+ * our cluster.  POSTs the cluster's `response` to the new node at `request->contact`. */
 static void on_relayed_response(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
@@ -196,18 +197,20 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* Forwards a new node's request to our own raft port.  The node asks either to join, with the body
- * `join_body`, or for the cluster's id, in which case `join_body` is "".
+/* Forwards a new node's request to our own cluster.  The new node cannot connect to us, for example
+ * because of a firewall.  So we have opened `connection` to the new node, and have fetched the
+ * request from there (question.h).
  *
- * The new node cannot connect to us, for example because of a firewall.  So we have fetched the
- * request from it, over `connection` (question.h). */
+ * `join_body` is the body of a request to join, or "" if the new node only wants the cluster's
+ * id. */
 static void relay_request(struct locate_request *slot, struct bufferevent *connection,
                           const char *join_body)
 {
     cJSON *json = cJSON_Parse(join_body);
     const char *raft_addr = join_body[0] != '\0' ? answer_raft_addr(json) : slot->contact;
-    /* Send the request to our own raft port, to reuse the normal handler.  That handler will see
-     * only our own certificate, so check the new node's certificate here. */
+    /* Send the new node's request to our own raft port, to reuse the normal handler.  We are the
+     * TLS client then, so the handler sees our certificate, not the new node's.  Therefore check
+     * the new node's certificate here. */
     if (raft_addr != NULL && certificate_matches_host(connection, raft_addr))
         send_question(slot, slot->locator->process->options.raft_listen, slice_text(join_body),
                       on_relayed_response);
@@ -216,9 +219,11 @@ static void relay_request(struct locate_request *slot, struct bufferevent *conne
 
 /* ---- another cluster at a voter's address */
 
-/* Checks whether a new cluster has taken over the address of one of our voters.  `whois` is the
- * identity that the node at that address has reported.  If that node belongs to a new cluster,
- * tells it that we still have the data of the earlier cluster, and returns true. */
+/* Returns true if a *rival*, a newly formed cluster, has taken over the address of one of our
+ * voters.  `whois` is the identity that the node at that address has reported.
+ *
+ * Also tells a rival that our cluster's data still exists, so that the rival can alert the
+ * operator. */
 static bool notify_if_rival(struct locate_request *request, struct bufferevent *connection,
                             const cJSON *whois)
 {
@@ -266,8 +271,9 @@ static void on_reply(void *arg, const struct http_client_response *response)
         relay_request(request, response->connection, join);
     } else {
         bool is_rival = notify_if_rival(request, response->connection, json);
-        /* Nodes that lose their disks and restart with the same command line form a new cluster, a
-         * rival of ours, with the same cluster id.  Never take addresses from such a cluster. */
+        /* Take no addresses from a node that belongs to another cluster (a rival).  Comparing
+         * cluster ids would not be enough: the id is computed from the command line, so nodes that
+         * lose their disks and restart can form a new cluster with our id. */
         if (!is_rival)
             learn_addresses(request->locator, response->connection, json);
     }

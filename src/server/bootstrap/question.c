@@ -99,10 +99,10 @@ bool certificate_matches_host(struct bufferevent *connection, const char *addres
 
 /* ---- serving a member that connects to this node to fetch its request */
 
-/* This node wants to join a cluster, and is asking the members in `question->members` to add it.
- * Returns true if `request` comes from one of them.  The check is needed because an unrelated
- * cluster may still list this node's address and connect to it.  That cluster must not be given
- * this node's join request. */
+/* Returns true if the incoming HTTP `request` is from a member of the cluster that we want to join.
+ *
+ * We hand our join request to such a member when it connects to us (question.h).  An unrelated
+ * cluster may still list our address and connect too, and must not get our join request. */
 static bool is_from_member(const struct question *question, struct http_request *request)
 {
     const char *sender = http_request_header(request, RAFT_ADDR_HEADER);

@@ -1,14 +1,15 @@
 /* question.h - lets a node that has no data directory yet send one HTTP request, its *question*, to
- * a member of a cluster.  The question is either a request to join, or GET /raft/whois for the
- * cluster's id.
+ * a member of a cluster.  The question is either a request to join, or a request for the cluster's
+ * id.
  *
  * Normally the node simply connects to the member.  But a firewall may allow connections only in
- * the other direction.  So if connecting fails, the node listens on its own raft port, and waits
- * for a member to fetch the question (locate_members.c):
+ * the other direction.  So if connecting fails, the node listens on its own raft port.  A member
+ * that is missing a peer polls all addresses that it knows (locate_members.c), and may reach the
+ * node:
  *
- *     member -> node     GET /raft/whois      the node returns its question and a random ticket
- *     member -> itself   the question         the member's own raft port answers it
- *     member -> node     POST /raft/answer    the member delivers the answer, with the ticket */
+ *   1. The member sends GET /raft/whois.  The node replies with its question and a random ticket.
+ *   2. The member gets the answer by sending the question to the member's own raft port.
+ *   3. The member delivers the answer and the ticket to the node, with POST /raft/answer. */
 #ifndef SERVER_BOOTSTRAP_QUESTION_H
 #define SERVER_BOOTSTRAP_QUESTION_H
 
@@ -26,8 +27,8 @@
 
 #define QUESTION_STATUS_HEADER "Holdfast-Status"
 
-/* A request that a new node wants a cluster member to answer.  The struct also tracks the attempts
- * to deliver the request. */
+/* A new node's request to a cluster member: either to join, or for the cluster's id.  The struct
+ * also tracks the attempts to deliver the request. */
 struct question {
     const struct process *process;
     /* The raft addresses of the members from which this node accepts an answer. */
@@ -37,33 +38,33 @@ struct question {
     struct slice join;
     struct event_base *base;
     /* A listener on this node's raft port, or NULL until a connection to a member has failed.  It
-     * lets the connection go the other way: a member connects to this node, and fetches the
-     * request. */
+     * helps if a firewall blocks our outgoing connections, but not incoming ones.  A member that
+     * polls our address (locate_members.c) can then fetch our question from the listener. */
     struct http_server *server;
     struct http_client *client; /* The outgoing request in progress, or NULL. */
-    /* A random number that guards against forged answers on `server`.  A member gets the number
-     * when it fetches the request, and must send it back with the answer. */
+    /* A random number that guards against forged answers on `server`.  A member that connects to
+     * `server` gets the number along with this node's request, and must send it back with the
+     * answer. */
     uint64_t ticket;
     /* The member's answer.  Its `body` is NULL until an answer has arrived. */
     struct http_client_response response;
 };
 
-/* Prepares one of two requests, to be sent to one of `members`:
- *   - If `join` is empty, GET /raft/whois, which asks for the cluster's id.
- *   - Otherwise a request to join the cluster, with `join` as its body.
+/* Prepares `question`, a request that can be sent to any of `members`:
+ *   - If `join` is not empty, the request asks to join the cluster, and `join` is its body.
+ *   - If `join` is empty, the request is GET /raft/whois, which asks for the cluster's id.
  *
  * All arguments must stay valid until question_fini. */
 void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join);
 void question_fini(struct question *question);
-/* Sends the request to the member at `address`, and blocks until the attempt has ended.  The caller
- * releases out->body, which is never NULL.  `key` is the index of the TLS secret to use, of up to
- * two in --cluster-key-file.
+/* Sends the request to the member at `address`, and blocks until the attempt has ended.
+ * out->failure tells whether it failed.  The caller releases out->body, which is never NULL.  `key`
+ * selects one of the TLS secrets in --cluster-key-file, by an index that wraps around.
  *
- * A firewall may block this node's connections, but allow those in the opposite direction.  So a
- * failed attempt opens a listener on this node's raft port, which stays open until question_fini.
- * A member can connect to it, GET the request, and POST the answer (locate_members.c).  If an
- * answer has arrived that way, this function returns it, and sends nothing. */
+ * After a failure, this node listens on its raft port until question_fini, so that a member can
+ * connect and fetch the request instead (locate_members.c).  If a member has delivered an answer
+ * that way, the next call returns that answer, and ignores `address`. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
 /* Waits `ms` milliseconds before a retry of question_ask.  Use this function instead of sleeping,

@@ -18,13 +18,12 @@
 
 #define SURVIVOR_NOTICE_PATH "/raft/survivor"
 
-/* Examines `whois`, which is the response of the remote node at `contact` to GET /raft/whois.
- * Returns true if the remote node belongs to a different cluster, which has taken over the address
- * of one of our voters.
+/* Detects that nodes have lost their disks and formed a new cluster, while our node still has the
+ * old cluster's data.  `whois` is the reply to GET /raft/whois from the address `contact`.  Returns
+ * true if `contact` is the address of one of our voters, but a different cluster has replied.
  *
- * In that case our node is a *survivor*: it still has the data of the earlier cluster.  The
- * function records this, and writes to `notice` the body of the POST /raft/survivor that warns the
- * remote node. */
+ * In that case, marks our node as a *survivor* of the old cluster.  Also writes to `notice` the
+ * body of a POST /raft/survivor, so that the new cluster can alert the operator to the old data. */
 bool survivor_notice_prepare(struct process *process, const char *contact, const cJSON *whois,
                              struct json *notice);
 /* Handles POST /raft/survivor, in which a node reports that it still has the data of an earlier

@@ -1,8 +1,8 @@
 /* auth_store.c - stores the roles and tokens, authenticates clients, and checks the permissions of
  * commands.
  *
- * All roles and tokens are kept in memory, and as rows of TABLE_AUTH.  The value of a row is the
- * encoded command that would create it:
+ * All roles and tokens are kept in memory, and as rows of TABLE_AUTH.  Except in the row `c`, the
+ * value of a row is the encoded command that would create it:
  *
  *   key                           value
  *   r<name of the role>           COMMAND_SET_ROLE
@@ -14,8 +14,8 @@
  * expire.
  *
  * The clock changes with nearly every entry, so its row is written only once per flush to disk.
- * But nodes may compare the checksums of their states at any log index, even between flushes.  So
- * each change of the clock updates the state's checksum at once, as if the row had been written. */
+ * The state's checksum is still updated immediately on each change, because nodes may compare their
+ * checksums between flushes. */
 #include "auth_store.h"
 
 #include "../mvcc/tables.h"
@@ -574,14 +574,16 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
     case COMMAND_EDIT_AUTH:
         result->err = apply_edit(sm, command->subject, result->results);
         break;
-    /* The remaining command is COMMAND_TIME, which needs no work here.  It only advances the clock
-     * by which tokens expire, and auth_store_applied does that for every entry. */
+    /* The default case is COMMAND_TIME, which needs no work here.  It only carries a time stamp, so
+     * that tokens expire even in an idle cluster.  auth_store_applied reads every entry's time
+     * stamp. */
     default:
         return;
     }
     result->n = result->err == OK ? 1 : 0;
-    /* Subtract the command's cost from the time budget.  Most of these commands look at every
-     * token, and deleting a role may rewrite the row of every token. */
+    /* Subtract the command's cost from `*work`, the budget of processor time.  Most auth commands
+     * look at every token, so count the tokens as well as the changed rows and the command's own
+     * bytes. */
     uint64_t changed_rows = sm->identities->changes - changes_before;
     work_spend(work, sm->identities->n_tokens + WORK_RECORD * changed_rows +
                          command->subject.size / WORK_BUFFER_BYTES);

@@ -19,15 +19,15 @@ void auth_store_fini(struct statemachine *sm);
  * here. */
 void auth_store_apply(struct statemachine *sm, const struct record *entry,
                       const struct command *command, uint64_t *work, struct command_result *result);
-/* Checks that the token named in `command` may run the command.  Returns ERR_UNAUTHENTICATED if the
- * token does not exist or has expired.  Returns ERR_FORBIDDEN if a permission is missing.  For a
- * transaction, *failed_op is then the index of the forbidden operation.
+/* Checks that the client's token (`command->as`) may run the command.  Returns ERR_UNAUTHENTICATED
+ * if the token does not exist or has expired.  Returns ERR_FORBIDDEN if a permission is missing.
+ * For a transaction, *failed_op is then the index of the forbidden operation.
  *
  * `time_ms` is the time stamp of the command's log entry, or 0 if it has none.  Expiry is judged at
  * that time or at the newest time stamp applied so far, whichever is later.
  *
- * Ending a lease also needs write access to the lease's keys, which leases_authorize checks
- * later. */
+ * Ending a lease also needs write access to the lease's keys.  That is not checked here, but by
+ * leases_authorize while the command runs. */
 enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op);
 /* Sets *out to the permissions of `token`.  An unknown token has none.  *out stays valid only until

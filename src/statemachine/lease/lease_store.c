@@ -82,11 +82,11 @@ struct leases {
 /* These limits keep the time for applying one log entry short.  They affect what an entry does, so
  * all nodes must use the same numbers, or their states would diverge. */
 enum {
-    /* A new leader does not know when the leases had their last keepalives, so it starts their
-     * countdowns to expiry anew.  One log entry does that for at most this many leases. */
+    /* A new leader does not know when the last keepalives arrived, so the leases' countdowns to
+     * expiry must restart.  That work is spread over log entries, at most this many leases each. */
     COUNTDOWNS_PER_ENTRY = 4096,
-    /* Deleting a key that has a time to live leaves its lease behind.  One log entry removes at
-     * most this many such leases, plus one for each operation in the entry. */
+    /* After a command with n operations, leases_remove_unused removes at most n + REMOVED_PER_ENTRY
+     * leases.  These are leases that were created for one key (own_leases.h), and have lost it. */
     REMOVED_PER_ENTRY = 512,
 };
 
@@ -107,9 +107,10 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
-    /* LEASE_SILENT is not a term.  It marks a lease that has had no keepalive since its creation,
-     * or since a new leader restarted its countdown.  Order such leases by time to live, because
-     * the leader needs the shortest one to estimate the next expiry. */
+    /* `renewal` is LEASE_SILENT instead of a term if the lease has had no keepalive since it was
+     * created, or since a change of leader restarted its countdown.  Order such leases by time to
+     * live, so that statemachine_silent_ttl_ms finds the shortest quickly.  The leader uses that to
+     * estimate how soon a lease may expire. */
     if (one == LEASE_SILENT && other == LEASE_SILENT) {
         one = a->lease.info.ttl_ms;
         other = b->lease.info.ttl_ms;
@@ -126,8 +127,8 @@ RB_GENERATE_PRIVATE(unused_leases, stored_lease, unused, compare_ids)
 
 enum { CLOCK_ROW_MAX = 16 };
 
-/* Builds the key of a row in `out`, from a lease's id followed by `key`.  `out` must hold at least
- * LEASE_ID_SIZE + key.size bytes. */
+/* Writes the lease `id` followed by the user's `key` to `out`, and returns those bytes as a row
+ * key.  `out` must hold at least LEASE_ID_SIZE + key.size bytes. */
 static struct slice row_key(uint64_t id, struct slice key, unsigned char *out)
 {
     big_endian_put(out, id, LEASE_ID_SIZE);
@@ -268,10 +269,9 @@ static void replace(struct statemachine *sm, const struct lease_info *info, uint
     keep(sm->leases, &lease);
 }
 
-/* Creates or overwrites the lease `id` as a placeholder, whose time to live is only a guess.  An
- * imported key, or a key restored from the history, may name a lease whose real time to live is
- * unknown.  The placeholder gives that key a lease to belong to.  It is marked `single`, so it is
- * removed together with its last key. */
+/* Creates or overwrites the lease `id` as a placeholder, a lease with a guessed time to live.  A
+ * key that is imported from etcd or restored from a backup needs a placeholder if its real lease is
+ * unknown.  Setting `single` causes the lease to be removed once it has no keys. */
 static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
 {
     uint64_t ttl_ms = sm->unknown_ttl_ms != 0 ? sm->unknown_ttl_ms : LEASE_TTL_UNKNOWN_MS;
@@ -288,10 +288,10 @@ static void save_binding(struct statemachine *sm, uint64_t id, struct slice key,
                    change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
 }
 
-/* Like save_binding, for the lease that a put with a time to live has created for `key` alone.
+/* Like save_binding, for a single-key lease (struct own_lease).
  *
- * Call this before writing the lease's rows in TABLE_LEASES.  That write records `id` as the last
- * written lease, and the code below still needs the previous one. */
+ * Call this before writing the lease itself to TABLE_LEASES.  That write sets `last_written_id` to
+ * `id`, and the page estimate below needs the previous value. */
 static void save_own_binding(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
     struct write_buffer *open = &sm->mvcc.tables.open;
@@ -334,8 +334,8 @@ enum err leases_store_error(const struct statemachine *sm)
     return sm->leases->store_error;
 }
 
-/* Reads the lease `id` that a put with a time to live created for its key.  Returns false if there
- * is no such lease.  A failed read also returns false, and is recorded for leases_store_error. */
+/* Reads the single-key lease `id` (struct own_lease).  Returns false if there is no such lease.  A
+ * failed read also returns false, and is recorded for leases_store_error. */
 static bool find_own_lease(struct statemachine *sm, uint64_t id, struct own_lease *out)
 {
     enum err err = own_leases_get(&sm->leases->own, id, out);
@@ -362,8 +362,8 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     }
     range.upper = slice_prefix_end(slice_of(lower, LEASE_ID_SIZE), upper);
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
-    /* This function cannot stop half-way and continue later, so the scan gets an unlimited time
-     * budget.  The time that the scan has used is subtracted from `*work` afterwards. */
+    /* This function cannot stop half-way and continue later, so the scan gets an unlimited work
+     * budget.  The scan counts `unlimited` down, and the amount used is then charged to `*work`. */
     uint64_t unlimited = UINT64_MAX;
     if (err == OK)
         err = mvcc_skip_tombstones(&sm->mvcc, &walk, &unlimited);
@@ -380,10 +380,10 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     return err;
 }
 
-/* A lease may have very many keys, so this function avoids visiting them all.  For example, if it
- * finds the key "app/1", and the token may access all of "app/", it jumps to the lease's first key
- * beyond "app/".  The cost thus depends on the number of the token's permissions, not on the number
- * of keys. */
+/* Checks that `token` has `access` to every key of the lease, without visiting every key.  For
+ * example, if the function finds the key "app/1", and the token may access all of "app/", it jumps
+ * to the lease's first key beyond "app/".  The cost thus depends on the number of the token's
+ * permissions, not on the number of keys. */
 enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
                           enum auth_access access, uint64_t *work, int64_t *read_left)
 {
@@ -419,9 +419,8 @@ struct bound_key {
     unsigned char buf[KEY_SIZE_MAX + 1];
 };
 
-/* Finds the key that is bound to the lease `id`.  The lease must be one that a put with a time to
- * live has created for its key alone.  Returns ERR_CORRUPT if TABLE_LEASE_KEYS has no row for the
- * lease. */
+/* Finds the key of the lease `id`, which must be a single-key lease (struct own_lease).  Returns
+ * ERR_CORRUPT if TABLE_LEASE_KEYS has no row for the lease. */
 static enum err find_bound_key(struct statemachine *sm, uint64_t id, struct bound_key *out,
                                uint64_t *work)
 {
@@ -436,8 +435,9 @@ static enum err find_bound_key(struct statemachine *sm, uint64_t id, struct boun
     return out->is_gone && sm->leases->own.totals.n_orphaned == 0 ? ERR_CORRUPT : OK;
 }
 
-/* Returns ERR_NO_LEASE if `lease` is an orphan: a lease that is still on disk although its key has
- * expired.  Otherwise returns OK or an error of the store. */
+/* Returns ERR_NO_LEASE if `lease`, a single-key lease, is an orphan: its key has expired and was
+ * deleted, but the lease has not been removed yet.  Otherwise returns OK or an error of the
+ * store. */
 static enum err refuse_orphan(struct statemachine *sm, const struct own_lease *lease)
 {
     struct bound_key key;
@@ -454,11 +454,11 @@ static void remove_orphan(struct statemachine *sm, const struct own_lease *lease
     own_leases_remove_orphan(&sm->leases->own, lease);
 }
 
-/* Frees the lease id `id` for an import or a restore, by removing the single-key lease that an
- * expired key may have left behind under that id.
+/* Frees the lease id `id` for reuse by an import or a restore.  The id may still belong to an
+ * orphan: the lease of a single key that has expired and was deleted.  If so, removes the orphan.
  *
- * The caller must know that no existing key has a single-key lease with this id.  This function
- * reads only the name of the lease's key, and does not check that the key has expired. */
+ * The caller must know that no existing key has the lease `id`.  The stored row of an orphan looks
+ * like that of a lease in use, so this function could remove either. */
 static void remove_orphan_with_id(struct statemachine *sm, uint64_t id)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
@@ -484,9 +484,9 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
         return op->lease == current ? OK : ERR_NO_LEASE;
     if (op->ttl_ms == 0)
         return leases_authorize(sm, op->lease, token, ACCESS_WRITE, work, read_left);
-    /* A put with a time to live creates a lease for its key.  The command carries the new lease's
-     * id, which is random and so should be unused.  If the id is in use, the same command must be
-     * in the log twice.  Refuse the repeat. */
+    /* This put has a time to live, so it creates a lease for its key.  The id, `op->lease`, was
+     * picked at random before the command was proposed.  If the id is already in use, this same
+     * command must have been applied before, so refuse the duplicate. */
     if (stored != NULL || find_own_lease(sm, op->lease, &own))
         return ERR_BAD_REQUEST;
     own_leases_create(&sm->leases->own, op->lease, op->ttl_ms, sm->entry_clock_ms);
@@ -536,22 +536,24 @@ void leases_undo_move(void *arg, struct slice key, uint64_t new_lease, uint64_t 
         leases_drop(sm, new_lease);
 }
 
-/* The restore tool reaches an earlier revision by undoing the later changes one by one.  This
- * callback undoes a change that moved `key` from `old_lease` to `new_lease`.  0 means no lease. */
+/* A restore to an earlier revision calls this to roll back a committed change.  The change had
+ * switched `key` from `old_lease` to `new_lease`.  Recreates `old_lease` if it no longer exists.
+ * An id of 0 means no lease. */
 void leases_undo_past_move(void *arg, struct slice key, uint64_t new_lease, uint64_t old_lease)
 {
     struct statemachine *sm = arg;
     if (old_lease != 0 && old_lease != new_lease && find(sm, old_lease) == NULL) {
-        /* The old lease has ended since, and its time to live is no longer known.  Give the key a
-         * placeholder lease with the same id. */
+        /* `old_lease` ended after this change, and its time to live is no longer known.  Recreate
+         * it as a placeholder, a lease with the same id and a guessed time to live. */
         remove_orphan_with_id(sm, old_lease);
         set_placeholder(sm, old_lease, sm->applied_term);
     }
     leases_undo_move(sm, key, new_lease, old_lease);
 }
 
-/* Returns the time until `lease` expires, but at least 1 ms.  A key stays past its deadline until a
- * COMMAND_EXPIRE deletes it, and reporting 0 for that key would mean "never expires". */
+/* Returns the remaining time to live of the one key that `lease` was created for.  Returns 1 ms,
+ * not 0, for a key that is overdue but not yet deleted, because to clients 0 means "never
+ * expires". */
 static uint64_t time_left_ms(const struct own_leases *all, const struct own_lease *lease,
                              uint64_t now_ms)
 {
@@ -733,8 +735,9 @@ static enum err expire_lease(struct statemachine *sm, uint64_t id, size_t *bytes
         save_own_binding(sm, id, key.name, -1);
         own_leases_remove(all, &lease);
     } else {
-        /* The deadline on disk has passed, but the lease has time left: a restore or an import has
-         * extended all leases without rewriting their deadlines.  Store the real deadline now. */
+        /* The deadline on disk is out of date.  A restore or an import has given every lease its
+         * full time to live again, but stored only one common start time (`all_restarted_ms`).
+         * Store this lease's new deadline now. */
         own_leases_restart(all, &lease, lease.ttl_ms, own_leases_start_ms(all, &lease));
     }
     work_spend(work, WORK_LOOKUP + key_extra_work(key.name));
@@ -757,8 +760,8 @@ static enum err expire_earliest(struct statemachine *sm, uint64_t *work)
     return own_leases_find_earliest(all, work);
 }
 
-/* Deletes `key` if it was put with a time to live that has run out.  The key's lease stays on disk,
- * counted as an orphan, until expire_earliest removes it. */
+/* Deletes `key` if it was put with a time to live that has run out.  Such a key has a lease of its
+ * own.  The lease stays on disk, counted as an orphan, until expire_earliest removes it. */
 static enum err expire_if_due(struct statemachine *sm, struct slice key, uint64_t *work)
 {
     struct version version;
@@ -914,9 +917,9 @@ static struct stored_lease *first_inherited(const struct statemachine *sm, raft_
     return stored != NULL && stored->lease.renewal < term ? stored : NULL;
 }
 
-/* Encodes the replicated clock on which leases expire: `clock_ms`, then `election_ms`, the part of
- * that time that was spent in elections.  Leaves out `election_ms` if it is 0.  Returns NO_ROW if
- * `clock_ms` is 0. */
+/* Encodes the replicated clock by which leases expire.  `clock_ms` is the clock's time, and
+ * `election_ms` is how much of that time was spent in elections.  Leaves out `election_ms` if it is
+ * 0.  Returns NO_ROW if `clock_ms` is 0. */
 static struct slice clock_row(const struct leases *leases, unsigned char out[CLOCK_ROW_MAX])
 {
     little_endian_put(out, leases->clock_ms, 8);
@@ -925,11 +928,11 @@ static struct slice clock_row(const struct leases *leases, unsigned char out[CLO
                                  : NO_ROW;
 }
 
-/* Advances the stored clock, on which leases expire, to `sm->entry_clock_ms`.  That is the old time
- * plus the current log entry's `elapsed_ms`.
+/* Advances the stored clock by which leases expire.  Each log entry carries the time since the
+ * previous entry, and `sm->entry_clock_ms` is the stored clock plus that time.
  *
  * Call this only when the entry is fully applied.  Otherwise a crash could make the node apply the
- * entry again, and add `elapsed_ms` twice. */
+ * entry again, and add the elapsed time twice. */
 static void advance_clock(struct statemachine *sm)
 {
     unsigned char key[LEASE_ID_SIZE], old[CLOCK_ROW_MAX], row[CLOCK_ROW_MAX];
@@ -946,18 +949,19 @@ static void advance_clock(struct statemachine *sm)
                    clock_row(leases, row));
 }
 
-/* Restarts the countdown to expiry for the leases whose last keepalive went to an earlier leader.
- * Most keepalives are not logged, so the time of that last keepalive is unknown.  The countdown
- * therefore starts now. */
+/* Restarts the countdown to expiry for up to COUNTDOWNS_PER_ENTRY leases whose last logged
+ * keepalive is from an earlier term.  That term's leader may have answered more keepalives without
+ * logging them.  So the countdown starts again at the log entry being applied. */
 static void start_inherited_countdowns(struct statemachine *sm, uint64_t *work)
 {
     for (int n = 0; n < COUNTDOWNS_PER_ENTRY; n++) {
         struct stored_lease *stored = first_inherited(sm, sm->term);
         if (stored == NULL)
             return;
-        /* Counting from now cannot end the lease too early, because its last answered keepalive
-         * came before the current leader's election.  A leader logs the first keepalive that it
-         * answers for each lease, and the log has none from this term. */
+        /* A leader logs the first keepalive that it answers for a lease in its term.  This lease
+         * has none logged in the current term, so its last keepalive was answered by an earlier
+         * leader, before this entry.  Counting from this entry's time can thus delay the expiry,
+         * but cannot make it early. */
         uint64_t silent_since_ms = clock_without_elections_ms(sm);
         set_renewal(sm, stored, LEASE_SILENT, silent_since_ms);
         work_spend(work, WORK_RECORD);
@@ -1041,9 +1045,9 @@ enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms, struct
     return err;
 }
 
-/* `mvcc.ending_lease` is a lease that has ended, but stays stored until all its keys are deleted.
- * Reads already report those keys as gone.  So return NULL for that lease, or a keepalive could
- * succeed although the keys are gone. */
+/* Treats `mvcc.ending_lease` as if it did not exist.  That lease has ended, but stays stored until
+ * all its keys are deleted.  Reads already report those keys as gone, so callers must not find the
+ * lease and accept a keepalive for it. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct stored_lease *stored = find(sm, id);
@@ -1177,11 +1181,12 @@ enum err leases_load(struct statemachine *sm)
     return err == OK ? own_leases_load(&sm->leases->own, &sm->mvcc) : err;
 }
 
-/* If the key that was bound to the single-key lease `id` has expired, the binding is still in
- * TABLE_LEASE_KEYS.  Adds the checksum of such a leftover row to *leftovers_checksum.
+/* `id` is a lease that implements one key's time to live (own_leases.h).  If that key has expired
+ * and was deleted, its row in TABLE_LEASE_KEYS is left over for a while.  Adds the checksum of such
+ * a row to the running total *leftovers_checksum.
  *
- * statemachine_verify checks the table by the sum of its rows' checksums, and needs
- * *leftovers_checksum to take the leftover rows out of that sum. */
+ * statemachine_verify uses the total to ignore leftover rows when it checks that every row of the
+ * table belongs to an existing key. */
 static enum err add_leftover_checksum(struct statemachine *sm, uint64_t id,
                                       uint64_t *leftovers_checksum)
 {

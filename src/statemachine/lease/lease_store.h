@@ -22,12 +22,12 @@ struct statemachine;
 
 MUST_CHECK enum err leases_load(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);
-/* Verifies the single-key leases (own_leases.h).  Returns ERR_CORRUPT if they disagree with their
- * index of deadlines or with their stored counts.
+/* Verifies the leases that each implement one key's time to live (own_leases.h).  Returns
+ * ERR_CORRUPT if they disagree with the index of their deadlines, or with the stored counts.
  *
- * An expired key may leave its row in TABLE_LEASE_KEYS behind for a while.  The caller verifies
- * that table by the sum of its rows' checksums, and must exclude such rows.  So this function sets
- * *leftovers_checksum to their part of the sum. */
+ * Also sets *leftovers_checksum to the sum of the checksums of the rows that expired keys have left
+ * behind in TABLE_LEASE_KEYS.  Such rows are not damage.  The caller needs the sum to ignore them
+ * when it checks that every row of that table belongs to an existing key. */
 MUST_CHECK enum err leases_verify(struct statemachine *sm, uint64_t *leftovers_checksum);
 /* leases_read reads the lease `id`, and leases_read_next the lease with the smallest id above `id`.
  * Both return ERR_NO_LEASE if there is none.  They leave the store's read transaction open, for the
@@ -46,22 +46,21 @@ void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
 /* Applies a COMMAND_RENEW_LEASE, a keepalive that went through the log.  Returns ERR_NO_LEASE if
  * the lease does not exist.
- *
- * For a single-key lease (own_leases.h), restarts the countdown to expiry.
- *
- * For any other lease, only records the current Raft term.  The leader does not log the lease's
- * further keepalives in that term.  So when a later leader finds an old term in a lease, it cannot
- * know the time of the last keepalive, and restarts the countdown. */
+ *   - For a lease that implements one key's time to live (own_leases.h), restarts the countdown.
+ *   - For any other lease, records the current Raft term in the lease.  The leader answers further
+ *     keepalives in this term without logging them.  The recorded term tells a later leader that
+ *     the time of the last keepalive is unknown, so that the countdown must restart. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
-/* Applies a COMMAND_EXPIRE, but leaves mvcc_commit to the caller.  Does not pause when the time
- * budget `*work` runs out. */
+/* Applies a COMMAND_EXPIRE, which deletes expired keys.  The caller must then commit the deletes
+ * with mvcc_commit.  Subtracts its cost from the budget `*work`, but runs to the end even if the
+ * budget is used up. */
 MUST_CHECK enum err leases_expire_keys(struct statemachine *sm, const struct command *command,
                                        uint64_t *work, struct command_result *result);
 /* Gives every lease its full time to live again, as if it had just been renewed. */
 void leases_restart_all(struct statemachine *sm);
-/* Restarts the time to live of each key that a KV_TOUCH in `command` names.  Then updates `left_ms`
- * in every result for those keys, because the results were computed before the restart.  A restart
- * cannot be rolled back, so call this function only after the whole transaction has succeeded. */
+/* Renews the time to live of each key that a KV_TOUCH in `command` names.  Then updates `left_ms`
+ * for those keys in `result->results`, which was filled in before the renewal.  A renewal cannot be
+ * rolled back, so call this function only after the whole transaction has succeeded. */
 MUST_CHECK enum err leases_touch(struct statemachine *sm, const struct command *command,
                                  struct command_result *result);
 /* Reports how long a key has left to live.  `id` is the key's lease.  If that lease was created for
@@ -77,23 +76,23 @@ enum err leases_check_end(struct statemachine *sm, const struct command *command
 /* Returns true if `key` has the form NAME/LEASE of a lock's key (lock_key.h), and that lease
  * exists. */
 bool leases_is_lock_key(const struct statemachine *sm, struct slice key);
-/* Removes the lease `id` from memory and from disk.  The caller must have unbound all its keys.
+/* Removes the lease `id` from memory and from disk.  The caller must first unbind all keys from the
+ * lease.
  *
- * Ignores the single-key leases of own_leases.h, which are never in memory.  leases_remove_unused
- * removes those. */
+ * Does nothing if the lease is not in memory.  The leases that implement one key's time to live
+ * (own_leases.h) are stored only on disk, and leases_remove_unused removes those. */
 void leases_drop(struct statemachine *sm, uint64_t id);
 /* Call when a put with a time to live has failed.  Removes the lease that leases_prepare created
  * for the put's key. */
 void leases_discard(struct statemachine *sm, uint64_t id);
 
-/* Creates or checks the lease `op->lease`, to which the put `op` will bind its key.  `current` is
- * the id of the lease that the key has before the put.  There are three cases:
- *   - The put has a time to live.  Creates the lease for that key alone, or returns ERR_BAD_REQUEST
+/* Creates or checks `op->lease`, the lease to which the put `op` will bind its key.
+ *   - If the put has a time to live, creates `op->lease` for that one key.  Returns ERR_BAD_REQUEST
  *     if the id is in use.
- *   - A client has created the lease explicitly.  Then `token` must be allowed to write every key
- *     of the lease.  See leases_authorize for `work`, `read_left` and the errors.
- *   - Otherwise the put may only keep the key's lease.  Returns ERR_NO_LEASE if `op->lease` is not
- *     `current`. */
+ *   - If `op->lease` is a lease that a client created for keys to share, returns the result of
+ *     leases_authorize: the caller's auth `token` must be allowed to write every key of the lease.
+ *   - Otherwise the put can only keep the lease that the key already has, `current`.  Returns
+ *     ERR_NO_LEASE if `op->lease` differs from `current`. */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t current,
                         uint64_t token, uint64_t *work, int64_t *read_left);
 /* Checks that the token with the id `token` has `access` to every key of lease `id`, and returns
@@ -111,41 +110,43 @@ lease_undo_fn leases_undo_move;
 /* A callback for mvcc_undo, used when a restore rolls back committed revisions.  It binds a key to
  * its previous lease again, and recreates that lease if it has ended in the meantime. */
 lease_undo_fn leases_undo_past_move;
-/* Moves a key that is imported from etcd from the lease `from` to the lease `to`, like leases_move.
- * If `to` does not exist yet, creates a placeholder lease, which is removed with its last key.
- * Does not check LEASES_MAX. */
+/* Like leases_move, for a key that is imported from etcd.  If the lease `to` does not exist yet,
+ * creates a placeholder for it: a lease with a guessed time to live, which is removed once it has
+ * no keys.  Does not check LEASES_MAX. */
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
 /* Creates a lease that is imported from etcd, with its full time to live.  The id may already exist
  * as a placeholder, a provisional lease that is removed with its last key.  The new lease then
  * replaces the placeholder.  Does not check LEASES_MAX. */
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
-/* Turns every lease into a placeholder, which is a lease that is removed with its last key.  An
- * import calls this first, and then leases_set_imported for each lease that etcd still has.  So
- * only the leases that have ended in etcd remain placeholders. */
+/* Gets rid of the leases that an import has copied from etcd earlier, but that have since ended
+ * there.  Marks every lease to be removed once it has no keys.  The import then calls
+ * leases_set_imported for each lease that etcd still has, which clears the mark. */
 void leases_reset_imported(struct statemachine *sm);
-/* Lists a page of at most `bytes_max` bytes of the keys that are bound to lease `id`.  Starts after
- * result->last if that is set, and otherwise after the key `after`.  Call it again until
- * result->complete is set. */
+/* Fills `result` with one page, of at most `bytes_max` bytes, of the keys that are bound to lease
+ * `id`.  The page starts after the key `after`.
+ *
+ * Returns early if the budget `*work` runs out, and saves its position in result->last.  Call it
+ * again with the same arguments until result->complete shows that the page is finished. */
 MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                      size_t bytes_max, struct list_result *result, uint64_t *work);
-/* A put with a time to live creates a lease for its key alone, an *own lease*.  This function
- * removes own leases whose key is gone.  Call it after each command, with the command's number of
- * operations in `n_ops`.  One call removes at most `n_ops` leases plus a fixed number.  That keeps
- * each call short, and is enough to keep up with the commands. */
+/* Removes leases that implemented one key's time to live (own_leases.h), if that key was deleted or
+ * got another lease.  Call it after each command, with the command's number of operations in
+ * `n_ops`.  To stay short, one call removes at most `n_ops` leases for this command, plus a fixed
+ * number for any backlog.  The cost is subtracted from the budget `*work`. */
 MUST_CHECK enum err leases_remove_unused(struct statemachine *sm, uint32_t n_ops, uint64_t *work);
 /* Must be called after each applied entry.  Advances the lease clock. */
 void leases_applied(struct statemachine *sm, uint64_t *work);
 /* Returns true if leases_remove_unused has work left: a lease that was created for one key has lost
  * that key. */
 bool leases_have_unused(const struct statemachine *sm);
-/* Performs the last step of restoring the leases.  Call it until it sets *done.
+/* Call after a restore.  A restore creates a *placeholder*, a lease in memory with a guessed time
+ * to live, in two cases:
+ *   - Going back to an earlier revision brings back a key whose lease has since ended.
+ *   - A backup in an old format contains a key with a time to live.
  *
- * A restore to an earlier revision can bring back a key whose lease has ended since.  The key then
- * gets a *placeholder*, a lease with a guessed time to live.  (In an old backup format, every key
- * with a time to live has a placeholder too.)  This function does two things:
- *   - It applies `point->ttls`, a list of lease ids with the time to live for each.
- *   - It turns each placeholder with exactly one key into a single-key lease, which takes no memory
- *     (own_leases.h).  Placeholders with more keys stay placeholders. */
+ * This function replaces the guesses with any times to live that the caller gives in `point->ttls`.
+ * It also converts each placeholder with exactly one key into a lease that is stored only on disk
+ * (own_leases.h).  Each call does part of the work, so repeat until *done is set. */
 MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm,
                                                 const struct restore_point *point, uint64_t *work,
                                                 bool *done);

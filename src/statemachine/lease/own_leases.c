@@ -4,12 +4,12 @@
  * deadline back.  So a lease that loses its key is only marked as *unused*.  It is removed later,
  * when a rollback is no longer possible.
  *
- * One log entry can delete millions of keys, too many to list their leases in memory.  So the
- * unused leases form a stack on disk, linked by their ids (`next_unused`).  A stack is enough,
- * because a rollback undoes the newest change first.
+ * One log entry can delete millions of keys, so a list of the unused leases might not fit in
+ * memory.  They form a stack on disk instead, linked by `next_unused`.  A rollback undoes the
+ * newest change first, so it pops the leases that it needs from the top.
  *
- * The rows are in TABLE_LEASES.  Their keys begin with the id 0, which no lease has, and a letter
- * that selects a *section* of the table:
+ * The rows are in TABLE_LEASES.  Each row key begins with the id 0, which no lease has, and a
+ * letter that selects a *section* of the table:
  *
  *   key                     value
  *   0 'd' <deadline> <id>   empty; these rows sort the leases by deadline
@@ -37,8 +37,9 @@ enum {
     TOTALS_SIZE = 32,
     TOTALS_SIZE_WITHOUT_ORPHANS = 24,
     /* Two leases count as neighbours if the sequence numbers in their ids (own_lease_id) differ by
-     * at most this much.  Neighbours are probably stored in the same LMDB page, because the rows
-     * are sorted by id and a page holds dozens of them. */
+     * at most this much.  Neighbours are probably stored in the same LMDB page, because rows are
+     * sorted by id.  So for neighbours, the write buffer expects its flush to rewrite fewer
+     * pages. */
     NEIGHBOUR_DISTANCE = 2,
 };
 
@@ -82,8 +83,9 @@ static struct slice encode(const struct own_lease *lease, unsigned char out[OWN_
         return NO_ROW;
     little_endian_put(out, lease->ttl_ms, 8);
     little_endian_put(out + 8, lease->started_ms, 8);
-    /* Store `next_unused` even while it is 0.  Marking the lease as unused then does not enlarge
-     * the row, and so works on a full disk. */
+    /* `next_unused` links the leases that await removal, and is 0 while a lease is in use.  Store
+     * the field anyway, so that setting it later does not enlarge the row, and works on a full
+     * disk. */
     little_endian_put(out + 16, lease->next_unused, 8);
     out[24] = lease->is_unused;
     return slice_of(out, OWN_LEASE_ROW_SIZE);
@@ -335,10 +337,10 @@ void own_leases_restart(struct own_leases *all, const struct own_lease *lease, u
     all->mvcc->charged += deadline_charge();
 }
 
-/* There may be millions of leases, too many to rewrite here.  So this function only records the
- * time in `all_restarted_ms`, and own_leases_start_ms treats every older lease as started at that
- * time.  When a lease's stored deadline arrives, the expiry code sees that the lease has time left,
- * and stores the new deadline. */
+/* Restarts the countdown of every lease.  There may be millions, too many to rewrite here.  So this
+ * function just stores `now_ms` in `all_restarted_ms`.  A lease's countdown runs from the later of
+ * that field and its own `started_ms`.  The lease's stored deadline is corrected later, when the
+ * expiry code reaches it. */
 void own_leases_restart_all(struct own_leases *all, uint64_t now_ms)
 {
     struct own_totals totals = all->totals;

@@ -1,18 +1,21 @@
-/* own_leases.h - stores the times to live of single keys on disk, sorted by deadline.
+/* own_leases.h - stores on disk the leases that belong to one key each, sorted by deadline.
  *
  * A put with a time to live gives its key its *own lease*, which no other key shares.  These leases
  * take no memory, so only the disk limits their number.  Each is in one of three states:
  *
  *   in use     The key exists and is bound to the lease.
- *   unused     The key was deleted or got another lease.  The lease is kept for a rollback.
- *   orphaned   The key has expired.  The lease's rows are unchanged, and are removed later.
+ *   unused     A transaction has deleted the key or given it another lease.  The lease is kept in
+ *              case that transaction fails and is rolled back.
+ *   orphaned   The key has expired and was deleted.  The lease was left on disk, and is removed
+ *              later.
  *
  * Orphans arise when many keys expire at once.  Deleting the keys first and the leases afterwards
- * rewrites fewer pages than deleting them in pairs (src/node/requests/expiry_backlog.h).
+ * rewrites fewer pages than deleting each key together with its lease
+ * (src/node/requests/expiry_backlog.h).
  *
- * Any error from these functions means that the store has failed, unless a function's comment names
- * that error.  All times are values of the lease clock (statemachine_lease_clock).  lease_store.c
- * is the only user of this module. */
+ * Some functions document an expected error, such as ERR_NOT_FOUND.  Any other error means that the
+ * store has failed.  All times are values of the lease clock (statemachine_lease_clock).
+ * lease_store.c is the only user of this module. */
 #ifndef STATEMACHINE_LEASE_OWN_LEASES_H
 #define STATEMACHINE_LEASE_OWN_LEASES_H
 
@@ -38,13 +41,14 @@ struct own_leases {
         /* The number of keys that exist and have a lease of their own. */
         uint64_t n_used;
         /* The id of the top lease on the stack of unused leases, or 0 if the stack is empty.  A
-         * lease is pushed there when it loses its key, because a rollback may need the lease again.
-         * own_leases_remove_unused empties the stack later. */
+         * lease that loses its key is pushed on this stack instead of being deleted at once, so
+         * that a rollback of the transaction can pop it again.  own_leases_remove_unused empties
+         * the stack later. */
         uint64_t first_unused;
         /* When all times to live were last restarted, after a restore, a recovery or an import. */
         uint64_t all_restarted_ms;
-        /* The number of orphans.  When many keys expire at once, the keys are deleted first and
-         * their leases later.  In between, such a lease is an orphan. */
+        /* The number of leases that are still stored although their key has expired.  When many
+         * keys expire at once, the keys are deleted first and their leases later. */
         uint64_t n_orphaned;
     } totals;
 
@@ -67,21 +71,20 @@ MUST_CHECK enum err own_leases_next(struct own_leases *all, uint64_t id, struct 
  * for own_leases_remove_unused or own_leases_remove_orphan. */
 bool own_leases_is_empty(const struct own_leases *all);
 /* Returns true if `id` is close to the id of the lease that was written last.  The rows of the two
- * leases then probably share LMDB pages, so the write buffer can expect the flush to rewrite fewer
- * pages. */
+ * leases then probably share LMDB pages, which lowers the estimate of how many pages the next flush
+ * will rewrite. */
 bool own_leases_is_near_last(const struct own_leases *all, uint64_t id);
 /* Returns the time from which the time to live of `lease` counts. */
 uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_lease *lease);
 
 /* Creates a lease for a key that is being put.  No lease with this id may exist. */
 void own_leases_create(struct own_leases *all, uint64_t id, uint64_t ttl_ms, uint64_t now_ms);
-/* Removes a lease that is in use, and decrements `totals.n_used`.  Unlike own_leases_release, this
- * cannot be undone if a transaction fails. */
+/* Removes a lease that is in use, and decrements `totals.n_used`.  The lease's rows are deleted at
+ * once, so the removal cannot be rolled back. */
 void own_leases_remove(struct own_leases *all, const struct own_lease *lease);
-/* Call after deleting an expired key without its lease.  When many keys expire at once, it is
- * cheaper to remove their leases later.  Until then, such a lease is an *orphan*.  Decrements
- * `totals.n_used`, and increments `totals.n_orphaned`.  This is not undone by
- * a rollback. */
+/* Counts one lease as orphaned (`totals.n_orphaned`) instead of in use (`totals.n_used`).  Call it
+ * after deleting an expired key whose lease stays on disk, to be removed later.  The caller must
+ * not roll back the key's deletion afterwards, because that would not restore the counts. */
 void own_leases_count_orphan(struct own_leases *all);
 /* Removes a lease that an expired key has left behind, and decrements `totals.n_orphaned`. */
 void own_leases_remove_orphan(struct own_leases *all, const struct own_lease *lease);
@@ -91,21 +94,22 @@ void own_leases_restart(struct own_leases *all, const struct own_lease *lease, u
 /* Gives every lease its full time to live again, counted from `now_ms`. */
 void own_leases_restart_all(struct own_leases *all, uint64_t now_ms);
 
-/* Call when the lease's key is deleted or gets another lease.  A rollback may need the lease again,
- * so it is not removed yet, but marked `is_unused` and pushed on the stack of unused leases. */
+/* Call when the one key of `lease` is deleted or gets another lease.  A rollback may need `lease`
+ * again, so it is not removed yet.  It is marked `is_unused`, and pushed on the stack of leases
+ * that await own_leases_remove_unused. */
 void own_leases_release(struct own_leases *all, const struct own_lease *lease);
 /* Rolls back own_leases_release.  `lease` must be the top of the stack. */
 MUST_CHECK enum err own_leases_undo_release(struct own_leases *all, const struct own_lease *lease);
 /* Removes at most `max` unused leases.  Call it only when no change can be rolled back any more. */
 MUST_CHECK enum err own_leases_remove_unused(struct own_leases *all, uint32_t max, uint64_t *work);
 
-/* Stores in `ids` up to `max` leases after `cursor` whose deadline on disk is at or before
- * `now_ms`, earliest first.  Sets *n to their number, and advances `cursor`.
+/* Lists the leases whose deadline on disk is at or before `now_ms`, earliest first.  Starts after
+ * `cursor`, and advances it.  Stores up to `max` ids in `ids`, and their number in *n.
  *
- * The caller must check two things before it deletes the key of a listed lease:
- *   - The key may already be gone, or have another lease.
- *   - The lease may have time left, because own_leases_restart_all extends leases without
- *     updating their deadlines on disk. */
+ * Each lease belongs to one key.  Before the caller deletes that key as expired, it must check:
+ *   - that the key still exists and still has this lease;
+ *   - that the lease has no time left.  own_leases_restart_all extends leases without updating
+ *     their deadlines on disk. */
 MUST_CHECK enum err own_leases_list_due(struct own_leases *all, uint64_t now_ms,
                                         struct due_cursor *cursor, uint64_t *ids, uint32_t max,
                                         uint32_t *n, uint64_t *work);

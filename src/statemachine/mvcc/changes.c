@@ -56,9 +56,10 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         struct change_row row;
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
-        /* A change's `offset` is the total size of all earlier changes, so an unexpected offset
-         * reveals a gap in the history.  Compaction leaves gaps only up to the revision
-         * `mvcc->horizon`.  A later gap means that the store is damaged. */
+        /* Check for a gap in the history.  `row.offset` is the change's byte position, and
+         * `next_offset` is where the previous change ended.  Compaction leaves gaps only up to
+         * `mvcc->horizon`, the oldest readable revision.  So if the previous change is newer than
+         * that, a gap means that the store is damaged. */
         if (revision > mvcc->horizon && row.offset != next_offset)
             return ERR_CORRUPT;
         next_offset = row.offset + change_row_weight(&row);

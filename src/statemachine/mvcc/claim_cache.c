@@ -4,8 +4,9 @@
  * second key, the *claim*.  Each KV_POP must get past all claimed jobs to find a free one.
  *
  * So the cache remembers key ranges in which all jobs are claimed, and KV_POP jumps over them.
- * If a job in a range is created, deleted, claimed or released, the range becomes *stale*: the next
- * KV_POP must examine its jobs one by one.  claim_cache.h has an example. */
+ * Creating or deleting a job or its claim makes the job's range *stale*: the range may now have a
+ * free job, or a different number of jobs.  The next KV_POP examines that range job by job.
+ * claim_cache.h has an example. */
 #include "claim_cache.h"
 
 #include <holdfast/blob.h>
@@ -15,22 +16,22 @@
 
 enum {
     RANGE_JOBS_MAX = 16,
-    /* The most memory that the cache may use for one job queue.  It is enough for about 100,000
-     * jobs with keys of 40 bytes. */
+    /* The most memory that the cache may use for one job queue.  The cache stores one key per
+     * RANGE_JOBS_MAX jobs, so this is enough for about 100,000 jobs with keys of 40 bytes. */
     QUEUE_BYTES_MAX = 512 * 1024,
 };
 
-/* A range of keys in a job queue, in which workers have claimed every job.  A queue has a sorted
- * array of such ranges, and each range begins where the previous one ends. */
+/* A range of keys in a job queue.  When the range was cached, workers had claimed all its jobs.
+ * The ranges of a queue cover its front without gaps: each begins where the previous one ends. */
 struct job_range {
     /* The inclusive upper bound of the range. */
     struct blob *last;
-    /* The number of jobs in the range.  0 marks the range as stale: a job or a claim in it has been
-     * created or deleted since the range was cached. */
+    /* The number of jobs in the range, or 0 if the range is stale.  It becomes stale when one of
+     * its jobs is created or deleted, or is claimed or released by a worker. */
     uint32_t jobs;
     /* The cost of reading these jobs without the cache.  A transaction is charged this cost against
-     * its read limit even if it skips the jobs.  Otherwise it could exceed the limit on some nodes
-     * only, because each node has its own cache. */
+     * its read limit even if the cache lets it skip the jobs.  Caches differ between nodes, but the
+     * transaction must have the same outcome on all of them. */
     uint64_t read_cost;
 };
 
@@ -62,8 +63,8 @@ static size_t find_range(const struct cached_queue *queue, struct slice job)
     return low;
 }
 
-/* Removes the key ranges at the indexes [first, end).  The range that follows them then extends
- * down over their keys, because a range stores only its upper bound. */
+/* Removes the key ranges at the indexes [first, end).  A range stores only its upper bound, so the
+ * next range grows to cover their keys. */
 static void remove_ranges(struct cached_queue *queue, size_t first, size_t end)
 {
     if (first == end)
@@ -163,16 +164,18 @@ struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice job_p
     return (struct claim_scan){ 0 };
 }
 
-/* Updates the cache after `scan` has read through the stale (outdated) key ranges at the indexes
- * [scan->next_range, valid_index).  The scan found `scan->jobs` jobs in them, all claimed by
- * workers.  The stale ranges either become one range with those jobs, or are merged into the
- * up-to-date range at `valid_index`. */
+/* Refreshes the cached key ranges at the indexes [scan->next_range, valid_index).  Writes to their
+ * jobs had made them stale, but `scan` has now examined each job in them, and found that all are
+ * taken by workers.
+ *
+ * The stale ranges become a single range of `scan->jobs` jobs, or are merged into the valid range
+ * at `valid_index`. */
 static void replace_stale_ranges(struct claim_scan *scan, size_t valid_index)
 {
     struct job_range *range = &scan->queue->ranges[valid_index];
     bool can_merge = range->jobs + scan->jobs <= RANGE_JOBS_MAX;
-    /* Merge the stale ranges into the valid one if their jobs fit.  This keeps nearly empty ranges
-     * from piling up as jobs are deleted. */
+    /* Add the scanned jobs to `range` if it has room for them.  Ranges shrink as their jobs are
+     * deleted, so without merging the cache would fill with tiny ranges. */
     if (can_merge) {
         range->jobs += scan->jobs;
         range->read_cost += scan->read_cost;
@@ -195,9 +198,9 @@ struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t
     for (*read_cost = 0; end < queue->n && queue->ranges[end].jobs > 0; end++)
         *read_cost += queue->ranges[end].read_cost;
     size_t ranges_after = queue->n - end;
-    /* The cached ranges at the indexes [scan->next_range, first) are all stale, which means that
-     * their `jobs` is 0.  If one of them had a job, the scan would have stopped at that job, and
-     * jumped from there. */
+    /* The scan has just gone through the ranges [scan->next_range, first) key by key, because
+     * writes had made their cache entries stale.  Replace those entries with what the scan
+     * found. */
     replace_stale_ranges(scan, first);
     *scan = (struct claim_scan){ .queue = queue, .next_range = queue->n - ranges_after };
     return blob_slice(queue->ranges[scan->next_range - 1].last);
@@ -216,14 +219,15 @@ void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struc
     /* If the cached ranges of this job queue take too much memory, drop them all. */
     if (queue->bytes > QUEUE_BYTES_MAX) {
         remove_ranges(queue, 0, queue->n);
-        /* Cache nothing more during this scan.  A range stores only its last key, so the first
-         * range in the array covers everything from the start of the job queue.  The array is now
-         * empty, and a new range would wrongly cover all the jobs that the scan has passed. */
+        /* Cache nothing more during this scan.  Each range implicitly begins where the previous one
+         * ends, and all ranges are now gone.  A new range would thus span every job from the start
+         * of the queue, but `scan->jobs` and `scan->read_cost` count only the last few of them. */
         scan->has_overflowed = true;
         return;
     }
-    /* The scan has found enough claimed jobs in a row to fill a range.  Cache them as a new range
-     * that ends at `job`.  First remove the outdated ranges that lie within the new one. */
+    /* The scan has passed `scan->jobs` consecutive jobs (keys of the queue) that workers have
+     * already taken.  Cache them as one key range that ends at `job`, so that later scans can skip
+     * them.  The new range replaces any cached ranges that lie within it. */
     size_t first_kept = find_range(queue, job);
     remove_ranges(queue, scan->next_range, first_kept);
     insert_range(queue, scan->next_range,

@@ -1,7 +1,7 @@
 /* claim_cache.h - remembers which jobs of a queue are claimed, so that a pop can jump over them.
  *
- * A job is a key in the queue.  A pop can claim a job by creating a second key, the *claim*, whose
- * name is a prefix followed by the job's key.  The pop takes the first job that has no claim.  With
+ * A job is a key in the queue.  A pop can claim a job by creating a second key, the *claim*, such
+ * as "taken/jobs/7" for the job "jobs/7".  The pop takes the first job that has no claim.  With
  * 5,000 claimed jobs, every pop would look up 5,000 claims first.
  *
  * So a pop records the claimed jobs that it passes, as key ranges of up to 16 jobs.  If the ranges
@@ -11,8 +11,7 @@
  * deleted, the next pop jumps only to job 17, and examines the jobs from there.
  *
  * A jump counts toward the transaction's read limit exactly as if the pop had examined the skipped
- * jobs.  Each node has its own cache, so the same pop could otherwise exceed the limit on one node
- * but not on another. */
+ * jobs.  Caches differ between nodes, but a pop must have the same outcome on all of them. */
 #ifndef STATEMACHINE_MVCC_CLAIM_CACHE_H
 #define STATEMACHINE_MVCC_CLAIM_CACHE_H
 
@@ -48,27 +47,31 @@ struct claim_scan {
  * keys under `job_prefix`.  With a `claim_prefix` of "taken/", the job "jobs/7" is claimed if the
  * key "taken/jobs/7" exists.
  *
- * The caller then goes through the jobs in key order, starting with the first:
- *   1. Call claim_scan_jump.  If it returns a key, continue after that key.
- *   2. Otherwise check whether the job is claimed.
- *   3. If it is, call claim_scan_record and continue.  If not, stop using the scan. */
+ * The caller then does this for each job, in key order and starting with the first:
+ *   - Call claim_scan_jump.  If it returns a key, skip all jobs up to and including that key.
+ *   - Otherwise, if the job is claimed, call claim_scan_record and go to the next job.
+ *   - Otherwise the job is free, and the search is over.  Do not use the scan again. */
 struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice job_prefix,
                                    struct slice claim_prefix);
-/* Skips a run of claimed jobs that starts at `job`.  Returns the key after which the caller
- * continues.  That key is valid until the cache changes.  Sets *read_cost to the recorded cost of
- * examining the skipped jobs, which the caller must charge to its transaction.
+/* Skips `job` and the jobs after it, as far as the cache knows them to be claimed.  Returns the key
+ * after which the caller must continue.  That key need not exist any more, and the slice is valid
+ * until the cache changes.
  *
- * Returns an empty slice if the cache does not know `job` to be claimed.  The caller must then
- * examine `job` itself. */
+ * Sets *read_cost to how much of the transaction's read limit the skipped jobs would have used.
+ * The caller must still deduct that amount, so that the outcome does not depend on a node's cache.
+ *
+ * Returns an empty slice if `job` is not recorded as claimed.  The caller must then examine `job`
+ * itself. */
 struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t *read_cost);
 /* Records that `job` is claimed, so that later scans can skip it.  Pass the same prefixes as to
- * claim_scan_begin.  `read_cost` is what examining `job` has counted toward the transaction's read
- * limit.  A scan that skips `job` is charged the same amount. */
+ * claim_scan_begin.  `read_cost` is the cost of examining `job`, in the units of the transaction's
+ * read limit.  A scan that skips `job` is charged the same amount. */
 void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struct slice job_prefix,
                        struct slice claim_prefix, struct slice job, uint64_t read_cost);
 
-/* Must be called whenever any key is created or deleted, even by a rollback.  If `key` is a job in
- * a queue, or the key that marks a job as taken, the cache forgets what it knew about that job. */
+/* Must be called whenever any key is created or deleted, including while a transaction is rolled
+ * back.  If `key` is a job in a cached queue, or marks such a job as claimed, the cache forgets
+ * what it knew about that job.  Other keys are ignored. */
 void claim_cache_invalidate(struct claim_cache *cache, struct slice key);
 void claim_cache_clear(struct claim_cache *cache);
 

@@ -1,10 +1,11 @@
 /* compaction.c - advances the compaction revision, and deletes the old versions of keys that can
  * then no longer be read.
  *
- * The deletion is called the *sweep*.  A sweep reads the changes in order, up to a revision C that
- * is called the *horizon*.  Each change makes the previous version of its key obsolete.  A change
- * that deletes a key is itself obsolete too.  In this example C is 5, and each change begins with
- * its position (revision, number within the revision):
+ * The deletion is called the *sweep*.  A sweep reads the changes in order, up to a revision called
+ * the *horizon*, which is the compaction revision or an earlier one.  Each change makes the
+ * previous version of its key obsolete.  A delete before the horizon is itself obsolete too.  In
+ * this example the horizon is 5, and each change begins with its position (revision, number within
+ * the revision):
  *
  *   (2,0) a=1          removed, because (4,0) replaced it
  *   (2,1) b=1          removed, because (3,0) replaced it
@@ -13,16 +14,16 @@
  *   (4,1) c=1          kept as the version of c at revision 5
  *   (5,0) a=3          kept
  *
- * All changes of revision C itself are kept, even deletes, because a watch may start at C.  So the
- * next sweep begins with C again.
+ * All changes of the horizon revision itself are kept, even deletes, because a watch may start
+ * there.  So the next sweep begins with that revision again.
  *
- * The obsolete rows lie all over the table.  They are queued and then removed in the order of their
- * positions, so that each LMDB page is rewritten only once.
+ * The obsolete rows lie all over TABLE_REVISIONS.  They are queued and then removed in the order of
+ * their positions, so that each LMDB page is rewritten only once.
  *
  * This order also makes a sweep safe against crashes.  In the example, the sweep learns that (2,0)
- * is obsolete only from a link in (4,0).  If (4,0) were removed first and the node then crashed,
- * (2,0) would stay forever.  Since the older row always goes first, an interrupted sweep can simply
- * start over. */
+ * is obsolete only from (4,0), because each change stores the position of its key's previous
+ * change.  If (4,0) were removed first and the node then crashed, (2,0) would stay forever.  Since
+ * the older row always goes first, an interrupted sweep can simply start over. */
 #include "compaction.h"
 #include "tables.h"
 #include "times.h"
@@ -40,15 +41,16 @@
 #include <stdlib.h>
 
 enum {
-    /* The estimated processor time, in the units of work.h, for deleting one obsolete row of the
-     * history, or for adding the row to the queue of rows to delete. */
+    /* The estimated processor time, in the units of work.h, for one step of compacting the history.
+     * It is charged for each change examined, and again for each obsolete row deleted. */
     WORK_SWEEP = WORK_ROW_MIN,
-    /* The maximum number of obsolete rows that are queued for deletion (4 MiB of memory).  A full
-     * queue makes room by deleting its oldest rows from the store. */
+    /* The maximum number of obsolete rows that are queued for deletion (4 MiB of memory).  Rows are
+     * queued so that they can be deleted in sorted order.  A full queue makes room by deleting the
+     * rows with the lowest revisions. */
     SWEEP_QUEUE_MAX = 256 * 1024,
-    /* The most rows that become obsolete when one change is compacted.  For a put, that is the
-     * key's previous version.  For a delete, it is the previous version and the delete's own
-     * row. */
+    /* The maximum number of rows that sweep_change queues for deletion in one call.  Compacting a
+     * put frees one row, the key's previous version.  Compacting a delete frees two: the previous
+     * version, and the delete's own tombstone. */
     QUEUED_PER_CHANGE_MAX = 2,
 };
 
@@ -262,9 +264,9 @@ void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
     mvcc->sweep_at = added;
 }
 
-/* Removes a key's row from TABLE_DELETED.  That table maps each deleted key to the position of its
- * latest delete in the history.  `position` names the delete to forget.  If the key has been
- * created and deleted again since, the row holds a later position, and is kept. */
+/* Reads the tombstone at `position` in the history, and removes its key from TABLE_DELETED, unless
+ * the key was deleted again later.  That table maps each deleted key to the position of its latest
+ * tombstone. */
 static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_t *work)
 {
     struct change_row tombstone;
@@ -276,9 +278,9 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
     bool is_probably_range_delete = tombstone.at.sub > 0;
-    /* The keys of a range delete are adjacent, so their rows share LMDB pages.  Tell the write
-     * buffer, which estimates how many pages the flush will rewrite.  If this was no range delete
-     * after all, only that estimate suffers. */
+    /* A delete that is not the first change of its revision is probably part of a range delete.
+     * The neighboring keys are then removed too, so one rewritten LMDB page serves several of them.
+     * A wrong guess affects only the write buffer's estimate of the pages to rewrite. */
     mvcc->tables.open.writes_adjacent_keys = is_probably_range_delete;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
@@ -321,20 +323,23 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
     if (!change_row_decode(walk->key, walk->row, &change))
         return ERR_CORRUPT;
     work_spend(work, WORK_SWEEP + walk->row.size / WORK_READ_BYTES);
-    /* Delete the value that this change replaced, unless it was written in the oldest readable
-     * revision, `horizon`.  A watch may start at that revision, and must report the value. */
+    /* The key's previous version is now obsolete.  But keep that version if it was written in the
+     * oldest readable revision, `horizon`: a watch may start there, and must report every
+     * change. */
     if (change.replaces && change.previous.revision < mvcc->horizon) {
         /* Avoid reading the old row just for its size: assume that it is as large as this one. */
         size_t estimated_size = walk->row.size;
         queue_for_deletion(mvcc, change.previous, estimated_size, false);
     }
-    /* If this change is a delete (version 0), its own row is obsolete.  But keep the deletes of the
-     * oldest readable revision, `horizon`: a watch may start there, and must report them. */
+    /* A tombstone, the record of a delete, has `version` 0.  No reader needs one from before the
+     * oldest readable revision, `horizon`.  But keep a tombstone in `horizon` itself: a watch may
+     * start there, and must report it. */
     bool is_obsolete_tombstone = change.version == 0 && change.at.revision < mvcc->horizon;
     if (is_obsolete_tombstone)
         queue_for_deletion(mvcc, change.at, walk->row.size, true);
-    /* The change's row in TABLE_VERSIONS is a shortcut for reading the key at revisions before this
-     * change.  Those revisions are now compacted, so delete the row. */
+    /* Some changes have a row in TABLE_VERSIONS, a shortcut for finding the earlier versions of
+     * their key.  `change` is at or before the oldest readable revision, so no read can ask for
+     * earlier versions any more.  Delete its row, if it has one. */
     if (change_row_is_indexed(&change)) {
         work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES);
         buffer_delete(&mvcc->tables.open, TABLE_VERSIONS, version_key(change.key, change.at, buf));

@@ -28,14 +28,16 @@ void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
  * none. */
 MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
 /* Schedules a sweep, which deletes the key versions that are needed only to read revisions below
- * min(`revision`, `mvcc->compacted`).  The previous sweep must have finished. */
-void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
-/* Call after adding a change, at the position `added`, to the revision of the last compaction,
- * `mvcc->horizon`.  Only an import from etcd does that, because its deletes create no new revision.
- * `added` must be the last change of that revision.
+ * `mvcc->horizon`.  The previous sweep must have finished.
  *
- * The value that the change replaced is left for mvcc_sweep to delete.  If the sweep has already
- * finished, this function restarts it at `added`. */
+ * First raises `mvcc->horizon` to min(`revision`, `mvcc->compacted`).  If that minimum is not above
+ * the current horizon, the function does nothing. */
+void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
+/* Makes sure that mvcc_sweep visits the change at `added`, and so frees the key's previous value.
+ * If the sweep has already finished, it resumes at `added`.
+ *
+ * Call this after an import from etcd has recorded a change in an existing revision instead of a
+ * new one.  That revision must be `mvcc->horizon`, and `added` must be its last change. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
 /* Deletes the old key versions that a compaction has made unreadable.  Stops early if the time
  * budget `*work` runs out.  Once all those versions are deleted, sets `mvcc->swept` to the

@@ -50,8 +50,9 @@ enum relation {
 /* How useful a cached count is as the starting point for counting the keys of another range. */
 struct rating {
     enum relation relation;
-    /* Breaks ties between cached ranges with the same relation: the lowest distance wins.  It grows
-     * with the number of keys or revisions by which the cached and the requested range differ. */
+    /* Breaks ties between cached ranges with the same relation: the lowest distance wins.  If the
+     * cached and the requested revision differ, the distance is the number of revisions between
+     * them.  Otherwise it grows with the number of keys that are in only one of the two ranges. */
     uint64_t distance;
 };
 

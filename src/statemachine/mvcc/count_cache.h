@@ -31,9 +31,9 @@ struct count_cache {
 /* Counting the keys of a range can take several calls of mvcc_count.  This struct keeps the
  * progress between the calls.
  *
- * Two methods take turns until one has the result (counts.c).  One scans every key in the range.
- * The other takes the cached count of a similar range, and corrects it for the keys by which the
- * two ranges differ. */
+ * Two strategies take turns until one has the result, because either may be the faster (counts.c).
+ * One scans every key in the range.  The other takes the cached count of a similar range, and adds
+ * or subtracts the keys that are in only one of the two ranges. */
 struct count_progress {
     /* The generation of the cache when counting began.  If the cache has been invalidated since,
      * the result may be stale too, and must not be cached. */
@@ -45,8 +45,9 @@ struct count_progress {
     struct known_count cached;
     /* The correction so far, which may be negative.  The final result is cached.n + correction. */
     int64_t correction;
-    /* The part of the history that remains to be read: [next_change, changes_end).  Each change
-     * there that creates or deletes a key in the cached range adjusts `correction` by one. */
+    /* The changes between the cached and the requested revision that are still to be read:
+     * [next_change, changes_end).  A key created in the range of `cached` adds 1 to `correction`,
+     * and a key deleted there subtracts 1.  The signs are reversed if `cached` is the newer one. */
     struct kv_position next_change, changes_end;
     /* To get from a cached count of [c, z) to a count of [d, z), the keys in [c, d) are counted and
      * subtracted.  Counting such a difference may take several calls.  Each call resumes after
@@ -55,10 +56,11 @@ struct count_progress {
 };
 
 /* Returns the best cached count from which to derive the number of keys in [lower, upper) at the
- * history position `view`.  Prefers a count at the same revision, and then the closest range.
+ * revision `view.revision`, or NULL if none is usable.
  *
- * A count is usable only if its range has the same `lower` or the same `upper`, and its revision is
- * above `horizon`, where the retained history begins.  Returns NULL if none is usable. */
+ * A count is usable only if it has the same `lower` or the same `upper`, and was taken at a
+ * revision above `horizon`, where the retained history begins.  Among usable counts, prefers one at
+ * the same revision, with a range that encloses the requested one as tightly as possible. */
 const struct known_count *count_cache_find(const struct count_cache *cache, struct slice lower,
                                            struct slice upper, struct kv_position view,
                                            uint64_t horizon);

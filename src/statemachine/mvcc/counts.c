@@ -8,12 +8,12 @@
  *     requested   the range [d, z) at revision 72
  *
  *     1. Read the changes of revisions 71 and 72.  They create 3 keys in [c, z), and delete 1.
- *     2. Count the keys between the two bounds, [c, d), at revision 72.  There are 500.
+ *     2. Count the keys between the two lower bounds, [c, d), at revision 72.  There are 500.
  *
  *     result      9,000 + 3 - 1 - 500
  *
- * The correction can also take much longer than a plain scan of the requested range, and the cost
- * of neither is known in advance.  So the two methods take turns, and the first to finish gives the
+ * The correction can also take much longer than a plain scan of the requested range, and neither
+ * cost is known in advance.  So the two methods take turns, and the first to finish gives the
  * result.  A count therefore costs about twice as much as the cheaper method. */
 #include "counts.h"
 
@@ -31,18 +31,17 @@
 #include <holdfast/state_store.h>
 
 enum {
-    /* Two methods take turns at counting the keys of a range, until either finishes:
-     *   - Scan the range.
-     *   - Take a cached count, and correct it for the differences in revision and bounds.
-     * Each method's first turn gets this budget, in work units of about 50 ns.  That is enough to
-     * scan a small range. */
+    /* Two methods take turns until either has counted the keys: one scans the range, and the other
+     * derives the count from the cached count of a similar range.  This is the budget for each
+     * method's first turn, in work units of about 50 ns.  It is enough to scan a small range. */
     FIRST_TURN_WORK = 256,
     /* Each turn must reopen its cursors, so turns grow longer to keep that overhead small.  A
      * counting method that has spent T work units so far gets FIRST_TURN_WORK + T /
      * TURN_GROWTH_DIVISOR for its next turn. */
     TURN_GROWTH_DIVISOR = 2,
-    /* If a new count was derived from a cached one in at most this many work units, the two are
-     * nearly the same, and the new count replaces the old one.  Otherwise the cache keeps both. */
+    /* A new count can be computed by correcting a cached count.  If the correction takes at most
+     * this many work units, the two counts are near-duplicates, and the new one replaces the old
+     * one in the cache.  After a costlier correction, the cache keeps both. */
     CHEAP_CORRECTION_WORK = 8192,
 };
 
@@ -73,9 +72,9 @@ static struct list_query count_query(struct slice lower, struct slice upper)
     return query;
 }
 
-/* Returns true if `view` sees only fully applied revisions, so that a count at `view` can never
- * change.  A partly applied revision may still be rolled back, or may be in the middle of a large
- * delete. */
+/* Returns true if a read at the history position `view` sees only fully applied revisions, so that
+ * the number of keys there can never change.  A partly applied revision may still be rolled back,
+ * or may be in the middle of a large delete. */
 static bool is_final(const struct mvcc *mvcc, struct kv_position view)
 {
     return !kv_position_before(kv_view_at(mvcc->revision), view);
@@ -96,9 +95,9 @@ static void begin_correction(const struct counting *counting, struct count_progr
     progress->changes_end = is_cached_older ? counting->view : cached->view;
 }
 
-/* Returns true if the number of keys can be derived from a cached count.  That requires all changes
- * between the cached and the requested revision: they must be fully applied, and not yet compacted.
- * Check again whenever a paused count resumes, because a compaction may have run meanwhile. */
+/* Returns true if the number of keys can be derived from a cached count.  The changes between the
+ * cached and the requested revision must be fully applied, and not yet compacted.  Check again
+ * whenever counting resumes after a pause, because a compaction may have run meanwhile. */
 static bool can_use_cached_count(const struct mvcc *mvcc, const struct count_progress *progress)
 {
     bool has_cached_count = progress->cached.lower != NULL;
@@ -115,9 +114,9 @@ static int keys_added_by(const struct change_row *change, const struct known_cou
     return exists_afterwards - existed_before;
 }
 
-/* Corrects a cached count of keys (`progress->cached`) that was taken at another revision than the
- * requested one (`counting->view`).  Accounts for the keys that were created or deleted between
- * those two revisions. */
+/* Brings a cached count of keys (`progress->cached`) to the requested revision,
+ * `counting->view.revision`.  Reads the changes between the two revisions, and adjusts
+ * `progress->correction` for each key that was created or deleted in the cached range. */
 static enum err correct_for_changes(const struct counting *counting,
                                     struct count_progress *progress, uint64_t *work)
 {
@@ -190,8 +189,10 @@ static enum err correct_for_bound(const struct counting *counting, struct count_
     return err;
 }
 
-/* Computes the number of keys in a range from the cached count of a similar range.  Sets
- * `counting->result` when done.  If the time budget `*work` runs out first, call it again. */
+/* Counts the keys in the requested range by correcting `progress->cached`, an earlier count of a
+ * similar range.  Corrects first for the difference in revision, and then for the difference in
+ * range.  Sets `counting->result->complete` when done.  If the budget `*work` runs out first, call
+ * this function again. */
 static enum err count_from_cache(const struct counting *counting, uint64_t *work)
 {
     struct count_progress *progress = counting->result->count_progress;
@@ -205,9 +206,10 @@ static enum err count_from_cache(const struct counting *counting, uint64_t *work
         return err;
     counting->result->n = progress->cached.n + (uint64_t)progress->correction;
     counting->result->complete = true;
-    /* The caller will cache the new count.  If it was cheap to derive from `progress->cached`, the
-     * two are nearly the same, so drop the older one.  Otherwise a client that reads a range page
-     * by page would fill the cache, with one count of the remaining keys for each page. */
+    /* A client that lists a range page by page asks, with each page, how many keys remain.  Caching
+     * all those counts would fill the cache with near-duplicates.  A cheap correction shows that
+     * the new count is such a near-duplicate, so drop the old count.  The caller caches the new
+     * one. */
     bool was_cheap = progress->correction_work <= CHEAP_CORRECTION_WORK;
     if (was_cheap)
         count_cache_remove(&counting->mvcc->counts, &progress->cached);
@@ -224,8 +226,11 @@ static enum err scan(const struct counting *counting, uint64_t *work)
 
 typedef enum err method_fn(const struct counting *counting, uint64_t *work);
 
-/* Runs the counting function `method` for one time slice.  Adds the time spent to *method_work, the
- * method's total so far, and subtracts it from the caller's time budget `*work`. */
+/* Runs `method`, which is scan or count_from_cache, for one short turn.  The two alternate because
+ * either may be the faster way to count a range's keys.
+ *
+ * The turn's cost, in units of about 50 ns, is added to the method's total `*method_work`, and
+ * subtracted from the caller's budget `*work`. */
 static enum err take_turn(const struct counting *counting, method_fn *method, uint64_t *method_work,
                           uint64_t *work)
 {
@@ -235,8 +240,8 @@ static enum err take_turn(const struct counting *counting, method_fn *method, ui
     uint64_t budget_used = granted - left;
     uint64_t read_work = counting->mvcc->rows_work - rows_work_before;
     /* A slow disk read can make the method overrun its budget.  `budget_used` is capped at
-     * `granted` and hides the overrun, while `read_work` includes it.  So charge the larger of the
-     * two. */
+     * `granted` and hides the overrun.  `read_work`, the full cost of the rows read, includes it.
+     * So charge the larger of the two. */
     uint64_t spent = max_u64(budget_used, read_work);
     *method_work += spent;
     work_spend(work, spent);
@@ -273,8 +278,9 @@ static enum err continue_count(const struct counting *counting, uint64_t *work)
     return OK;
 }
 
-/* Sets the bounds in `counting` to the keys that `query` selects, whatever its direction.  The
- * bounds may point into the two buffers.  Returns false if no key can lie between the bounds. */
+/* Sets `counting->lower` and `counting->upper` to the bounds of the range that `query` selects,
+ * whatever its direction.  They may point into `prefix_end` and `successor`.  Returns false if no
+ * key can lie between them. */
 static bool set_bounds(struct counting *counting, const struct list_query *query,
                        unsigned char prefix_end[KEY_SIZE_MAX],
                        unsigned char successor[KEY_SIZE_MAX + 1])

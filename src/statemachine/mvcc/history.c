@@ -1,12 +1,12 @@
 /* history.c - reads the past changes of a key or a prefix, newest first.
  *
- * The history consists of the changes after the compaction revision, and the versions that were
- * current at that revision.  Older rows are left out even if this node has not deleted them yet, so
- * all nodes give the same answer.
+ * If the store is compacted up to revision 10, the history consists of each key's value as of
+ * revision 10, and all later changes.  Other rows are left out even if this node has not deleted
+ * them yet, so all nodes give the same answer.
  *
  * Each change links to the previous change of its key, so a read for one key follows those links.
- * A read for a prefix must scan the changes of all keys backward.  It ends a page after examining a
- * limited number of bytes, even if few of those changes matched. */
+ * A read for a prefix must scan the changes of all keys backward.  That scan examines a limited
+ * number of bytes for each page of results, even if few changes match. */
 #include "history.h"
 #include "rows.h"
 #include "tables.h"
@@ -39,7 +39,7 @@ void history_result_clear(struct history_result *result)
 }
 
 /* Appends the change in `row` to the page of results.  If the page is already full, sets
- * result->complete and result->more instead. */
+ * result->complete (this page is finished) and result->more (another page follows) instead. */
 static void add_change(struct reading *reading, const struct change_row *row)
 {
     const struct history_query *query = reading->query;
@@ -112,17 +112,18 @@ static enum err visit(struct reading *reading, const struct walk *walk)
     reading->result->examined_bytes += change_row_weight(&row);
     if (!is_selected(reading, row.key))
         return OK;
-    /* A compaction keeps one version of each key: the one that was current at the compaction
-     * revision.  The key's other rows are deleted in the background, so skip any that remain. */
+    /* Of a key's rows up to the revision `mvcc->compacted`, compaction keeps only the one that was
+     * current at that revision.  The rest are deleted in the background, so skip any that
+     * remain. */
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
             mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
         if (err != OK)
             return err == ERR_KEY_NOT_FOUND ? OK : err;
-        /* Test for equality, because an obsolete change can have a higher revision than `current`.
-         * An import from etcd writes out of order: it may delete a key at revision 9, and then
-         * insert the key's new value at revision 7.  The put was written last, so it is the key's
-         * current version, and the delete must be skipped. */
+        /* Compare the positions for equality, because after an import from etcd even a row newer
+         * than `current` can be obsolete.  An import replaces a key by recording a delete in this
+         * store's latest revision, say 9.  The new value keeps the revision that it had in etcd,
+         * say 7.  So `current` is at 7, and the delete at 9 must be skipped. */
         bool is_current =
             row.at.revision == current.row.at.revision && row.at.sub == current.row.at.sub;
         if (!is_current)

@@ -31,8 +31,8 @@ void key_gaps_split(struct key_gaps *gaps, struct slice key);
  * returns the key at the end of the gap.  Otherwise returns NULL.  The result is valid until `gaps`
  * changes. */
 struct blob *key_gaps_end(struct key_gaps *gaps, struct slice key);
-/* The same for a scan that goes backward.  If `key` lies inside a gap, returns the key at which the
- * gap starts.  Otherwise returns NULL. */
+/* If `key` lies inside a gap, returns the key at which the gap starts, so that a backward scan can
+ * jump there.  Otherwise returns NULL. */
 struct blob *key_gaps_start(struct key_gaps *gaps, struct slice key);
 void key_gaps_clear(struct key_gaps *gaps);
 

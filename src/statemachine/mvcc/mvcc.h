@@ -60,9 +60,9 @@ struct mvcc {
     /* `keys` is the number of keys that exist.  `data_bytes` is how many bytes those keys and their
      * values count toward the quota (see key_data_bytes). */
     uint64_t keys, data_bytes;
-    /* An upper bound on the bytes that all changes so far have added to the state's file, including
-     * the bytes reserved in `prepaid`.  Writes are refused when this total reaches a limit, so that
-     * the disk does not fill up (charges.h). */
+    /* The worst-case growth of the state's file in bytes, summed over all changes ever applied.  It
+     * includes the space for future deletes (`prepaid`).  To keep the disk from filling up, the
+     * leader sets a limit on this sum, and writes beyond that limit are refused (charges.h). */
     uint64_t charged;
     /* The bytes that are reserved for deleting all existing keys.  Deleting a key takes space,
      * because it adds a row to the history. */
@@ -70,14 +70,13 @@ struct mvcc {
     /* The total size in bytes of all changes ever made, including compacted ones.  The size of a
      * change is that of its key and its value, plus KEY_OVERHEAD. */
     uint64_t offset;
-    /* The sum of the checksums of all puts ever made.  Nodes compare digests of their states to
-     * detect divergence.  This sum goes into the digest, so that the digest also covers old
-     * versions of keys. */
+    /* The sum of the checksums of all puts ever made.  Nodes detect divergence by comparing a hash
+     * of their states.  That hash includes this sum, and so covers old versions of keys too. */
     uint64_t puts_sum;
     uint64_t time_ms;  /* The time that new changes are stamped with.  mvcc_set_time sets it. */
     uint64_t revision; /* The last revision that is completely applied. */
-    /* `compacted` is the revision at which the history was last compacted.  `compacted_offset` is
-     * the total size of all changes up to and including that revision (see `offset`). */
+    /* `compacted` is the revision up to which the history has been compacted.  `compacted_offset`
+     * is the total size of all changes up to and including that revision (see `offset`). */
     uint64_t compacted, compacted_offset;
     /* The wall-clock times of the revisions `revision` and `compacted`. */
     uint64_t revision_ms, compacted_ms;
@@ -95,30 +94,30 @@ struct mvcc {
      * already treat those keys as gone (mvcc_publish_lease_end). */
     uint64_t ending_lease;
     /* The oldest revision that this node can still read.  A background pass, the sweep, deletes the
-     * key versions that only older revisions need. */
+     * key versions that are needed only to read revisions below `horizon`. */
     uint64_t horizon;
-    /* The revision up to which the sweep has finished.  It is below `horizon` while a sweep runs,
-     * and equal to `horizon` otherwise. */
+    /* The revision up to which the sweep has finished deleting old versions.  It is below `horizon`
+     * while a sweep runs, and equal to `horizon` otherwise. */
     uint64_t swept;
     /* The position of the next change that the sweep (the deletion of compacted versions)
      * examines. */
     struct kv_position sweep_at;
     /* The changes that compaction has made obsolete, and that are queued for deletion. */
     struct sweep_queue obsolete;
-    /* The size of the compacted changes that wait for the next sweep, the background pass that
-     * deletes them.  Each compaction adds to this number, and the start of a sweep resets it to
-     * 0. */
+    /* The size of the history that is compacted, but that no sweep (the background deletion of old
+     * versions) has started on yet.  Each compaction adds to this number, and the start of a sweep
+     * resets it to 0. */
     uint64_t unswept_bytes;
-    /* How much time reads have spent skipping deleted keys in the write buffer since the last
-     * flush, in units of about 50 ns.  A high value triggers a flush, which removes those keys from
-     * the buffer. */
+    /* The estimated time, in units of about 50 ns, that reads have spent skipping deleted keys in
+     * the write buffer since it was last flushed to disk.  A high value triggers a flush, which
+     * removes those keys from the buffer. */
     uint64_t tombstone_scan_work;
-    /* A running total of the estimated processor time of all row reads, in units of about 50 ns.
-     * To find the cost of one lookup, compare the values before and after it. */
+    /* A running total of the work (estimated time, in units of about 50 ns) of all row reads.  The
+     * cost of one read is the amount by which this total grows during the read. */
     uint64_t rows_work;
-    /* The store keeps a running total of its time for waiting on the disk and for verifying the
-     * checksums of long keys, in units of about 50 ns.  `store_work_spent` is the part of that
-     * total that mvcc_spend has already subtracted from its callers' time budgets (work.h). */
+    /* The result of store_work() at the last call of mvcc_spend (work.h).  store_work() is a
+     * running total of the time spent on disk waits and key checksums.  Each mvcc_spend charges its
+     * caller for the increase. */
     uint64_t store_work_spent;
     /* Speeds up KV_POP, the operation that finds the first unclaimed job in a queue of keys. */
     struct claim_cache claims;

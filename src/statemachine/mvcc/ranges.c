@@ -1,15 +1,16 @@
 /* ranges.c - lists or counts the keys of a range, as of a position in the history (a *view*).
  *
- * A list scans TABLE_KEYS, the index of the keys that exist now.  For a key that has changed since
- * the view, it looks up the older version.  Values are read only for the items that are returned.
+ * A listing scans TABLE_KEYS, the index of the keys that exist now.  For a key that has changed
+ * since the view, it looks up the older version.  Values are read only for the items that are
+ * returned.
  *
- * If any key was deleted since the view, the list also merges in the keys of TABLE_DELETED.  A list
- * of the latest revision never needs that table.  So when keys are used as a queue, the deleted
- * items do not slow down the search for the first remaining item.
+ * If any key was deleted since the view, the listing also scans TABLE_DELETED, the index of deleted
+ * keys.  Listing the latest revision never needs that table, so past deletes do not slow it down.
+ * That matters for queues, whose first keys are deleted all the time.
  *
- * A list seeks past two kinds of keys instead of scanning them.  The first kind is keys that the
- * client may not read.  The second is the remaining keys of a *folder*: with the delimiter "/", the
- * keys "a/1", "a/2" and "b" are listed as "a/" and "b", and "a/2" is never visited. */
+ * A listing seeks past the keys that the client may not read.  It also seeks past the remaining
+ * keys of a *folder*: with the delimiter "/", the keys "a/1", "a/2" and "b" are listed as "a/" and
+ * "b", and "a/2" is never visited. */
 #include "ranges.h"
 
 #include "count_cache.h"
@@ -92,8 +93,9 @@ void list_result_end_with_more(struct list_result *result)
     struct kv_item item = { 0 };
     for (size_t at = 0; kv_page_next(&result->items, &at, &item);)
         ;
-    /* The result must be the same on every node, so continue after the last returned key.  The last
-     * scanned key could be a deleted key that only some nodes still store. */
+    /* Make the next page start after the last key that was returned, which is the same on every
+     * node.  The last key that was scanned could be a deleted key that only some nodes still
+     * store. */
     list_result_set_last(result, item.key);
     result->complete = true; /* The page is finished, but the listing is not. */
     result->more = true;
@@ -116,8 +118,8 @@ static struct slice folder_of(const struct listing *listing, struct slice key)
     return slice_of(bytes, found != NULL ? (size_t)(found - bytes) + delimiter.size : 0);
 }
 
-/* Makes the listing skip the keys from `lower` to `upper`.  If the skipped range is unbounded in
- * the listing's direction, no key is left and the listing is complete. */
+/* Makes the listing skip ahead to `upper`, or to `lower` if the listing is descending.  If that
+ * bound is empty, which means no limit, the listing is complete. */
 static void skip_range(struct listing *listing, struct slice lower, struct slice upper)
 {
     struct blob *bound = blob_copy(listing->query->descending ? lower : upper);
@@ -171,9 +173,9 @@ static bool is_full(const struct listing *listing, size_t item_size)
            (result->n == query->limit || result->items.size + item_size > bytes_max_of(query));
 }
 
-/* Asks the store to load the values of the keys after `key` in the background.  The number of
- * values grows with the list: if the result has 10 keys so far, at most 10 values are loaded ahead.
- * This way, a short list causes few needless reads. */
+/* Asks the store to load the values of the keys after `key` in the background.  The read-ahead
+ * grows with the listing: after 10 keys, at most 10 more values are loaded.  So a listing that ends
+ * early wastes few reads. */
 static enum err prefetch_values(struct listing *listing, struct slice key)
 {
     const struct list_query *query = listing->query;
@@ -324,8 +326,8 @@ static enum err visit(struct listing *listing, const struct walk *walk)
 /* Decides which of two iterators has the next key to list: `live` over TABLE_KEYS, or `deleted`
  * over TABLE_DELETED.  Returns a negative number for `live`, and a positive number for `deleted`.
  *
- * Returns 0 if both are at the same key.  A key is in only one of the tables, but an iterator also
- * stops at a row whose removal is still in the write buffer. */
+ * Returns 0 if both are at the same key.  That can happen after a key has moved from one table to
+ * the other, because an iterator also stops at rows that the write buffer marks as removed. */
 static int merge_order(const struct listing *listing)
 {
     if (listing->deleted.ended)
@@ -337,8 +339,9 @@ static int merge_order(const struct listing *listing)
     return slice_compare(listing->live.key, listing->deleted.key);
 }
 
-/* A fast path for count-only queries: counts many rows of TABLE_KEYS in one step, without looking
- * at them.  Does nothing if some of the rows may have to be left out of the count. */
+/* A fast path for count-only queries: counts many rows of TABLE_KEYS in one step, at one unit of
+ * the budget `*listing->work` per row.  Does nothing if each row has to be examined, for example to
+ * match a pattern. */
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
@@ -352,12 +355,12 @@ static enum err count_many(struct listing *listing)
     return err;
 }
 
-/* A shortcut that avoids examining the many deleted keys of a folder.
+/* Speeds up a listing of a past revision, by trying an existing key before the deleted keys.
  *
- * With the delimiter "/", all keys "a/..." are listed as one item, the folder "a/".  To list the
- * folder, it is enough to find one key in it that existed at the listed revision.  So if the next
- * deleted key and the next live key are in the same folder, try the live key first, even if it
- * sorts later. */
+ * With the delimiter "/", all keys "a/..." are listed as one item, the folder "a/".  Once visit()
+ * finds one such key that existed at that revision, the listing skips the rest of the folder.  So
+ * if the iterators `deleted` and `live` are in the same folder, try the live key first, even if it
+ * sorts later.  If that key did not exist then, the caller goes on with the deleted key. */
 static enum err try_live_key_first(struct listing *listing)
 {
     /* A filter must see each key once and in order, which this shortcut does not guarantee. */
@@ -442,10 +445,10 @@ static bool narrow_to_readable(struct listing *listing, unsigned char *buf,
     return auth_narrow_to_readable(reader, range->backward, buf, &range->lower, &range->upper);
 }
 
-/* Opens cursors on the rest of the range, and lists its keys.  Returns when the page of results is
- * complete, or when the time budget `listing->work` is spent.
+/* Opens cursors on the rest of the range, and lists its keys.  Stops when the page of results is
+ * complete, or when the time budget is spent.
  *
- * It also returns when the listing has to skip many keys, such as keys that the client has no
+ * It also stops when the listing has to skip many keys, such as keys that the client has no
  * permission to read.  The next call then opens new cursors past those keys. */
 static enum err walk_rest(struct listing *listing)
 {

@@ -45,14 +45,15 @@ struct change_row {
     bool replaces;
     bool expired; /* True if the change deletes a key whose time to live or lease has run out. */
     uint64_t time_ms; /* The wall-clock time at which this change was made. */
-    /* The total size (change_row_weight) of all earlier changes of all keys.  The difference
-     * between two offsets is the size of the history between them. */
+    /* The byte offset of this change in the history: the sum of change_row_weight over all earlier
+     * changes of all keys.  The difference between two offsets is the size of the history between
+     * them. */
     uint64_t offset;
 };
 
-/* Returns the exact size of the encoded row, which can differ between nodes.  For example, a put
- * recreates a deleted key.  Its row stores the position of the delete (`change->previous`), but not
- * on a node that has already removed that delete after a compaction. */
+/* Returns the exact size of the encoded row, which can differ between nodes.  The reason is
+ * `change->previous`: if a put recreates a deleted key, the put's row stores the position of the
+ * delete.  A node whose compaction has already removed that delete omits the position. */
 size_t change_row_size(const struct change_row *change);
 void change_row_encode(const struct change_row *change, unsigned char *out);
 bool change_row_decode(struct slice key, struct slice row, struct change_row *out);
@@ -93,8 +94,8 @@ enum {
     DEADLINE_KEY_SIZE = 25,
 };
 
-/* A key with a time to live has a row in TABLE_LEASES that records when the key expires.  Returns
- * the most bytes that this row can add to the state's file. */
+/* Returns the most bytes that one row of the deadline index (see DEADLINE_KEY_SIZE) can add to the
+ * state's file.  That index records when each key with a time to live expires. */
 uint64_t deadline_charge(void);
 /* Returns the most bytes that deleting a key can add to the state's file.  This space is reserved
  * in advance, by the put that creates the key, so that a delete never fails for lack of space. */

@@ -200,9 +200,9 @@ enum err walk_skip_keys(struct walk *walk, uint64_t *n)
     return err;
 }
 
-/* Sets *start to the key at which an iteration over `range` begins.  An empty key means the first
- * row of the table, or the last row when iterating backward.  Returns true if the key *start itself
- * must be skipped. */
+/* Sets *start to the key at which an iteration over `range` begins.  An empty *start means the
+ * first row of the table, or the last row when iterating backward.  Returns true if the key *start
+ * itself must be skipped. */
 static bool find_start(const struct walk_range *range, struct slice *start)
 {
     struct slice after = range->after;

@@ -33,8 +33,9 @@ struct tables {
      * part of the digest by which nodes compare their states. */
     uint64_t sum;
     /* For each table, the key ranges that are known to contain no rows, so that scans can skip
-     * them.  Only tables_replace updates the ranges when it creates a row.  So a table whose rows
-     * are also created in other ways must have no ranges here, or scans would miss rows. */
+     * them.  tables_replace keeps the ranges up to date, but buffer_put does not.  So record no
+     * ranges for a table that is written directly with buffer_put, such as TABLE_DELETED: scans
+     * would miss rows. */
     struct key_gaps gaps[STATE_TABLES];
 };
 
@@ -137,8 +138,8 @@ MUST_CHECK enum err walk_next(struct walk *walk);
  * direction. */
 MUST_CHECK enum err walk_jump(struct walk *walk, struct slice key);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
-/* Counts keys much faster than repeated calls of walk_next.  Advances `walk` by at most *n keys,
- * and then sets *n to the number of keys skipped.  `walk` must run forward, with `keys_only` set.
+/* Advances `walk` by at most *n keys, and sets *n to the number of keys skipped.  This is a much
+ * faster way to count keys than calling walk_next.  `walk` must run forward, with `keys_only` set.
  *
  * Only keys that have been flushed to the store can be skipped.  So the function may skip fewer
  * keys than remain, or none. */

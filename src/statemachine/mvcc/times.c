@@ -14,12 +14,11 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/kv.h>
 
-/* Sets the time for a new revision to `entry_ms`, the time stamp of its log entry, but not earlier
- * than the time of the previous revision.
+/* Sets the time to be stored with a new revision to `entry_ms`, the time stamp of its log entry,
+ * but not earlier than the time of the previous revision.
  *
  * That lower bound does not apply if the previous revision is compacted.  So if a leader's clock
- * was far ahead, an operator can compact the whole history, and new revisions then get correct
- * times again. */
+ * was far ahead, an operator can get correct times again by compacting the whole history. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
     uint64_t earliest_ms = mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0;

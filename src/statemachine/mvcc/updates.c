@@ -36,8 +36,9 @@ static void spend_work(const struct change_row *change, uint64_t *work)
 
 /* ---- the indexes TABLE_KEYS and TABLE_DELETED */
 
-/* Replaces the row `before` of `key` in TABLE_KEYS by `after`, and updates the totals in `mvcc`,
- * such as the number of keys.  A NULL row means that the key does not exist. */
+/* Changes the row of `key` in TABLE_KEYS, the index of live (existing) keys, from `before` to
+ * `after`.  A NULL row means that the key does not exist.  Also updates the totals in `mvcc`, such
+ * as the number of keys. */
 static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                      const struct index_row *after)
 {
@@ -63,8 +64,8 @@ static void add_deleted(struct mvcc *mvcc, struct slice key, struct kv_position 
                     buffer_put(&mvcc->tables.open, TABLE_DELETED, key, POSITION_SIZE, true));
 }
 
-/* If `key` is in TABLE_DELETED, removes it from there, and sets *tombstone to the revision and
- * number of the change that deleted the key.  Otherwise leaves *tombstone as it is. */
+/* If `key` is in TABLE_DELETED, removes it from there, and sets *tombstone to the position in the
+ * history at which the key was deleted.  Otherwise leaves *tombstone as it is. */
 static enum err take_deleted(struct mvcc *mvcc, struct slice key, struct kv_position *tombstone)
 {
     struct slice row;
@@ -207,13 +208,14 @@ void mvcc_import_delete(struct mvcc *mvcc, struct slice key, const struct index_
     struct change_row change = {
         .at = { mvcc->revision, sub }, .key = key, .previous = before->at, .replaces = true
     };
-    /* The delete must be in the history, because compaction frees an old value only when it finds
-     * the change that replaced or deleted the value. */
+    /* Record the delete in the history.  Compaction frees an old value only when it finds the
+     * change that replaced or deleted that value. */
     insert(mvcc, &change, work);
     set_live(mvcc, key, before, NULL);
-    /* Have the old value freed without waiting for the next compaction, which may never come.
-     * Compacting again requires a new revision, and an import's delete creates none.  If the store
-     * is full, no put can create a revision either. */
+    /* The import has already compacted up to `mvcc->revision`, so the sweep that frees old values
+     * may have finished.  Make the sweep visit this delete too.  Leaving the value to a later
+     * compaction could deadlock: that compaction needs a new revision, and a full store refuses the
+     * puts that would create one. */
     mvcc_extend_sweep(mvcc, change.at);
 }
 

@@ -12,9 +12,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/slice.h>
 
-/* Adds a put of `key` to the next revision.  `before` is the key's current row in TABLE_KEYS, or
- * NULL if the key does not exist.  Sets *after to the new row.  `value` may point into the store or
- * the write buffer. */
+/* Adds a put of `key` to the next, uncommitted revision.  `before` is the key's current row in
+ * TABLE_KEYS, or NULL if the key does not exist.  Sets *after to the new row.  It is safe for
+ * `value` to point into the store or the write buffer. */
 MUST_CHECK enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                              struct slice value, uint64_t lease, struct index_row *after,
                              uint64_t *work);
@@ -32,9 +32,9 @@ typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t h
 /* Rolls back the latest put or delete, which must have been made since the last mvcc_commit.  Calls
  * `fn` with the affected key, and with its leases before and after the rollback. */
 MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
-/* Deleting a large range of keys can take seconds.  This function lets reads see the unfinished
- * revision early: they treat the range [lower, upper) as already empty.  The caller promises that
- * deleting the keys in that range is all that remains to be done in the revision. */
+/* Lets reads see the uncommitted revision while a range delete in it is still running, which can
+ * take seconds.  Reads then treat the range [lower, upper) as already empty.  The caller promises
+ * that deleting the keys in that range is all that remains to be done in the revision. */
 void mvcc_publish_range_delete(struct mvcc *mvcc, struct slice lower, struct slice upper);
 /* Lets reads see the uncommitted revision before it is finished.  The caller promises that the
  * revision's remaining changes only delete the keys that are bound to `lease`.  Reads of the
@@ -46,18 +46,22 @@ void mvcc_commit(struct mvcc *mvcc);
 /* Inserts a key that is imported from etcd, without making a new revision.  The key must not exist
  * yet.  Sets *after to the key's new row in TABLE_KEYS.
  *
- * The put is added to the past revision `item->revision`, which must not exceed the latest one.
- * That rewrites history, so the caller must first have compacted the whole history (mvcc_jump).
+ * The put is stored at the position (`item->revision`, `sub`) in the history.  `item->revision`
+ * must not exceed the latest revision.  To guarantee that the position is unused, `sub` must be
+ * higher than every `sub` used so far in any revision.
  *
- * `sub` is the put's sequence number within that revision.  It must be higher than that of any
- * change so far, in any revision, so that no two changes get the same position. */
+ * This rewrites history, so the caller must first compact up to the latest revision, by calling
+ * mvcc_jump (compaction.h). */
 MUST_CHECK enum err mvcc_import_put(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                                     struct index_row *after, uint64_t *work);
-/* Removes a key during an import from etcd.  The caller must first have compacted the whole history
- * (mvcc_jump).  `before` is the key's row in TABLE_KEYS.
+/* Removes a key during an import from etcd.  `before` is the key's row in TABLE_KEYS.
  *
- * The delete does not create a revision.  It is added to the latest revision, with the sequence
- * number `sub`, which must be higher than that of any change so far. */
+ * The delete becomes part of the latest revision, and creates no new one.  `sub` is the delete's
+ * sequence number in that revision.  As for mvcc_import_put, it must be higher than every `sub`
+ * used so far in any revision.
+ *
+ * This rewrites history, so the caller must first compact up to the latest revision, by calling
+ * mvcc_jump (compaction.h). */
 void mvcc_import_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                         uint32_t sub, uint64_t *work);
 void mvcc_fini(struct mvcc *mvcc);

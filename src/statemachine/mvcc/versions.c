@@ -17,8 +17,9 @@
 
 #include <sys/param.h>
 
-/* To read a key at an old revision, we step backward through the key's changes.  After this many
- * steps, we look in TABLE_VERSIONS for a shortcut.  Most reads have found their version by then. */
+/* To read a key at an old revision, we step backward through the key's changes.  Most reads need no
+ * more than this many steps.  A read that needs more uses TABLE_VERSIONS, a sparse index of the
+ * changes, to jump further back. */
 enum { STEPS_BEFORE_SHORTCUT = 2 };
 
 struct version version_of(const struct change_row *change)
@@ -195,8 +196,8 @@ enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct sli
     enum err err = rewind_link(mvcc, view, key, &link, work);
     if (err != OK)
         return err;
-    /* The key's last change before `view` is now at `link.at`.  Read its row only if it is a put:
-     * compaction may have removed the row of a delete. */
+    /* `link` now points to the key's last change strictly before `view`.  If that change is a
+     * delete, return without reading its row, which compaction may have removed. */
     if (!link.is_put)
         return ERR_KEY_NOT_FOUND;
     err = mvcc_read_change(mvcc, link.at, key, &change, work);

@@ -25,11 +25,12 @@ struct version {
  * ERR_KEY_NOT_FOUND if the key did not exist then.  Call mvcc_read_value to get the value. */
 MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct version *out, uint64_t *work);
-/* Like mvcc_find, for a caller that already knows `from`, the position of the key's latest change.
- * That change must be one of these:
- *   - A put at or after `view`.
- *   - A delete, at any position.
- * Returns ERR_KEY_NOT_FOUND if the key did not exist at `view`. */
+/* The second half of mvcc_find, for a caller that has already looked up `from`, the position of the
+ * key's newest change.  Searches backward from there.  Returns ERR_KEY_NOT_FOUND if the key did not
+ * exist at `view`.
+ *
+ * If `from` is before `view`, the result is ERR_KEY_NOT_FOUND, which is right only for a deleted
+ * key.  So for a key that still exists, `from` must be at or after `view`. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
 /* Refers to one change of a key, which is a put or a delete.  If `at.revision` is 0, no change is
@@ -38,13 +39,12 @@ struct change_link {
     struct kv_position at;
     bool is_put;
 };
-/* Finds the last change of `key`, put or delete, before the position `view` in the history.  If
- * that change is a delete in a compacted revision, do not pass out->at to mvcc_read_change:
- * compaction may have removed the change.
+/* Finds the last change of `key`, put or delete, before the position `view` in the history.
+ * Compaction may have removed the row at out->at if the change is a delete at or below
+ * `mvcc->compacted`.  Do not read the row in that case.
  *
- * The result can differ from mvcc_find's while a large range, or the keys of a lease, are being
- * deleted in steps.  mvcc_find treats all those keys as deleted at once.  This function reports a
- * key's delete only after a step has written it. */
+ * Deleting a large range, or a lease's keys, takes many steps.  For a key that those steps have not
+ * reached yet, this function still reports a put, whereas mvcc_find treats the key as gone. */
 MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                    struct change_link *out, uint64_t *work);
 /* Sets version->value, unless it is set already.  The value points into the store or the write

@@ -4,7 +4,7 @@
  * nothing: the batch for the state store points into the nodes.
  *
  * The buffer also estimates how many LMDB pages its flush will rewrite.  LMDB holds those pages in
- * memory until it commits, so the node counts them when it decides whether to flush. */
+ * memory until it commits, so the server counts them when it decides whether to flush. */
 #include "write_buffer.h"
 
 #include <holdfast/blob.h>
@@ -98,8 +98,9 @@ static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *
     const struct buffer_node *child_toward_next =
         backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link);
     bool is_at_next = next_order == 0;
-    /* A key between `finger` and `next` is inserted as a child of one of them, on the side that
-     * faces the other.  In a binary search tree, exactly one of those two places is free. */
+    /* `finger` and `next` are adjacent in key order.  Going forward, a new key between them becomes
+     * the right child of `finger` if that pointer is NULL, and otherwise the left child of `next`.
+     * Going backward, left and right are swapped. */
     if (is_at_next || child_toward_next != NULL)
         *out = (struct place){ next, next_order };
     return true;
@@ -168,9 +169,10 @@ static void account(struct write_buffer *buffer, enum state_table table,
     uint64_t segments = 1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE;
     if (!is_appended)
         buffer->segments += (uint64_t)sign * segments;
-    /* state_row_charge returns the most bytes that a row can add to the file.  For TABLE_REVISIONS,
-     * it assumes that the row is appended.  A row that is inserted instead may split a page, so
-     * borrow the formula of TABLE_KEYS, which allows for that. */
+    /* `buffer->charge` is the most bytes that the buffered rows can add to the file.  For
+     * TABLE_REVISIONS, state_row_charge assumes that rows go at the end of the B-tree.  But an
+     * import from etcd inserts rows in the middle, which may split pages.  For such rows, use the
+     * formula for TABLE_KEYS, which allows for splits. */
     enum state_table charged_as = table == TABLE_REVISIONS && !is_appended ? TABLE_KEYS : table;
     if (!node->tombstone)
         buffer->charge +=
@@ -189,8 +191,8 @@ static bool has_neighbour(struct buffer_node *node)
            (after != NULL && after->head[0] - node->head[0] <= NEIGHBOUR_REVISIONS);
 }
 
-/* A flush rewrites each existing LMDB page in which it changes a row.  Estimates the share of that
- * cost that is due to the row `node`, in units of 1/SHARES_PER_PAGE of a page. */
+/* Estimates how much of an LMDB page must be rewritten to store the buffered row `node` on disk.
+ * The unit is 1/SHARES_PER_PAGE of a page. */
 static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table table,
                              struct buffer_node *node)
 {
@@ -202,9 +204,10 @@ static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table
         return 0;
     if (!has_neighbour(node))
         return SHARES_PER_PAGE;
-    /* The buffer has a row with a nearby revision, so the two probably share one page rewrite.
-     * This row's share grows with the bytes that it takes in that page.  A large row takes almost
-     * none, because LMDB stores it in overflow pages. */
+    /* Another buffered row probably lies in the same LMDB page, so this row causes only part of the
+     * page's rewrite.  Count 1/SHARES_PER_PAGE of the page, plus a part proportional to the row's
+     * size.  For a tombstone, use the size of the row being deleted (`swept_bytes`).  A large row
+     * adds nothing for its size, because LMDB stores it outside the page. */
     size_t bytes = node->tombstone ? buffer->swept_bytes : node->row_size;
     size_t bytes_in_page = bytes < INLINE_ROW_MAX ? bytes : 0;
     return (uint8_t)(1 + bytes_in_page * SHARES_PER_PAGE / INLINE_ROW_MAX);

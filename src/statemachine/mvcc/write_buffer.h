@@ -29,9 +29,9 @@ struct buffer_node {
      * points to the caller's key instead. */
     const unsigned char *key;
     uint16_t key_size;
-    /* A flush rewrites each existing LMDB page in which it changes a row.  This is an estimate of
-     * this row's share of that cost, in sixteenths of a page.  The share is 16 if no
-     * other changed row lies in the same page, and less if several do. */
+    /* An estimate of how much of an LMDB page the flush must rewrite because of this row, in
+     * sixteenths of a page.  It is 16 if no other changed row lies in the same page, and less if
+     * several do. */
     uint8_t page_share;
     bool tombstone : 1;
     /* True if neither the store nor an older write buffer has this key.  Deleting the key then
@@ -57,11 +57,12 @@ struct write_buffer {
     size_t n;
     /* Running totals, which buffer_usage_of reports in struct buffer_usage (statemachine.h):
      *   bytes           the memory that the buffer uses
-     *   appended_bytes  the part of `bytes` that holds new rows of TABLE_REVISIONS
+     *   appended_bytes  the part of `bytes` that holds new rows of the history (TABLE_REVISIONS)
      *   charge          the most bytes that a flush can add to the state's file
-     *   segments        the number of pieces (up to KEY_SEGMENT_SIZE bytes each) in which the
-     *                   keys are stored, not counting rows appended to TABLE_REVISIONS
-     *   freed_bytes     the approximate size of the compacted versions that a flush deletes */
+     *   segments        the number of key segments that a flush writes or deletes, except those
+     *                   appended to the history.  LMDB limits the size of keys, so a key is stored
+     *                   as one segment for each KEY_SEGMENT_SIZE bytes.
+     *   freed_bytes     the approximate size of the obsolete key versions that a flush deletes */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
     /* An estimate of how many LMDB pages of TABLE_REVISIONS a flush rewrites, in sixteenths of a
      * page. */
@@ -70,11 +71,13 @@ struct write_buffer {
     /* A caller sets this while it changes consecutive keys.  Such keys often share an LMDB page, so
      * the buffer then estimates fewer pages for the flush to rewrite. */
     bool writes_adjacent_keys;
-    /* A caller sets this flag while it inserts rows into the middle of TABLE_REVISIONS.  Such rows
-     * make the flush rewrite existing pages, which appended rows do not. */
+    /* A caller sets this flag while it inserts rows into the middle of TABLE_REVISIONS.  Unlike
+     * appended rows, such rows make the flush rewrite existing pages, so the buffer raises its
+     * estimate of those pages. */
     bool inserts_old_changes;
-    /* Before a caller deletes a row from TABLE_REVISIONS, it stores the row's approximate size
-     * here.  The buffer uses the size to estimate how many pages the flush will rewrite. */
+    /* The approximate size of the one row that the next buffer_delete removes from TABLE_REVISIONS.
+     * Compaction overwrites this field before each such call.  The buffer uses the size to estimate
+     * how many pages the flush will rewrite. */
     size_t swept_bytes;
 };
 
@@ -87,8 +90,10 @@ struct buffer_usage buffer_usage_of(const struct write_buffer *buffer);
 struct buffer_node *buffer_find(struct write_buffer *buffer, enum state_table table,
                                 struct slice key);
 /* Adds or replaces the row of `key`, and returns `row_size` bytes of memory that the caller must
- * fill with the row.  Pass `is_new` only if the key is known not to exist in the table.  `key` may
- * point into the node that is being replaced. */
+ * fill with the row.  It is safe for `key` to point into the buffer_node that is being replaced.
+ *
+ * Pass `is_new` only if neither the store nor an older buffer has a live row for the key.  Deleting
+ * the key then needs no tombstone. */
 unsigned char *buffer_put(struct write_buffer *buffer, enum state_table table, struct slice key,
                           size_t row_size, bool is_new);
 void buffer_delete(struct write_buffer *buffer, enum state_table table, struct slice key);

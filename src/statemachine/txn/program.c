@@ -63,9 +63,9 @@ size_t program_run_bytes(const struct program_run *run)
     return run->values.size + run->page.items.size;
 }
 
-/* Returns the limit on reading for a transaction of the class NOT_EXPENSIVE, in units of estimated
- * processor time (work.h).  The limit lets the transaction list one full page of keys.  Each
- * operation adds a little to the limit, depending on the size of its value. */
+/* Returns how much estimated processor time (work.h) a transaction may spend on reading in the
+ * lowest cost class, NOT_EXPENSIVE (enum write_cost).  That is enough to read PAGE_BYTES_MAX bytes
+ * of results, plus a small allowance for each operation. */
 static int64_t ordinary_read_max(const struct command *command)
 {
     enum { FIXED = PAGE_BYTES_MAX / WORK_READ_BYTES, PER_OP = 1 + WORK_ITEM + WORK_LOOKUP };
@@ -135,14 +135,14 @@ static bool needs_trial(const struct command *command)
     bool deletes_range = false;
     for (uint32_t i = 0; command->type == COMMAND_PROGRAM && i < command->n; i++) {
         const struct kv_op *op = &command->ops[i];
-        /* A failure after a range delete could roll back a million deletes.  That would hold up all
-         * other writes for seconds, and a client could repeat it at will.  A trial only simulates
-         * the range delete. */
+        /* If `op` failed after a large range had been deleted, all those deletes would have to be
+         * rolled back.  A client could thus hold up all other writes for seconds, as often as it
+         * likes.  So find the failure in a trial run, which only simulates the range delete. */
         if (deletes_range && can_fail(op))
             return true;
-        /* A revert can fail at any of its keys, or for lack of space.  So rehearse it first in a
-         * trial run, which finds such a failure without writing any key.  A `dry_run` writes
-         * nothing anyway. */
+        /* A revert, which restores keys to earlier values, can fail at any key or for lack of
+         * space.  A trial run finds such a failure without writing any key.  A client's preview of
+         * a revert (`dry_run`) writes nothing anyway, so it needs no trial. */
         if (op->type == KV_REVERT && !op->dry_run)
             return true;
         if (op->type == KV_DELETE && op->scope != SCOPE_KEY)
@@ -159,8 +159,9 @@ static void end_range(struct program_run *run)
     run->available_jobs = 0;
 }
 
-/* Moves run->next past the finished operation `op`.  If `op` is a KV_SKIP, or a guard whose
- * condition is false, also moves past the operations that it skips, and marks them as skipped. */
+/* Moves run->next past the finished operation `op`.  If `op` is a jump (KV_SKIP) or a false
+ * condition (KV_GUARD), also moves past the next `op->skip` operations, and marks them as
+ * skipped. */
 static void advance(struct program_run *run, const struct kv_op *op)
 {
     const struct kv_result *result = &run->outcome.results[run->next];
@@ -176,9 +177,9 @@ static void advance(struct program_run *run, const struct kv_op *op)
     run->next += op->skip;
 }
 
-/* Returns true if the operation that has just finished shows that the transaction must wait: a
- * guard (condition) is false, or a queue has too few jobs.  Only a transaction with `must_be_ready`
- * ever waits. */
+/* Returns true if the operation that has just finished shows that the transaction must wait: one of
+ * its conditions (KV_GUARD) is false, or a queue has fewer jobs than a KV_POP asks for.  Only a
+ * transaction with `must_be_ready` ever waits. */
 static bool shows_not_ready(const struct step *step)
 {
     const struct command *command = step->command;
@@ -233,9 +234,10 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     return OK;
 }
 
-/* Lets reads see the transaction's final result while its last operation, a large delete, is still
- * running.  Otherwise a linearizable read, which must see this log entry, could wait seconds while
- * a million keys are deleted.
+/* Hides all keys of a large delete from readers at once, while the actual deleting goes on in
+ * steps.  Applies only if that delete, of a range or of a lease's keys, is the command's last
+ * remaining work.  A linearizable read must see this log entry, and could otherwise wait seconds
+ * while a million keys are deleted.
  *
  * This is safe because a delete that has begun cannot be refused any more: its limits were checked
  * beforehand. */
@@ -286,9 +288,10 @@ static uint32_t failed_op_of(const struct program_run *run, const struct command
 {
     if (run->outcome.err != ERR_NOT_READY)
         return run->next;
-    /* The transaction must wait.  The node then tests a reduced copy of it, made of only its guards
-     * or only its pops (wait_condition.h), and needs an index into that copy.  So count only
-     * operations of the same type: in "pop, set, pop", the second pop has the index 1. */
+    /* ERR_NOT_READY means that the transaction must wait, because a KV_GUARD is false or a KV_POP
+     * found too few jobs.  The result is then used as an index into a list of only the
+     * transaction's guards, or only its pops (wait_condition.h).  So count only operations of the
+     * same type: in "pop, set, pop", the second pop has the index 1. */
     uint32_t n_of_same_type = 0;
     for (uint32_t i = 0; i < run->next; i++)
         n_of_same_type += command->ops[i].type == command->ops[run->next].type;

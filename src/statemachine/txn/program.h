@@ -39,8 +39,9 @@ struct program_run {
      * reverts keys to an earlier revision. */
     uint64_t oldest;
     uint32_t changes; /* How many puts and deletes the transaction has made so far. */
-    /* How much a KV_REVERT, which restores keys to earlier values, will grow the state.  The revert
-     * adds this up before it writes, so that it cannot run out of space halfway. */
+    /* How much space a KV_REVERT, which restores keys to earlier values, will need.  The revert
+     * checks this total against the available space before it writes, so that it cannot run out
+     * halfway. */
     struct growth growth;
     /* True once the first pass over the operations has ended.  That pass changes no keys.  It
      * evaluates the guards (the transaction's conditions), which select the branches to run.  The
@@ -60,8 +61,8 @@ struct program_run {
      * page. */
     size_t page_at;
     uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
-    /* The current KV_POP's position in the cache that remembers which jobs of a queue are already
-     * claimed by workers (claim_cache.h). */
+    /* The progress of the current KV_POP as it scans a queue's keys (jobs) for one that no worker
+     * has claimed.  The scan uses a cache to skip claimed jobs (claim_cache.h). */
     struct claim_scan claim_scan;
     /* The last key of a run of jobs that the cache knows to be claimed.  The pop continues its scan
      * after this key.  Empty if there is nothing to skip. */
@@ -74,13 +75,13 @@ struct program_run {
     /* How many key ranges the transaction has compared, listed or deleted.  The transaction fails
      * if this exceeds PROGRAM_RANGES_MAX. */
     uint64_t ranges;
-    /* `read_max` limits the reading that the transaction may do, measured in estimated processor
-     * time (work.h).  `read_left` is what remains of that limit.  The transaction fails if
+    /* `read_max` is the estimated processor time that the transaction may spend on reading, in
+     * units of about 50 ns (work.h).  `read_left` is what remains of it.  The transaction fails if
      * `read_left` becomes negative. */
     int64_t read_max, read_left;
-    /* The range deletes that have only been simulated, as indexes into the command's `ops`.  A
-     * trial run, which only tests whether the transaction would fail, does not empty a deleted
-     * range.  Its later scans skip the keys in these ranges instead. */
+    /* `hidden` lists the `n_hidden` range deletes of a trial run, as indexes into the command's
+     * `ops`.  A trial run only tests whether the transaction would fail.  So the keys in these
+     * ranges stay stored, and later scans in the trial skip them. */
     uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX];
     /* The results so far.  Once `outcome.err` is set, the transaction is being rolled back. */
     struct command_result outcome;
@@ -89,12 +90,13 @@ struct program_run {
     struct kv_page values;
 };
 
-/* Begins or continues executing a transaction (COMMAND_PROGRAM) or a COMMAND_END_LEASE, until the
- * time budget `*work` is spent.  The caller must have checked the command's permissions.
+/* Begins or continues executing a transaction (COMMAND_PROGRAM), or the deletion of a lease's keys
+ * (COMMAND_END_LEASE).  Returns early if the time budget `*work` is spent.  The caller must have
+ * checked the command's permissions.
  *
- * `run->revision` stays nonzero while the command is unfinished, even if the command only reads.
- * Call again until it is 0.  Then `result` has the outcome and points into `run`, and the caller
- * must call mvcc_commit.
+ * `run->revision` doubles as an "in progress" flag, even for a read-only command: call again until
+ * it is 0.  Then `result` has the outcome and points into `run`.  The caller must then call
+ * mvcc_commit, which creates no revision if the command has failed.
  *
  * A failure of the command is reported in `result->err`.  The function itself returns:
  *   - An error of the store.
@@ -105,7 +107,7 @@ MUST_CHECK enum err program_continue(struct statemachine *sm, struct program_run
                                      const struct command *command, uint64_t *work,
                                      struct command_result *result);
 
-/* Rolls back the changes of the uncommitted revision, newest first.  Returns when none is left
+/* Rolls back the changes of the partly applied revision, newest first.  Stops when none is left
  * (sm->mvcc.unfinished_changes is 0), or when the time budget `*work` is spent. */
 MUST_CHECK enum err program_roll_back(struct statemachine *sm, uint64_t *work);
 

@@ -31,8 +31,8 @@
 #include <holdfast/statemachine_reads.h>
 
 enum {
-    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  It
-     * is high because the key's old version may have to be read from disk. */
+    /* The estimated time to revert one key, in units of about 50 ns.  It is high because the key's
+     * old version may have to be read from disk. */
     WORK_OLD_VERSION = 160,
 };
 
@@ -127,11 +127,13 @@ static enum err write_change(const struct step *step, struct slice key, struct v
     return mvcc_put(mvcc, key, before, then->value, 0, &row, step->work);
 }
 
-/* Returns true if `key` is the key of a held distributed lock, and a put has overwritten it.
+/* Returns true if `key` is the key of a held distributed lock, and a put has overwritten it.  A
+ * lock's key is named NAME/LEASE.  The lock is held as long as that key and the lease in its name
+ * both exist, whatever the key's value.
  *
- * A revert must never delete a held lock.  Reverts skip keys that have a lease, which protects most
- * locks.  But an overwrite can detach the key from its lease, so such a key needs this extra check.
- * The lock is still held as long as both the key and the lease exist. */
+ * A revert deletes the keys that were created after its target revision, but must never delete a
+ * held lock.  Skipping keys that are attached to a lease protects most locks.  But a put without a
+ * lease detaches the key, so an overwritten key needs this check. */
 static bool is_overwritten_held_lock(const struct step *step, struct slice key,
                                      const struct version *now)
 {
@@ -171,9 +173,10 @@ static enum err revert_key(const struct step *step, struct slice key)
     return only_counts ? OK : write_change(step, key, &then, &now);
 }
 
-/* Reverts the keys of a range to their earlier values.  The changed keys are listed one batch at a
- * time, into `run->page`.  The values of one batch may total gigabytes, so the function may pause
- * in the middle of a batch.  The next call resumes at the offset `run->page_at`. */
+/* Reverts the keys of a range to their values at the revision op->as_of.  The changed keys are
+ * listed one batch at a time, into `run->page`.  The values of one batch may total gigabytes, so
+ * the function may run out of time and return in the middle of a batch.  The next call resumes at
+ * the offset `run->page_at`. */
 static enum err revert_range(const struct step *step)
 {
     struct program_run *run = step->run;

@@ -7,11 +7,12 @@
 
 #include <holdfast/err.h>
 
-/* Runs or continues a KV_REVERT.  Call again as long as `run->is_range_unfinished` is set.
+/* Runs or continues a KV_REVERT, which restores keys to earlier values.  Call again as long as
+ * `step->run->is_range_unfinished` is set.
  *
- * A revert that writes must be run twice.  The first run, with `run->is_trial` set, writes nothing
- * and makes all checks, such as for free space.  The second run writes without repeating those
- * checks, so it cannot be refused halfway. */
+ * Unless the revert is a `dry_run`, program.c makes two complete passes.  The first, with
+ * `step->run->is_trial` set, writes nothing and makes all checks, such as for free space.  The
+ * second writes without repeating those checks, so it cannot be refused halfway. */
 MUST_CHECK enum err operation_revert(const struct step *step);
 
 #endif

@@ -1,13 +1,13 @@
 /* steps.c - runs the individual operations of a transaction, on a key or a range: set, add, delete,
  * get, guard (a condition), touch, append and pop.
  *
- * A transaction fails if it reads too much, and it must fail on all nodes or on none.  So the limit
- * on reads is kept separate from the limit on time, which differs between nodes:
+ * Reading is charged to two separate budgets, both in work units (work.h):
  *
- *   step->work       The time budget of this call.  It only decides when to pause, and may depend
- *                    on what this node has flushed or compacted.
- *   run->read_left   What the transaction may still read.  It counts only existing keys and their
- *                    values, which are the same on all nodes.
+ *   step->work       Decides when to pause and return to the event loop.  The charges may differ
+ *                    between nodes, depending on what each has flushed or compacted.
+ *   run->read_left   Decides when the transaction fails for reading too much.  It must fail on all
+ *                    nodes or on none, so only what is the same on all nodes is charged: existing
+ *                    keys and their values, but not deleted keys.
  *
  * For a range, mvcc_list passes each key to a filter function in this file.  The filter counts the
  * key against `run->read_left`, and can end the scan.  So no key is read without being counted. */
@@ -39,8 +39,8 @@
 enum {
     INTEGER_TEXT_MAX = 20,
     PADDING_CHARACTER_MAX = 4, /* The most bytes that padding_character returns. */
-    /* simulate_range_delete loops over all operations of the transaction.  This many iterations
-     * cost one unit of work (about 50 ns). */
+    /* How many iterations of simulate_range_delete's loop over the operations take about 50 ns,
+     * which is one unit of the time budget (work.h). */
     OPS_PER_WORK_UNIT = 2,
     /* A put with `keep_value` copies the key's stored value into the new version of the key.
      * Copying this many bytes, and later writing them to disk, costs one unit of work (about 50
@@ -71,8 +71,8 @@ static bool read_integer(struct slice text, int64_t *out)
     return true;
 }
 
-/* Adds the increment of the KV_ADD `add` to the decimal integer in `value`, and writes the sum to
- * `out` as text.  `value` is NULL for an absent key, which counts as 0. */
+/* Parses `value` as a decimal integer, adds `add->number`, and writes the sum to `out` as text.
+ * `value` is NULL for an absent key, which counts as 0. */
 static enum err integer_add(const struct slice *value, const struct kv_op *add,
                             char out[INTEGER_TEXT_MAX + 1])
 {
@@ -137,8 +137,8 @@ static struct kv_position current_view(const struct program_run *run)
     return (struct kv_position){ run->revision + 1, run->changes };
 }
 
-/* Counts `work`, an estimate of processor time (work.h), toward the limit on how much one
- * transaction may read.  Returns ERR_TOO_LARGE once the limit is exceeded. */
+/* Subtracts `work` from the estimated processor time (work.h) that the transaction may still spend
+ * on reading.  Returns ERR_TOO_LARGE once that read limit is exceeded. */
 static enum err count_read(const struct step *step, uint64_t work)
 {
     step->run->read_left -= (int64_t)work;
@@ -176,9 +176,9 @@ static enum err list_filtered(const struct step *step, struct list_query query,
     return err;
 }
 
-/* Call after appending to `run->values`, with the size that it had before.  Updates the size of the
- * operation's result.  Fails if the transaction's results have become too large to return, or to
- * save for a retry. */
+/* Call after appending to `run->values`, whose size was `old_size` before.  Updates the size of the
+ * operation's result.  Fails if the transaction's results have become too large to return, or too
+ * large to store under the request's idempotency key. */
 static enum err count_result_bytes(const struct step *step, size_t old_size)
 {
     const struct program_run *run = step->run;
@@ -191,8 +191,8 @@ static enum err count_result_bytes(const struct step *step, size_t old_size)
     return is_logged ? charges_check_result(step->sm, run->outcome.n, run->values.size) : OK;
 }
 
-/* A put with a time to live creates a lease for that one key (own_leases.h).  If `lease` is such a
- * lease, adds its remaining time to the operation's result.  Does nothing for other leases. */
+/* Stores the remaining time of `lease` in the operation's result, if `lease` is the implicit lease
+ * of a key that was written with a TTL (own_leases.h).  Does nothing for other leases. */
 static enum err report_time_left(const struct step *step, uint64_t lease)
 {
     return leases_report_time_left(step->sm, lease, step->run->lease_clock_ms, step->result,
@@ -210,9 +210,9 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
     growth_add_put(&growth, key.size, old, value.size, lease != 0);
-    /* In a trial run (a rehearsal of the transaction), range deletes leave their keys stored, and
-     * so free no quota.  A put that fits in the real run could then fail here.  So exempt the put
-     * from the quota. */
+    /* A trial run only tests whether the transaction would fail, and leaves the keys of deleted
+     * ranges stored.  Those keys still count toward the quota, which could refuse a put that fits
+     * in the real run.  So in a trial, let the put use no quota. */
     if (step->run->is_trial)
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
@@ -256,8 +256,9 @@ static bool lease_is_authorized(const struct step *step)
     return false;
 }
 
-/* Writes `value` to `key`, and attaches the key to the lease op->lease, if there is one.  The
- * operation can ask to keep the key's old value or its old lease instead. */
+/* Writes `value` to `key`, and attaches the key to the lease op->lease unless that is 0.  With
+ * op->keep_value or op->keep_lease, the key keeps the value or the lease of its current version,
+ * `before`. */
 static enum err set(const struct step *step, struct slice key, struct version *before,
                     struct slice value)
 {
@@ -272,9 +273,10 @@ static enum err set(const struct step *step, struct slice key, struct version *b
                                   : OK;
     if (err != OK)
         return err;
-    /* A put with `keep_value` writes the key's stored value again.  So a tiny request can make the
-     * node copy a value of any size, even if the transaction is later rolled back.  To bound that
-     * work, count the copy toward the transaction's read limit. */
+    /* A touch, or a put with `keep_value`, writes the key's stored value again.  So a tiny request
+     * can make the node spend processor time on copying a value of any size, even if the
+     * transaction later fails.  To bound that time, count the copy toward the transaction's read
+     * limit. */
     if (keeps_value)
         err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && keeps_value)
@@ -409,9 +411,11 @@ static bool covers(const struct kv_op *range, struct slice key)
  * deletes.  `revision` is the revision of the key's last change.
  *
  * This happens only in a trial run, which finds out whether the transaction would fail and is then
- * rolled back.  To save time, a trial run records a deleted range in `run->hidden` instead of
- * deleting all its keys.  A key with a `revision` above `run->revision` was written by the
- * transaction itself, and is never hidden. */
+ * rolled back.  To save time, a trial run records a deleted range in `run->hidden`, and leaves the
+ * range's old keys stored.
+ *
+ * `run->revision` is the revision at which the transaction began.  A newer key is never hidden: the
+ * transaction wrote it, and even a trial run really deletes such keys. */
 static bool is_hidden(const struct step *step, struct slice key, uint64_t revision)
 {
     const struct program_run *run = step->run;
@@ -435,9 +439,13 @@ static enum err delete_if_in_range(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* Simulates a range delete cheaply, in a trial run: a rehearsal of the transaction that is rolled
- * back afterwards.  The keys stay stored, but the range is noted in `run->hidden`, and the trial's
- * remaining scans skip it.  The few keys that cannot be hidden this way are really deleted. */
+/* Simulates a range delete in a trial run, which only tests whether the transaction would fail.
+ * The range's keys stay stored.  The delete joins the list `run->hidden`, and later scans skip the
+ * keys that a listed delete covers (is_hidden).
+ *
+ * That skipping applies only to scans, and only to keys that predate the transaction.  So keys that
+ * the transaction looks up directly, or has written, are really deleted.  The rollback at the end
+ * of the trial restores them. */
 static enum err simulate_range_delete(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -452,13 +460,15 @@ static enum err simulate_range_delete(const struct step *step)
         const struct kv_op *op = &step->command->ops[i];
         size_t size = i < this_op_index ? run->outcome.results[i].value.size : 0;
         struct kv_item item;
-        /* This range delete is only simulated: the keys stay stored, and scans skip them.  But `op`
-         * looks up a single key, and would still find it.  So really delete that key. */
+        /* `op` is any operation of the transaction, earlier or later than the range delete.  If
+         * `op` names a key in the deleted range, really delete that key.  `run->hidden` would not
+         * hide it from a direct lookup, nor from a scan if `op` has written it. */
         bool names_a_key = op->type != KV_SKIP && op->scope == SCOPE_KEY;
         if (names_a_key)
             err = delete_if_in_range(step, op->key);
-        /* The simulated range delete does not hide keys that this transaction has created.  So
-         * really delete the keys that an earlier append or pop has created in the range. */
+        /* An earlier append may have created a queue item, and an earlier pop a key that marks an
+         * item as taken.  Their results list those keys.  `run->hidden` hides only keys that
+         * predate the transaction, so really delete the new keys that are in the range. */
         bool may_have_created_key = (op->type == KV_APPEND || op->type == KV_POP) && size > 0;
         if (may_have_created_key)
             for (struct slice items = slice_of(run->values.bytes + at, size);
@@ -525,12 +535,12 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
 {
     const struct step *step = arg;
     const struct program_run *run = step->run;
-    /* In a trial run (a rehearsal of the transaction), a range delete saves time by leaving its
-     * keys stored and marking them as hidden.  Skip those keys. */
+    /* Skip a key that counts as deleted but is still stored.  Such keys exist in a trial run, which
+     * only tests whether the transaction would fail, and so merely simulates range deletes. */
     if (is_hidden(step, key, version->row.at.revision))
         *choice = LIST_SKIP;
-    /* When the page is full, the listing visits one more key to learn whether the range has more
-     * keys.  The value of that extra key is not read. */
+    /* A get reads a key's value only while its result has fewer keys than the limit, op->number.
+     * After that, the scan visits one more key just to learn whether the range has more keys. */
     bool reads_value =
         *choice == LIST_ADD && step->op->type == KV_GET && run->page.n < step->op->number;
     work_spend(step->work, run->n_hidden);
@@ -539,9 +549,9 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     return err == OK ? count_read(step, run->n_hidden + value_work) : err;
 }
 
-/* The mvcc_list filter for a listing with a pattern or a delimiter.  The pattern is matched here
- * and not in mvcc_list, so that keys that do not match also count toward the transaction's read
- * limit. */
+/* The mvcc_list filter for a listing with a pattern or a delimiter.  Keys are tested against the
+ * pattern here, not in mvcc_list, because even the keys that do not match must count toward the
+ * transaction's read limit. */
 static enum err on_searched_key(const void *arg, struct slice key, struct version *version,
                                 enum list_choice *choice)
 {
@@ -559,8 +569,10 @@ static enum err on_searched_key(const void *arg, struct slice key, struct versio
     return err == OK ? on_listed_key(arg, key, version, choice) : err;
 }
 
-/* Lists the keys of `query` into run->page, applying the pattern op->match and the delimiter
- * op->delimiter.  Sets run->is_range_unfinished if the time budget runs out first. */
+/* Lists the keys in the range of `query` that match the pattern op->match.  If op->delimiter is
+ * set, keys are grouped as in a directory listing: for example, "/" makes "a/1" and "a/2" the one
+ * item "a/".  The result goes to step->run->page.  Sets step->run->is_range_unfinished if the time
+ * budget runs out first. */
 static enum err list_searched(const struct step *step, struct list_query query)
 {
     const struct kv_op *op = step->op;
@@ -571,9 +583,9 @@ static enum err list_searched(const struct step *step, struct list_query query)
     if (searching.pattern != NULL)
         pattern_narrow(op->match, bounds, &query.start, &query.end);
     query.delimiter = op->delimiter;
-    /* A long search pauses, and compiles the pattern again each time it resumes.  Count only the
-     * first compilation toward the read limit.  Nodes pause at different keys, so counting every
-     * compilation could make the transaction exceed the limit on one node but not on another. */
+    /* Count the compilation toward the transaction's read limit only once, and not again when a
+     * paused search resumes (`is_range_unfinished`).  Nodes pause at different points, but must all
+     * agree on whether the transaction exceeds the limit. */
     bool counts_compilation = searching.pattern != NULL && !step->run->is_range_unfinished;
     enum err err = counts_compilation ? count_read(step, pattern_compile_work(&pattern)) : OK;
     return err == OK ? list_filtered(&searching, query, on_searched_key) : err;
@@ -622,11 +634,11 @@ static struct slice first_key_of_page(const struct program_run *run)
     return item.key;
 }
 
-/* Call before creating `key`, because mvcc_put can create only a key that is not stored.
+/* Makes sure that no old row of `key` is stored.  Call this before creating `key`.
  *
- * In a trial run (a rehearsal of the transaction), a range delete leaves its keys stored, and only
- * hides them from scans.  If `key` is such a hidden key, this function removes it from the
- * store. */
+ * An old row can exist in a trial run, which tests whether the transaction would fail and is then
+ * rolled back.  In such a run, a range delete leaves the keys stored, and only hides them from
+ * scans. */
 static enum err delete_if_hidden(const struct step *step, struct slice key)
 {
     struct version hidden;
@@ -665,9 +677,9 @@ static enum err create(const struct step *step, struct slice key)
  *
  *     <queue prefix><padding><transaction's revision>-<index of the operation>
  *
- * The two numbers make the key unique.  A new item must sort last in its queue, and `padding`
- * ensures that where the numbers do not: "q/0042" sorts before a client's key "q/zebra", but
- * "q/~0042" sorts after it.  Usually `padding` is empty. */
+ * The two numbers make the key unique.  `padding` is usually empty.  It serves to make the new item
+ * sort last in its queue: "q/0042" would sort before a client's key "q/zebra", but with the padding
+ * "~", "q/~0042" sorts after it. */
 static struct slice appended_key(const struct step *step, struct slice padding, char *buf)
 {
     char *suffix = slice_copy(slice_copy(buf, step->op->key), padding);
@@ -676,10 +688,10 @@ static struct slice appended_key(const struct step *step, struct slice padding, 
     return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
-/* Returns a character to insert into a new queue item's key, so that the key sorts last in the
- * queue.  `text` is the rest of the queue's highest key, from the point of insertion on.
+/* Returns the character to insert after a queue's prefix, so that a new key sorts after an existing
+ * key (see appended_key).  `text` is the end of that existing key, such as "zebra" in "q/zebra".
  *
- * The result is the lowest of these that is at least as high as the first character of `text`:
+ * The result is the first of these that is >= the first character of `text`:
  *   - "~", which keeps the key ASCII.
  *   - U+10FFFF, which keeps the key valid UTF-8.
  *   - The byte 0xff. */
@@ -693,8 +705,8 @@ static struct slice padding_character(struct slice text)
     return slice_text("\xff");
 }
 
-/* Returns the characters at the start of `text` that only serve to make a queue item sort last (see
- * padding_character).  For "~~0042", that is "~~". */
+/* Returns the padding characters (see padding_character) at the start of `text`, which is a queue
+ * item's key without the queue's prefix.  For "~~0042", that is "~~". */
 static struct slice leading_padding(struct slice text)
 {
     size_t size = 0;
@@ -710,14 +722,16 @@ static struct slice leading_padding(struct slice text)
 /* Returns a key for a new queue item that sorts after `last`, the queue's highest key.  The key is
  * stored in `buf`.
  *
- * For example, let `last` be "q/zebra".  The usual generated key, such as "q/0042", would sort
- * before it.  So the function inserts padding, and returns "q/~0042". */
+ * For example, let `last` be "q/zebra".  A key made of just the queue's prefix and the revision,
+ * such as "q/0042", would sort before it.  So the function inserts "~" as padding, and returns
+ * "q/~0042". */
 static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
 {
     const char *name = (const char *)last.data + step->op->key.size;
     size_t name_size = last.size - step->op->key.size;
-    /* Copy only the padding from `last`: the "~~" of "q/~~zebra", but not "zebra".  The new key is
-     * returned to the client, which may lack permission to see `last`. */
+    /* If `last` is itself padded, like "q/~~zebra", the new key needs at least the same padding
+     * "~~" to sort after it.  Copy only that padding.  Copying "zebra" too would leak the name to
+     * the client, which gets the new key but may lack permission to see `last`. */
     const struct slice old_padding = leading_padding(slice_of(name, name_size));
     struct slice key = appended_key(step, old_padding, buf);
     if (slice_compare(key, last) > 0)
@@ -735,7 +749,7 @@ static struct slice appended_key_after(const struct step *step, struct slice las
  * The new key is the queue's prefix followed by the transaction's revision.  Revisions only grow,
  * so that key normally sorts last.  But a key that was named by hand, or imported from a cluster
  * with higher revisions, may sort later still.  If the queue has such a key, the new key gets
- * padding after the prefix, so that it sorts last anyway. */
+ * padding such as "~" after the prefix, so that it sorts last anyway. */
 static enum err append(const struct step *step)
 {
     char buf[KEY_SIZE_MAX + PADDING_CHARACTER_MAX + APPEND_SUFFIX_SIZE + 1];
@@ -756,8 +770,9 @@ static enum err append(const struct step *step)
 /* Builds the name of the key that marks the queue item `job` as claimed by a worker.  Returns the
  * name, which is stored in `buf`, or an empty slice if it would be too long.
  *
- * The name is op->to followed by the whole key `job`, such as "taken/" + "jobs/mail/7".  So pops
- * from "jobs/" and from "jobs/mail/" agree on the name. */
+ * The name is the prefix op->to followed by `job`, such as "taken/" + "jobs/mail/7".  The queue's
+ * prefix is not stripped from `job`, so that pops from "jobs/" and from "jobs/mail/" build the same
+ * name. */
 static struct slice claim_key(const struct kv_op *op, struct slice job,
                               unsigned char buf[KEY_SIZE_MAX])
 {
@@ -792,9 +807,9 @@ static void count_available_job(const struct step *step, enum list_choice *choic
 {
     step->run->available_jobs++;
     *choice = step->run->available_jobs >= step->op->number ? LIST_STOP : LIST_SKIP;
-    /* The scan records the jobs that it skips in a cache, as a range of jobs that workers have
-     * claimed.  This job may be skipped although it is unclaimed, so turn the cache off for the
-     * rest of the scan. */
+    /* The cache of claimed jobs records ranges of keys in which every job is claimed.  This job is
+     * unclaimed, but the scan continues past it on LIST_SKIP.  Turn the cache off for the rest of
+     * the scan, or the recorded range would include this job, and later pops would miss it. */
     step->run->uses_claim_cache = false;
 }
 
@@ -808,9 +823,9 @@ static enum err on_job_to_count(const void *arg, struct slice job, struct versio
     return err;
 }
 
-/* The filter with which mvcc_list searches a queue for a free job, one that no worker has claimed.
- * At a free job, the filter adds the job to run->page and stops the listing.  A `dry_run` only
- * counts the free job. */
+/* A filter for mvcc_list that searches a queue for a free job, one that no worker has claimed.
+ * Adds the first free job to the listing's result, and stops the listing.  If the operation is a
+ * `dry_run`, counts free jobs instead, up to the operation's `number`. */
 static enum err on_claimable_job(const void *arg, struct slice job, struct version *version,
                                  enum list_choice *choice)
 {
@@ -818,8 +833,10 @@ static enum err on_claimable_job(const void *arg, struct slice job, struct versi
     struct program_run *run = step->run;
     bool uses_cache = run->uses_claim_cache;
     uint64_t counted = 0;
-    /* If the cache knows that the jobs from here to some later key are all claimed, stop the
-     * listing.  The caller restarts it after that key, `run->jump_to`. */
+    /* `job` is a key in a queue.  The claim cache (claim_cache.h) may know that all keys from `job`
+     * up to `run->jump_to` are already taken by workers.  If so, stop the listing, and let the
+     * caller restart it after `run->jump_to`.  `counted` is what reading the skipped keys would
+     * have cost. */
     if (uses_cache)
         run->jump_to = claim_scan_jump(&run->claim_scan, job, &counted);
     if (run->jump_to.size > 0) {
@@ -842,9 +859,9 @@ static enum err on_claimable_job(const void *arg, struct slice job, struct versi
     return err;
 }
 
-/* Adds the job with the key `job` to the result of a pop.  If the prefix op->to is empty, the job
- * is deleted.  Otherwise the job stays in the queue, and the pop creates a key under op->to.  That
- * key, the "claim", marks the job as taken. */
+/* Takes the queue item with the key `job`, and adds it to the result of a KV_POP.  If op->to is
+ * empty, the item is deleted.  Otherwise the item stays in the queue, and the pop marks it as taken
+ * by creating a "claim": a key with the prefix op->to. */
 static enum err take(const struct step *step, struct slice job)
 {
     const struct kv_op *op = step->op;
@@ -863,8 +880,8 @@ static enum err take(const struct step *step, struct slice job)
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Returns true if this operation sees exactly the keys that the tables hold now.  Only then may it
- * use the claim cache (claim_cache.h), which describes those keys. */
+/* Returns true if this operation reads the latest state of every key.  Only then may it use the
+ * claim cache (claim_cache.h), which records which jobs are claimed in the latest state. */
 static bool sees_latest_keys(const struct step *step)
 {
     const struct statemachine *sm = step->sm;
@@ -879,13 +896,14 @@ static bool sees_latest_keys(const struct step *step)
     return reads_latest_revision && !is_entry_half_applied;
 }
 
-/* Runs a KV_POP, which takes the first available job from a queue.
+/* Runs a KV_POP, which takes the first available job (a key) from a queue, and by default deletes
+ * it.
  *
- * If op->to is set, the pop does not delete the job, but marks it as taken by creating a key under
+ * If the pop has a key prefix in op->to, it instead marks the job as taken by creating a key under
  * that prefix (a "claim").  For such a pop, a job that already has a claim is not available.
  *
- * With `dry_run`, the pop takes nothing.  It counts up to op->number available jobs in
- * run->available_jobs. */
+ * With `dry_run`, the pop takes nothing.  It sets run->available_jobs to the number of available
+ * jobs, but stops counting at op->number. */
 static enum err pop(const struct step *step)
 {
     const struct kv_op *op = step->op;
@@ -1037,13 +1055,13 @@ enum err operation_run(const struct step *step)
     return step->run->is_trial ? simulate_range_delete(step) : delete_range(step);
 }
 
-/* Deletes take time too, so this function counts the work of deleting `n` keys against the
- * transaction's limit on processor time, `run->read_left`. */
+/* Counts the time for deleting `n` keys toward the transaction's read limit, `run->read_left`.
+ * Despite its name, that limit bounds the processor time of large deletes as well as of reads. */
 static enum err count_deletes(const struct step *step, uint64_t n)
 {
     enum { WORK_DELETE = 4 * WORK_LOOKUP };
-    /* A NOT_EXPENSIVE transaction can reach only about 1,000 keys.  Deleting so few is fast, so its
-     * deletes are not counted. */
+    /* The lowest cost class, NOT_EXPENSIVE, has a read limit so small that merely finding about
+     * 1,000 keys uses it up.  Deleting so few keys is fast, so count nothing extra. */
     return step->run->cost == NOT_EXPENSIVE ? OK : count_read(step, WORK_DELETE * n);
 }
 

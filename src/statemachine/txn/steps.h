@@ -30,11 +30,11 @@ struct step {
     const struct pattern *pattern;
 };
 
-/* Plans one operation.  A transaction plans its operations before it changes anything.
- *   - A guard (a condition) is evaluated.
- *   - A range delete counts its keys toward the transaction's read limit.  A delete that is too
- *     large thus exceeds the limit before it has deleted any key.
- *   - Other operations need no planning. */
+/* Runs one operation's checks, before the transaction changes anything.
+ *   - For a KV_GUARD, an operation that only tests a condition, evaluates the condition.
+ *   - For a range delete, counts the range's keys toward the transaction's read limit.  A delete
+ *     that exceeds the limit thus fails before it has deleted any key.
+ *   - For other operations, does nothing. */
 MUST_CHECK enum err operation_plan(const struct step *step);
 MUST_CHECK enum err operation_run(const struct step *step);
 /* Deletes the next batch of the keys that are attached to `lease`.  Call it again while

@@ -48,10 +48,9 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
-/* Generates the data directory's secret key.  A copy of the directory has the same key.  So if a
- * process gets a message that another process has signed with this key, it knows that a copy is
- * running (claim.h).  The key is written when the directory is created, so that even a copy made
- * before the node's first start contains it. */
+/* Generates the data directory's secret key.  If two processes run on copies of one directory, they
+ * detect that by exchanging messages signed with this key (claim.h).  The key is written when the
+ * directory is created, so that even a copy made before the node's first start contains it. */
 static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
 {
     unsigned char key[DIRECTORY_KEY_SIZE];
@@ -201,9 +200,9 @@ static enum err with_state(const char *path, const struct creation *creation, st
                                                                 : err_text(err));
 }
 
-/* Calls the `replay` callback, which applies later log entries to the state restored from a backup.
- * Records the last applied entry in `creation->info`, because the new log must begin after that
- * entry. */
+/* Applies later log entries to the state restored from a backup, by calling `adopt->replay`.
+ * Records the last applied entry in `creation->info`, because the restored node's Raft log must
+ * begin after that entry. */
 static enum err replay(void *arg, struct state_store *state)
 {
     struct creation *creation = arg;
@@ -236,8 +235,8 @@ static enum err build(const char *path, struct creation creation, char *message)
         err = make_folder(path, CREATING_DIRECTORY "/state", state, message);
     if (err == OK && creation.snapshot != NULL)
         err = copy_snapshot(state, &creation, message);
-    /* A restore may replay backed-up log entries onto the copied state.  Do that first, because
-     * write_log and write_state below depend on it: the new log begins after the last replayed
+    /* When restoring a backup, `adopt->replay` applies backed-up log entries to the copied state.
+     * The replay must precede write_log and write_state: the new log begins after the last replayed
      * entry, and the cluster's id is computed from the replayed state. */
     if (err == OK && adopt != NULL && adopt->replay != NULL)
         err = with_state(path, &creation, replay, &creation, message);

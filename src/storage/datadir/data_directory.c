@@ -170,11 +170,12 @@ static void warn_of_other_files(const char *path, const struct contents *found)
 
 /* ---- Opening */
 
-/* Verifies an existing node's files, and finishes a snapshot installation that was interrupted.
+/* Verifies an existing node's files.
  *
- * If the state is damaged, the node starts with an empty state instead, and later fetches a new
- * snapshot.  In that case the function does not look for an interrupted installation.  Detecting
- * one needs the state's applied index, which a damaged state cannot supply. */
+ * If the state is damaged, the node starts with an empty state, and later fetches a new snapshot.
+ * If the state is intact, this function finishes any interrupted snapshot installation.  An
+ * installation was interrupted if the log records a snapshot that is newer than the state's applied
+ * index. */
 static enum err open_existing(struct data_directory *dir, struct identity *identity, bool has_state,
                               enum startup_check check, char *message)
 {
@@ -183,12 +184,12 @@ static enum err open_existing(struct data_directory *dir, struct identity *ident
         err = identity_check_log(dir->path, identity, message);
     if (err != OK)
         return err;
+    /* startup_check_state returns true if the state's file is damaged or missing. */
     if (has_state && startup_check_state(dir->path, check, dir->damage)) {
         char file[ENV_PATH_MAX];
-        /* The state is damaged or missing.  It may be missing on purpose: if the disk cannot hold
-         * both the state and an incoming snapshot, the node renames its state file to
-         * DISCARDED_FILE and exits.  In that case, free the file's space now, and tell the
-         * caller. */
+        /* The previous run may have discarded its state file to make space for a snapshot, by
+         * renaming the file to DISCARDED_FILE.  The file still takes up disk space, so truncate it
+         * now.  `discarded` is true if the file exists, even if truncate fails. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&
                          (truncate(file, 0) == 0 || access(file, F_OK) == 0);
         return create_empty_state(dir->path, identity, message);
@@ -211,11 +212,11 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
     if (found.log)
         return open_existing(dir, identity, found.state, check, message);
     warn_of_other_files(path, &found);
-    /* The new data directory needs an incarnation, its random id.  A node that joins a cluster has
-     * already chosen one and told the cluster, so it must keep that id.
+    /* The new directory needs a random id, `incarnation`.  `incarnation_chosen` means that the node
+     * is joining a cluster and has already sent it an incarnation, so keep that one.
      *
-     * A joining node also creates a marker file.  If the node crashes now, the marker keeps the
-     * next start from creating an empty cluster in this directory. */
+     * If a joining node crashed now, its restart could take the empty directory for a first start,
+     * and create a new cluster.  The marker JOINING_FILE prevents that. */
     if (identity->incarnation_chosen)
         err = marker_create(path, JOINING_FILE, message);
     else
@@ -353,11 +354,12 @@ static unsigned count_missing_directories(const char *path)
     return n;
 }
 
-/* Creates the directory `path` if necessary, and in it the marker file RESTORING_FILE.
+/* Creates the directory `path` if necessary, checks that it holds no node, and creates the marker
+ * file RESTORING_FILE in it.
  *
- * The directory is not locked yet, because the lock file would stay behind if the backup turned out
- * to be unusable.  data_directory_restore takes the lock later, and checks the directory's contents
- * again. */
+ * This function does not lock the directory, because the lock file would stay behind if the backup
+ * turned out to be unusable.  data_directory_restore takes the lock later, and repeats the
+ * check. */
 enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
                                          char *message)
 {

@@ -4,8 +4,9 @@
  * We remove the permissions for "others" from the directory.  If we may not change the directory's
  * mode, we remove those permissions from Holdfast's files instead.
  *
- * Group permissions are left to the operator.  If our group may write to the directory, the group
- * also gets access to new files.
+ * We never change the directory's group permissions.  If one of this process's groups may write to
+ * the directory, and the directory has no sticky bit, the group also gets access to the files that
+ * we create.
  *
  * If the process runs as root and the directory belongs to another user, the process accesses the
  * directory as that user. */
@@ -34,8 +35,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* NO_GROUP is the id of the group `nogroup`.  DEPTH_MAX is the depth of Holdfast's deepest files,
- * such as creating/log/data.mdb. */
+/* NO_GROUP is the id of the group `nogroup`.  DEPTH_MAX limits a walk through the data directory:
+ * Holdfast's deepest files, such as creating/log/data.mdb, are three levels down. */
 enum { USER_NAME_SIZE = 33, NO_GROUP = 65534, DEPTH_MAX = 3 };
 
 bool directory_uses_name(const char *name)
@@ -102,8 +103,9 @@ static const char *user_name(uid_t user, char out[USER_NAME_SIZE])
  * this process's locks on the file. */
 typedef bool visit_fn(int fd, const struct stat *file, const struct stat *top);
 
-/* Calls `visit` for each of Holdfast's files and folders below the directory `name`, without
- * following symbolic links there.  Stops and returns false as soon as `visit` returns false. */
+/* Calls `visit` for each of Holdfast's files and folders below the directory `name`.  Symbolic
+ * links below `name` are not followed.  Stops and returns false as soon as `visit` returns
+ * false. */
 static bool walk(int at, const char *name, unsigned depth, visit_fn *visit, const struct stat *top)
 {
     int folder = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -153,18 +155,18 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
 /* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    /* A process started as root switches to the user `owner.st_uid`.  Normally `owner` is the stat
-     * of the data directory, or of its nearest existing parent.
+    /* The stat of the file whose owner a process started as root will run as.  Normally that file
+     * is the data directory, or its nearest existing parent.
      *
-     * If the path has symbolic links that root does not own, `owner` is the lstat of the first one.
-     * That keeps a user from planting a link to gain another user's rights. */
+     * If the path contains symbolic links with a non-root owner, the file is the first such link.
+     * So if Eve plants a link to Bob's directory, the process runs as Eve, and gains none of Bob's
+     * rights. */
     struct stat owner;
     /* The length of the path up to and including its first untrusted component, or 0 if there is
-     * none.  A component is untrusted if another user, `untrusted_owner`, may have planted it in a
-     * world-writable directory.  If Eve owns /tmp/db, the length for /tmp/db/n1 is
-     * strlen("/tmp/db"). */
+     * none.  A component is untrusted if another user may have planted it in a world-writable
+     * directory.  If Eve owns /tmp/db, the length for /tmp/db/n1 is strlen("/tmp/db"). */
     int untrusted_length;
-    uid_t untrusted_owner;
+    uid_t untrusted_owner; /* The owner of that component. */
 };
 
 static bool is_untrusted(const struct stat *part, const struct stat *parent)
@@ -193,10 +195,10 @@ static struct path_owners find_owners(const char *path)
             found.untrusted_length = size;
             found.untrusted_owner = part.st_uid;
         }
-        /* A process started as root will switch to the user `found.owner.st_uid`.  Choose the owner
-         * of the first symbolic link that root does not own, not the owner of its target.
-         * Otherwise Eve could plant a link to Bob's directory, and make the process write there as
-         * Bob. */
+        /* Remember the first symbolic link in the path that root does not own.  A process started
+         * as root will take the user id of that link's owner.  If the process took the id of the
+         * data directory's owner instead, Eve could plant a link to Bob's directory and have files
+         * written there as Bob. */
         bool has_found_non_root_link = found.owner.st_uid != 0;
         if (S_ISLNK(part.st_mode) && !has_found_non_root_link)
             found.owner = part;

@@ -1,6 +1,6 @@
-/* directory_lock.c - keeps a second process out of a data directory, by locking the empty file
- * LOCK.  Further locks on that file let another process find the holder's pid, and ask the holder
- * to release the directory. */
+/* directory_lock.c - keeps a second process out of a data directory, with byte-range locks on the
+ * empty file LOCK.  One byte's lock does the excluding.  The locks on two more bytes serve as flags
+ * that other processes can test (see the enum below). */
 #include "directory_lock.h"
 
 #include "../crash_point.h"

@@ -96,8 +96,8 @@ static bool has_fault(const char *fault)
 
 /* ---- Finding out which data is usable */
 
-/* Fails the recovery after a read error.  Such an error does not prove that the file is damaged, so
- * the recovery must not continue without the file's data. */
+/* Fails the recovery after a read error.  A recovery may skip a damaged file, but an unreadable
+ * file may be intact, and skipping it could lose data. */
 static enum err fail_to_read(const struct plan *plan, const char *part, char *message)
 {
     return storage_fail(message, ERR_IO,
@@ -147,8 +147,9 @@ static enum err check_log(struct plan *plan, char *message)
         err = data_directory_identity(plan->path, &found->identity, message);
         plan->has_damaged_meta = err == ERR_CORRUPT;
     }
-    /* A log without a `format` row is either damaged or another program's file.  An intact state
-     * proves that the directory is Holdfast's, so the log must be damaged. */
+    /* A log without a `format` row is reported as ERR_FOREIGN, another program's file.  But if the
+     * state database next to the log is intact, the directory is Holdfast's.  So treat the log as
+     * damaged instead. */
     if (err == ERR_FOREIGN && !has_fault(found->state_fault) && !log_names_a_format(plan)) {
         SET_FAULT(found->log_fault, "does not name its format");
         return OK;
@@ -284,8 +285,8 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
     if (err == OK && has_incoming && !has_fault(found->log_fault)) {
         err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
         /* swap_recover may have replaced the state with a received snapshot, so check the state
-         * again.  Do so after ERR_CORRUPT too: the snapshot may be damaged while the old state is
-         * still usable. */
+         * again.  Check even if swap_recover returned ERR_CORRUPT: the damage may be in the
+         * snapshot, with the old state still in place and usable. */
         if (err == OK || err == ERR_CORRUPT)
             err = check_state(plan, &verifier, message);
     }
@@ -312,15 +313,18 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
  * is in another cluster.
  *
  * There is one exception: the node has already been recovered from the named cluster, and the
- * request has no `min_revision`.  The operator is then just repeating the command.  The function
- * returns OK and sets `plan->found->done`, which skips the recovery.  A second recovery would take
- * the node out of the cluster that the first one created. */
+ * operator is repeating the command.  The function then returns OK and sets `plan->found->done`,
+ * which skips the recovery.  A second recovery would take the node out of the cluster that the
+ * first one created. */
 static enum err check_cluster(const struct plan *plan, char *message)
 {
     const struct identity *identity = &plan->found->identity;
     uint64_t from = plan->request->from_cluster;
     if (from == 0 || from == identity->cluster)
         return OK;
+    /* If the node has already been recovered from `from`, set `done` to skip the recovery.  But
+     * fail if this request has a `min_revision`: skipping would report success without raising the
+     * store's revision to that minimum. */
     plan->found->done = from == identity->recovered_from && plan->request->min_revision == 0;
     if (plan->found->done)
         return OK;
@@ -335,15 +339,18 @@ static enum err check_cluster(const struct plan *plan, char *message)
 /* Returns the id of the cluster that this recovery replaces. */
 static uint64_t old_cluster(const struct identity *old)
 {
-    /* A recovery leaves `raft_addr` empty until the node starts.  If the node never started after
-     * an earlier recovery, this recovery replaces the same cluster as that one did. */
+    /* A recovery leaves `raft_addr` empty until the node first starts.  If the node has not started
+     * since an earlier recovery, `old->cluster` never ran.  So return the cluster that the earlier
+     * recovery replaced. */
     bool is_unstarted_recovery = old->raft_addr[0] == '\0' && old->recovered_from != 0;
     return is_unstarted_recovery ? old->recovered_from : old->cluster;
 }
 
-/* Chooses the ids of the new cluster and the node.  The identity's `raft_addr` is left empty, and
- * the node fills it in at its first start.  Until then, the operator can move the directory to a
- * machine with another address. */
+/* Fills in `plan->identity`, with new random ids for the cluster and the node.
+ *
+ * The function deliberately does not set `identity->raft_addr`, so that the operator can still move
+ * the directory to a machine with another address.  The node fills in that field at its first
+ * start. */
 static void choose_identity(struct plan *plan)
 {
     const struct identity *old = &plan->found->identity;
@@ -353,15 +360,15 @@ static void choose_identity(struct plan *plan)
         random_bytes(&identity->id, sizeof identity->id);
     }
     struct lineage lineage = identity_lineage(old);
-    /* `origin` is the id of the first cluster, before any restore or recovery.  Both the log and
-     * the state record that id.  `old` was read from the log, which may be damaged or lost, so
-     * prefer the id from the state. */
+    /* `lineage.origin` is the id of the cluster in which the data began, before any restore or
+     * recovery.  Both the log and the state record that id.  `old` was read from the log, which may
+     * be damaged or lost, so prefer the id from the state. */
     if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
-    /* The incarnation (the directory's random id) is stored in two places: the log's `meta` table
-     * and the state.  If both are damaged, choose a new incarnation. */
+    /* `old` got its incarnation (the directory's random id) from the log's `meta` table or from the
+     * state.  If both are damaged, the id is lost, so choose a new one. */
     if (plan->has_damaged_meta && has_fault(plan->found->state_fault))
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
@@ -401,8 +408,9 @@ static void append(struct plan *plan, struct slice record)
 {
     struct log_entry entry = { .record = record };
     const struct log_job job = { .first = next_index(plan), .n = 1, .entries = &entry };
-    /* log_rows_append counts the rows that it writes in `n_rows`, and next_index takes that count
-     * as the number of entries.  So a large entry must not be split into several rows. */
+    /* Store each entry as one LMDB value.  `n_rows` counts values, and next_index derives the next
+     * log index from it.  Splitting an entry into several values would therefore leave a gap in the
+     * indexes. */
     const bool split_into_pages = false;
     log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, split_into_pages);
 }
@@ -538,8 +546,9 @@ static enum err delete_state_meta_row(const struct plan *plan, const char *row, 
     lmdb_txn_begin(&txn, env);
     MDB_dbi meta = lmdb_txn_database(&txn, "meta", 0);
     lmdb_txn_delete(&txn, meta, slice_text(row));
-    /* `row` may be "cluster", the row with the cluster's id.  The state must still record which
-     * cluster its data came from, so write the separate row `origin`. */
+    /* Backups must identify the cluster in which the data began, before any restore or recovery.
+     * The state's only record of that id may be the row "cluster", which a recovery deletes with
+     * this function.  So save the id in a row of its own, `origin` (named META_LINEAGE). */
     lmdb_txn_put_meta(&txn, meta, &origin);
     int code = lmdb_txn_commit(&txn);
     lmdb_env_close(env);

@@ -6,9 +6,10 @@
 
 struct identity;
 
-/* Compares `identity` with the identity stored in the log of the data directory `path`, and fills
- * in identity->incarnation (the directory's id).  If the two identities differ, returns
- * ERR_FOREIGN, and `message` shows the stored and the expected value. */
+/* Checks that the log of the data directory `path` belongs to the node that `identity` describes.
+ * If not, returns ERR_FOREIGN, and `message` shows the stored and the expected value.
+ *
+ * identity->incarnation (the directory's id) is not compared, but filled in from the log. */
 MUST_CHECK enum err identity_check_log(const char *path, struct identity *identity, char *message);
 /* Checks that the state in the data directory `path` has a readable format, and belongs to the same
  * cluster and data directory as `identity`.  Returns ERR_CORRUPT if the state comes from another

@@ -62,8 +62,9 @@ static void copy_entries(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_d
 
     struct meta_put rows[VOTE_ROWS + 1];
     meta_of_vote(copy->last.term, 0, rows);
-    /* No node may ever start on the copy, which has this node's identity but not its Raft vote.  A
-     * node refuses to start if it finds the row `removed`. */
+    /* The folder with the copied entries looks like a data directory.  It has this node's identity
+     * but not its Raft vote, so running a node on it would be unsafe.  Add the row `removed`, which
+     * makes a node refuse to start. */
     meta_put_text(&rows[VOTE_ROWS], "removed", "this data was set aside for a snapshot");
     for (unsigned i = 0; i < VOTE_ROWS + 1; i++)
         lmdb_txn_put_meta(txn, meta, &rows[i]);

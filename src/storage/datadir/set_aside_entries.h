@@ -11,11 +11,13 @@ struct data_directory;
 struct set_aside;
 
 /* Saves the log entries that installing a snapshot is about to erase.  The entries that follow the
- * position `aside->after` are copied durably to a new log, in a subfolder of `dir`.  A repeated
- * call replaces the copy.  `env` is the node's log, and `entries` is its database of entries.
+ * position `aside->after` are copied durably to a new log.  A repeated call replaces the copy.
+ * `env` is the node's log, and `entries` is its database of entries.
  *
- * This function copies only entries, even if `aside->what` is SET_ASIDE_STATE.  In that case the
- * old state is moved into the same subfolder later, when swap_in installs the snapshot. */
+ * The new log goes into a subfolder of `dir`, which depends on `aside->what`:
+ *   - For SET_ASIDE_ENTRIES, into SET_ASIDE_ENTRIES_DIRECTORY.
+ *   - For SET_ASIDE_STATE, into SETTING_ASIDE_DIRECTORY.  The snapshot's installation later moves
+ *     the old state there too. */
 MUST_CHECK enum err set_aside_entries(const struct data_directory *dir, MDB_env *env,
                                       MDB_dbi entries, const struct set_aside *aside,
                                       char *message);

@@ -51,12 +51,14 @@ bool data_directory_request_check(const char *path)
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0)
         return false;
-    /* CHECK_FILE makes the next start look for damage.  Do not fsync it, because the disk may hang.
-     * If a power failure loses the file, the node will run into any damage again later. */
+    /* CHECK_FILE makes the next start look for damage.  Do not fsync it, because this process is
+     * crashing, and its disk may be hung.  Losing the file in a power failure is acceptable: the
+     * node will run into any damage again later. */
     int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
                     files_mode(0600));
-    /* A full disk may have prevented creating CHECK_FILE.  Return true anyway if the node has
-     * discarded its state file, because the next start detects a discarded state by itself. */
+    /* On a full disk, creating CHECK_FILE may have failed.  Return true anyway if the state file
+     * has been renamed to DISCARDED_FILE.  The next start then finds the state file missing, even
+     * without CHECK_FILE. */
     bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
     return (fd >= 0 && close(fd) == 0) || is_discarded;

@@ -31,9 +31,8 @@ static bool on_meta_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* After a restore, the log's `term` equals its `base_term`, and the state has no configuration.  A
- * node raises `term` before it stores its first entry.  Compacting the log can make the two terms
- * equal again, but by then the node has written a configuration to the state. */
+/* Returns true if the data directory `path` was restored from a backup for a one-node cluster, and
+ * no node has stored a log entry there since.  If so, *identity holds the directory's identity. */
 bool directory_is_unused_restore(const char *path, struct identity *identity)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -46,6 +45,12 @@ bool directory_is_unused_restore(const char *path, struct identity *identity)
     directory_scan_rows(path, READONLY_STATE, on_meta_row, &rows);
     bool is_restored_alone = identity->lineage.founded_ms != 0 && identity->recovered_at == 0 &&
                              strcmp(identity->members, identity->raft_addr) == 0;
+    /* Test that no node has stored a log entry since the restore.  A restore sets `term` equal to
+     * `base_term`, the term just before the log's start.  A node raises `term` before it stores any
+     * entry, so different terms mean that a node has run.
+     *
+     * A log compaction can make the terms equal again.  But a node that has compacted has a
+     * configuration in its state, and a freshly restored state has none. */
     return is_restored_alone && !rows.has_configuration && rows.term[0] != '\0' &&
            strcmp(rows.term, rows.base_term) == 0;
 }

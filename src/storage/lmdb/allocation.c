@@ -55,10 +55,11 @@ static void switch_to_copy_on_write(struct allocation *allocation, MDB_env *env)
     allocation->copies_on_write = true;
 }
 
-/* Checks whether the file system writes changed data to new blocks, instead of overwriting the old
- * ones.  If so, switches the store to copy-on-write mode.  LMDB's two meta pages make a good test,
- * because every commit writes one of them.  There are two signs: the pages have moved on the disk
- * since the last check, or their blocks are shared with another file. */
+/* Switches `allocation` to copy-on-write mode if the file system writes changed data to new blocks.
+ * The function tests LMDB's two meta pages, because every commit writes one of them.  It switches
+ * in either of these cases:
+ *   - The pages have moved on the disk since the last check.
+ *   - The pages share their blocks with a reflink copy or a file system snapshot. */
 static void switch_if_meta_pages_are_copied(struct allocation *allocation, MDB_env *env)
 {
     if (allocation->copies_on_write)
@@ -186,8 +187,8 @@ static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t 
         return copy_on_write_grow(&allocation->copy_on_write, env,
                                   allocation->requested_spare_bytes + tail_reserve);
     uint64_t end = MIN(bytes, lmdb_map_bytes(env) - tail_reserve) + tail_reserve;
-    /* allocation_grow need not keep any disk space free here.  The caller of allocation_request has
-     * already chosen `bytes` low enough to leave some. */
+    /* The event loop chose `bytes` so as to leave a margin of free disk space.  So allocation_grow
+     * needs no extra margin, and may take even the disk's last free block. */
     uint64_t extra_margin_bytes = 0;
     return allocation_grow(allocation, env, end, extra_margin_bytes) >= end;
 }
@@ -197,9 +198,9 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (!allocation->copies_on_write && in_place_is_ineffective(&allocation->in_place, env))
         switch_to_copy_on_write(allocation, env);
-    /* Even an idle store must notice when its file becomes copy-on-write, for example through a
-     * file system snapshot.  It must also refill its reserve of disk blocks.  Both normally happen
-     * after a commit, so report an empty commit. */
+    /* An idle store makes no commits, so call allocation_on_commit here too.  That function refills
+     * the disk space reserved for the store, and notices when overwrites begin to need new blocks,
+     * as they do after a file system snapshot. */
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
@@ -208,17 +209,17 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
 /* ---- measurements */
 
 enum {
-    /* If a node keeps its old state while it downloads a snapshot, this much disk space (2 MiB)
-     * must remain free.  This margin can be small, because the installation soon frees the old
-     * state's space. */
+    /* The disk space (2 MiB) that must remain free if the node keeps its old state while it
+     * downloads a snapshot.  This margin can be small, because installing the snapshot soon frees
+     * the old state's space. */
     SNAPSHOT_NEXT_TO_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES / 8,
-    /* If a node deletes its old state before it downloads a snapshot, this much disk space must
-     * remain free for the log.  The margin is large because installing the snapshot will then free
-     * nothing.
-     *
-     * SNAPSHOT_WITH_BALLAST_LEAVES_BYTES is used instead on a copy-on-write file system.  It is
-     * smaller because the log has already reserved blocks there, in a filler file (ballast.h). */
+    /* The disk space that a downloaded snapshot must leave free for the log if the node deletes its
+     * old state first.  The margin is large because installing the snapshot will then free
+     * nothing. */
     SNAPSHOT_INSTEAD_OF_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES,
+    /* The disk space that must remain free if the node deletes its old state before downloading a
+     * snapshot, on a copy-on-write file system.  Half the usual margin is enough there, because the
+     * log has already reserved blocks in its ballast, a filler file (ballast.h). */
     SNAPSHOT_WITH_BALLAST_LEAVES_BYTES = DISK_RESERVE_BYTES / 2,
 };
 

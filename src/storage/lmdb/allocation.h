@@ -43,11 +43,12 @@ struct allocation {
      * place, so a change of this number reveals a copy-on-write file system. */
     uint64_t meta_location;
 
-    /* How many bytes of disk space the event loop wants the store to have allocated in total, used
-     * or not.  The writer thread resets it to 0 when it takes up the request. */
+    /* The total disk space that the event loop has asked the store to allocate, including the space
+     * already in use.  The writer thread resets this field to 0 when it takes up the request. */
     atomic_uint_fast64_t requested_bytes;
-    /* `requested_bytes` minus the size of the pages in use.  On a copy-on-write file system, the
-     * store reserves this many bytes in a filler file (ballast.h). */
+    /* The bytes asked for in the latest allocation_request, minus the size of the pages in use.  On
+     * a copy-on-write file system, preallocating the data file reserves nothing, so the store
+     * reserves this many bytes in a filler file instead (ballast.h). */
     atomic_uint_fast64_t requested_spare_bytes;
     /* After the file system has refused an allocation, store_space.was_refused stays true until
      * this time. */
@@ -65,9 +66,10 @@ void allocation_start(struct allocation *allocation, MDB_env *env);
  * when the data file is about to be replaced. */
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
-/* Returns how many bytes the data file grows by at a time: 1 MiB, or less on a witness.
+/* Returns how many bytes the data file grows by at a time: 1 MiB, or less on a witness (a voter
+ * that stores no data).
  *
- * The same number of bytes is reserved for deletes, and is never reported as available space.  LMDB
+ * One such step is kept in reserve for deletes, and is never reported as available space.  LMDB
  * needs new pages even to delete rows, so without that reserve a full store could never free
  * space. */
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
@@ -87,7 +89,8 @@ int allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint6
 
 /* Call before writing pages with a total size of `bytes`.  Returns false if the write needs more
  * new blocks than the disk has free.  Otherwise reserves the blocks until this thread calls
- * allocation_end_write, so that the process's other store (log or state) does not take them. */
+ * allocation_end_write, so that the log store and the state store do not count on the same
+ * blocks. */
 bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes);
 void allocation_end_write(void);
 
@@ -96,19 +99,20 @@ void allocation_end_write(void);
 /* Call after each commit.  `grown_bytes` is how much the commit increased the total size of the
  * pages in use.  `freed_bytes` is the size of the pages that it freed.
  *
- * Detects a copy-on-write file system by checking whether LMDB's meta pages have moved on the disk,
- * or share their blocks with another file.  On such a file system, refills the filler file that
- * reserves disk space (ballast.h).  If the disk is getting full, instead shrinks that file by up to
- * `grown_bytes`, and gives the blocks of freed pages back to the file system. */
+ * The function checks whether the file system has turned out to be copy-on-write.  On such a file
+ * system, it calls copy_on_write_on_commit to adjust the store's reserve of disk blocks. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes);
-/* Call when a write of `bytes` has found no disk space.  A copy-on-write file system needs new
- * blocks even to overwrite a page, so this function frees some of the blocks that the store holds
- * in reserve.  Returns true if the write should be tried again.  `code` is the errno with which the
- * write failed, or 0 if allocation_begin_write refused the write. */
+/* Call when a write of `bytes` lacks disk space.  `code` is the errno with which the write failed,
+ * or 0 if allocation_begin_write refused the write.  Returns true if the write should be tried
+ * again.
+ *
+ * For EFBIG, a limit on the file's size, returns false because freeing space would not help.  For
+ * any other `code`, including 0, the store treats the file system as copy-on-write from now on, and
+ * frees space with copy_on_write_make_space. */
 bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code);
-/* Returns true if a copy-on-write file system is so full that the blocks of recently freed LMDB
- * pages should be given back to it. */
+/* Returns true if the store should punch holes in its file where LMDB has recently freed pages.
+ * That is the case on a copy-on-write file system that is short of free blocks. */
 bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env);
 /* Allocates the disk blocks that the event loop has asked for with allocation_request.  Also
  * refills the reserve of disk blocks, if earlier writes have used some of it. */

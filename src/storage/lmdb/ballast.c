@@ -98,8 +98,8 @@ int ballast_grow(const char *path, uint64_t piece_bytes)
     return code;
 }
 
-/* Truncates the ballast file to `length`, and returns 0 or an errno.  It opens no descriptor, so it
- * also works in a process that has none left. */
+/* Truncates the ballast, the filler file that reserves disk space, to `length`.  Returns 0 or an
+ * errno.  Opens no file, so it also works in a process that has run out of descriptors. */
 static int shorten(const char *path, uint64_t length)
 {
     char name[ENV_PATH_MAX];
@@ -138,8 +138,9 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
             if (code == 0)
                 made += piece_bytes;
         }
-        /* The new ballast file has filled the disk.  Lower `target`, so that the outer loop's next
-         * call of `shorten` cuts one piece off the file and the disk has some free space again. */
+        /* If an append failed, the new file has filled the disk.  Make `target` one piece smaller
+         * than the file, so that the loop's next iteration truncates the file and leaves some space
+         * free. */
         if (code != 0)
             target = saturating_sub(made, piece_bytes);
         if (made == 0)

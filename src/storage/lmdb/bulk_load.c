@@ -1,7 +1,7 @@
 /* bulk_load.c - fills a new LMDB file in many small transactions, without an fsync after each.
  *
- * After each commit, the loader waits until the previous transaction has been written to disk, and
- * then has the kernel start writing the new one.  Unwritten pages therefore cannot pile up in
+ * After committing transaction N, the loader waits until transaction N - 1 has been written to
+ * disk, and then has the kernel start writing N.  Unwritten pages therefore cannot pile up in
  * memory, and an fdatasync of the Raft log never waits behind more than one of these
  * transactions. */
 #include "bulk_load.h"

@@ -25,14 +25,15 @@ struct bulk_load {
     uint64_t pending_bytes, step_bytes;
 };
 
-/* Opens the data file `<path>/<name>`, creating it if necessary, and allocates `space` bytes of
- * disk for it.  A failure is stored in load->txn.code. */
+/* Opens the LMDB data file `<path>/<name>`, creating it if necessary, and allocates `space` bytes
+ * of disk for it.  `map_bytes` is the size of LMDB's memory map.  A failure is stored in
+ * load->txn.code. */
 void bulk_load_open(struct bulk_load *load, const char *path, const char *name, uint64_t map_bytes,
                     uint64_t space);
 /* Adds one row of a snapshot to its table in the state.  `load` is a struct bulk_load. */
 enum err bulk_load_state_row(void *load, const struct stream_row *row);
-/* Commits the pending rows if they have reached `step_bytes`, and starts writing them to the disk.
- * It does not make them durable. */
+/* Commits the pending rows if their size has reached `load->step_bytes`, and starts writing them to
+ * the disk.  The commit skips the fsync, so the rows are not durable yet. */
 enum err bulk_load_step(struct bulk_load *load);
 /* Commits the remaining rows and makes the file durable.  Then allocates `spare_bytes` of disk
  * beyond the file's end. */

@@ -1,20 +1,21 @@
 /* committer.c - commits an LMDB transaction only if the disk has space for it.
  *
  * Before a commit, the committer preallocates disk space for the file with fallocate.  It then
- * forbids LMDB to use any page beyond that space.  LMDB finds a place for every page before it
- * writes the first one.  So a lack of space shows up as MDB_MAP_FULL before anything is written,
- * and the transaction can be retried later.
+ * forbids LMDB to use any page beyond that space.  LMDB allocates all of a commit's pages before it
+ * writes any.  So a lack of space shows up as MDB_MAP_FULL before anything is written, and the
+ * transaction can be retried later.
  *
  * On a copy-on-write file system, a commit can still run out of space, at two points:
- *   - While it writes the data pages.  Only free pages have been touched by then, so the
- *     transaction can be retried.
+ *   - While it writes the data pages.  These writes overwrite no committed data, so the transaction
+ *     can be retried.
  *   - In the fdatasync or the meta page write that follow.  The process must then end.
  *
  * A large delete has a further problem.  LMDB records all pages that one commit frees in a single
  * row of its free list.  For more than about 500 pages, that row needs adjacent free pages, which a
  * full file may lack.  As a last resort, the committer commits the transaction without that row.
- * Several small commits then add the freed pages to the free list.  Until then, these pages are
- * called *unlisted*.  After a crash, the next start finds them by checking the whole file. */
+ * Later commits add the freed pages to the free list, each in a row that fits into one page.  Until
+ * then, these pages are called *unlisted*.  After a crash, the next start finds them by checking
+ * the whole file. */
 #include "committer.h"
 
 #include "../lmdb_internals/lmdb_numbers.h"
@@ -92,8 +93,7 @@ static void withhold_freed_pages(struct committer *committer, MDB_txn *txn)
 
 /* What a transaction does to the file if it is committed. */
 struct effect {
-    /* The total size of the pages in use after the commit, of the pages that the commit frees, and
-     * of the pages that it writes. */
+    /* The total sizes of the pages that are in use afterward, freed, and written. */
     uint64_t used_bytes, freed_bytes, written_bytes;
     bool was_refused; /* True if the write did not begin, because the disk lacked free blocks. */
 };
@@ -106,16 +106,17 @@ static uint64_t free_list_bytes(MDB_txn *txn)
 
 static struct effect measure(const struct committer *committer, MDB_txn *txn)
 {
-    /* LMDB numbers database handles consecutively, so we can list every handle that the store might
-     * use.  lmdb_used_bytes counts 0 bytes for a handle that is not open. */
+    /* Measure all databases, without knowing which are open.  LMDB assigns handles consecutively
+     * after its own reserved ones, so list every possible handle.  lmdb_used_bytes counts 0 bytes
+     * for a handle that is not open. */
     MDB_dbi all[ENV_DBS_MAX];
     for (MDB_dbi i = 0; i < ENV_DBS_MAX; i++)
         all[i] = LMDB_RESERVED_HANDLES + i;
     uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX);
     uint64_t freed = lmdb_private_count_freed(txn) * lmdb_page_bytes(committer->env);
-    /* Each page that the transaction writes either increases the number of pages in use, or
-     * replaces a page that the transaction frees.  So the bytes written are the sum of the growth,
-     * the freed bytes, and the size of the list in which LMDB records the freed pages. */
+    /* The pages in use grow by (written - freed), from `committer->used_bytes` before the
+     * transaction to `used` after it.  Solve that for `written`, and add the list of freed pages,
+     * which the commit writes too. */
     uint64_t written = saturating_sub(used + freed, committer->used_bytes) + free_list_bytes(txn);
     return (struct effect){ .used_bytes = used, .freed_bytes = freed, .written_bytes = written };
 }
@@ -137,24 +138,26 @@ static int lengthen_before_commit(struct committer *committer, uint64_t end, boo
                                   bool bypasses_free_list)
 {
     if (bypasses_free_list) {
-        /* This commit does not record its freed pages in LMDB's free list, so the file must really
-         * cover them all.
-         *
-         * LMDB never writes a page that one transaction both allocates and frees, so that page
-         * could lie beyond the end of the file.  At the next start, Holdfast would take a page that
-         * is neither in the file nor in the free list for damage. */
+        /* The file may end before `end`: LMDB never writes a page that one transaction both
+         * allocates and frees, even if that page is the last.  This commit also leaves such pages
+         * out of LMDB's free list.  The next start would report a page that is in neither the file
+         * nor the free list as damage, so extend the file. */
         return allocation_lengthen(&committer->allocation, committer->env, end);
     }
-    /* One large extension is faster than LMDB's many small ones.  An error can be ignored, because
-     * LMDB's writes then extend the file. */
+    /* Extending the file once is faster than letting LMDB extend it in many small steps.  An error
+     * can be ignored, because LMDB's writes then extend the file. */
     if (appends_pages)
         allocation_lengthen(&committer->allocation, committer->env, end);
     return 0;
 }
 
-/* Commits `txn`, or marks it as failed if there is not enough space.  `bytes_in_use` is the size of
- * all pages that are in use after the changes of `txn`.  For a transaction that frees space, it is
- * the special value MAY_USE_RESERVE instead. */
+/* Commits `txn`, or marks it as failed if there is not enough space.  A later `attempt` may use
+ * more of the disk (see enum attempt).  Sets *effect to the sizes of the pages used, freed and
+ * written, unless `txn` is rejected for not fitting into the file.
+ *
+ * `bytes_in_use` is the size of the pages in use after the changes of `txn`.  The transaction fails
+ * if it would leave too little of the file free for later deletes.  Pass MAY_USE_RESERVE as
+ * `bytes_in_use` to skip that check. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
                               uint64_t bytes_in_use, enum attempt attempt, struct effect *effect)
 {
@@ -170,9 +173,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t allocated = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool appends_pages = end > (info.me_last_pgno + 1) * page;
     bool appends_into_reserve = appends_pages && end + reserve > allocated;
-    /* `end`, the high-water mark of the file, never goes down, and an earlier delete may have
-     * raised it into the reserve.  That must not block a transaction that only reuses free pages.
-     * Such a transaction just has to leave `reserve` bytes free anywhere in the file. */
+    /* For a transaction that appends no pages, test `bytes_in_use` instead of `end`.  Even a delete
+     * writes new pages, so an earlier delete may have moved `end` into the reserve.  `end` never
+     * goes down, so testing it would refuse writes even after deletes have freed many pages. */
     bool leaves_too_little_free = !appends_pages && bytes_in_use + reserve > allocated;
     bool uses_reserve = appends_into_reserve || leaves_too_little_free;
     bool may_use_reserve = bytes_in_use == MAY_USE_RESERVE;
@@ -214,8 +217,9 @@ static bool no_fdatasync_has_begun(MDB_env *env, uint64_t count_before)
     bool lmdb_uses_wrapper = count_before > 0;
     if (lmdb_uses_wrapper)
         return true;
-    /* The wrapper has never been called, so LMDB might be bypassing it.  Force a sync as a test.
-     * If the wrapper counts this call, it would have counted earlier ones too. */
+    /* paced_flush.c overrides libc's fdatasync and counts the calls.  A count of 0 means either
+     * that there was no call, or that LMDB is not using the override.  So force a sync as a test:
+     * if this call is counted, an earlier one would have been counted too. */
     return mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0;
 }
 
@@ -239,8 +243,9 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     struct lmdb_txn txn = { 0 };
     uint64_t flushes = paced_flush_count();
     *effect = (struct effect){ 0 };
-    /* Check for disk space first: even beginning a transaction writes to LMDB's lock file, which
-     * can need a new disk block. */
+    /* Even lmdb_txn_begin can need a new disk block, because it writes to LMDB's lock file.  So
+     * reserve disk space around that call: begin_write reserves the space, and allocation_end_write
+     * releases it. */
     if (!begin_write(committer, &txn, effect))
         return txn;
     lmdb_txn_begin(&txn, committer->env);
@@ -258,10 +263,11 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
-    /* One retry for each step that can run out of space:
-     *   1. beginning the transaction;
-     *   2. reserving disk space for its pages;
-     *   3. writing those pages. */
+    /* try_once can run out of space at three steps, and a retry that gets past one step may fail at
+     * the next.  So allow three retries:
+     *   - for beginning the transaction;
+     *   - for reserving disk space for its pages;
+     *   - for writing those pages. */
     enum { RETRIES_MAX = 3 };
     struct allocation *allocation = &committer->allocation;
     struct effect effect;
@@ -287,9 +293,10 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
 static size_t pages_to_list(const struct committer *committer)
 {
     size_t ids_per_page = lmdb_page_bytes(committer->env) / sizeof(size_t);
-    /* LMDB stores the ids of all pages that a commit frees in one row.  That row must fit into one
-     * page, because a full file may lack adjacent free pages.  Fill at most half a page with ids
-     * from `unlisted`, because the commit frees some pages of its own too. */
+    /* LMDB stores the ids of all pages that a commit frees in one row.  A row larger than a page
+     * needs adjacent free pages, which a full file may lack.  So fill at most half a page with ids
+     * from `unlisted`, and leave the other half for the ids of pages that the commit itself
+     * frees. */
     return MIN(committer->n_unlisted, ids_per_page / 2);
 }
 

@@ -17,16 +17,17 @@
  * attempt below does more to find space than the one before. */
 enum attempt {
     ATTEMPT_FIRST,
-    /* From this attempt on, the store cuts large rows into parts of at most one page.  A larger row
-     * needs consecutive free pages, and the file may have only scattered ones. */
+    /* From this attempt on, the store cuts large rows into parts of at most one page.  A row that
+     * spans several pages needs consecutive free pages, and the file may have only scattered
+     * ones. */
     ATTEMPT_SINGLE_PAGES,
     /* The committer first makes an empty commit, which lets LMDB reuse recently freed pages.  The
      * file may also grow into the last 16 MiB of the disk (DISK_RESERVE_BYTES), which are otherwise
      * left free. */
     ATTEMPT_ALL_SPACE,
-    /* The commit does not update LMDB's free list.  Recording all freed pages at once would take
-     * one large row, and the file may lack adjacent free pages for that row.  Later commits add the
-     * freed pages to the free list, a few hundred at a time. */
+    /* In this attempt, the commit leaves its freed pages out of LMDB's free list.  Listing them all
+     * at once would take one large row in that list, and the file may lack adjacent free pages for
+     * the row.  Later commits list the freed pages, a few hundred at a time. */
     ATTEMPT_FREE_LATER,
 };
 
@@ -39,23 +40,23 @@ struct committer {
     atomic_bool blocked;
     uint64_t commit_us;  /* The time that the last committer_write spent in LMDB's commits. */
     uint64_t used_bytes; /* The size of the pages in use after the last commit. */
-    /* True if LMDB can already reuse the pages that the last committer_write freed.  That takes one
-     * further commit, which committer_release_pages makes. */
+    /* True once committer_release_pages has made the pages that the last committer_write freed
+     * reusable.  That takes an extra commit, because LMDB does not reuse a page in the transaction
+     * right after the one that freed it. */
     bool can_reuse_freed;
     size_t *unlisted; /* The numbers of the free pages that are not yet in LMDB's free list. */
     size_t n_unlisted;
 };
 
-/* A committer_build_fn returns this instead of a size if its transaction may use the space that is
- * reserved for deletes. */
+/* A store's file keeps some space in reserve, so that deletes work even when the store is full.  A
+ * committer_build_fn (below) returns this value to let its transaction use that reserve. */
 enum { MAY_USE_RESERVE = 0 };
 
 /* A callback that makes a transaction's changes in `txn`.  It is called again for each retry.
  *
- * The file keeps some space in reserve for transactions that free space, so that they work even in
- * a full store.  Return MAY_USE_RESERVE for such a transaction.  Otherwise return the total size of
- * the pages in use after the changes.  The committer needs that size to check that the transaction
- * stays out of the reserve. */
+ * Return the total size of the pages in use after the changes.  The committer uses that size to
+ * keep the transaction out of the space reserved for deletes.  If the transaction frees space,
+ * return MAY_USE_RESERVE instead, so that it works even in a full store. */
 typedef uint64_t committer_build_fn(void *arg, struct lmdb_txn *txn, enum attempt attempt);
 
 /* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.

@@ -74,9 +74,9 @@ static uint64_t assumed_free_bytes(uint64_t reported_bytes)
     return is_near_quota ? MIN(reported_bytes, NEAR_QUOTA_FREE_BYTES) : reported_bytes;
 }
 
-/* Returns how much free disk space a write needs in addition to its pages.  The margin is for
- * LMDB's meta page, which LMDB writes last, after it has flushed the commit's other pages.  Running
- * out of space at that point would end the process. */
+/* Returns how much free disk space a write needs in addition to its pages.  LMDB ends a commit by
+ * overwriting a meta page, which needs new blocks on a copy-on-write file system.  Running out of
+ * space at that point would end the process, so the margin is generous: normally 512 KiB. */
 static uint64_t meta_page_margin(const struct copy_on_write *blocks)
 {
     return blocks->step_bytes / 2;
@@ -170,8 +170,7 @@ static void punch_holes_and_sync(struct copy_on_write *blocks, MDB_env *env)
 }
 
 /* Returns true if giving `bytes` back to the file system is worth the cost of punching holes and
- * calling syncfs.  The less free space the disk has, the lower the threshold; on a full disk it is
- * 0. */
+ * calling syncfs.  The threshold falls as the disk fills up, and is 0 when no space is free. */
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
     enum { AMPLE_DISK_DIVISOR = 4, FULL_DISK_DIVISOR = 16 };
@@ -190,8 +189,10 @@ static void return_free_pages_if_due(struct copy_on_write *blocks, MDB_env *env)
 
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env)
 {
-    /* Ignore small amounts.  A result of true makes the caller commit an empty transaction, which
-     * itself frees a few pages.  If those counted, the commits would never end. */
+    /* `unpunched_bytes` is the size of the free pages for which no hole has been punched yet.  If
+     * we return true, the caller commits an empty transaction, so that recently freed pages can be
+     * punched.  That commit itself frees a few pages.  So ignore amounts below `min_bytes`
+     * (normally 512 KiB), or each such commit would trigger another. */
     uint64_t min_bytes = meta_page_margin(blocks);
     return blocks->unpunched_bytes >= min_bytes && is_worth_returning(env, blocks->unpunched_bytes);
 }
@@ -222,8 +223,10 @@ bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t byt
     uint64_t wanted_before = blocks->target_bytes;
     blocks->target_bytes = MAX(wanted_before, bytes);
     resize_ballast(blocks, env);
-    /* Lower the target to what the disk could provide.  An unmet target would make the store grab
-     * any space that is freed later, even if no write needs it. */
+    /* The ballast, a filler file that reserves disk space, may have failed to grow to `bytes`.  Set
+     * `target_bytes` to the size actually obtained, but not below the previous target.  With a
+     * target of `bytes`, the file would grab disk space that is freed later, even if no write needs
+     * it. */
     uint64_t obtained = blocks->spare_bytes;
     blocks->target_bytes = MAX(wanted_before, obtained);
     return_free_pages_if_due(blocks, env);
@@ -252,8 +255,9 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
 {
     bool has_failed = code != 0;
     note_alloc_errno(blocks, code);
-    /* A failed write may have left disk blocks allocated to LMDB's free pages.  Make
-     * punch_holes_and_sync go through the free pages again, to release those blocks. */
+    /* We punch holes in the file to release the disk blocks of LMDB's free pages.  A failed write
+     * may have filled some of those holes.  Resetting `punched_before_txn` makes
+     * punch_holes_and_sync punch them again. */
     if (has_failed)
         blocks->punched_before_txn = 0;
     punch_holes_and_sync(blocks, env);
@@ -261,7 +265,8 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
     uint64_t needed = bytes + meta_page_margin(blocks);
     uint64_t ballast = ballast_bytes(lmdb_path(env));
     /* If a write has just failed for lack of space, do not trust the free space that the file
-     * system reports.  Assume that no space is free. */
+     * system reports.  Assume that none is free, and shrink the ballast (our filler file) by
+     * `needed`.  If the ballast is smaller than that, empty it, because the write may still fit. */
     uint64_t missing =
         has_failed ? MIN(needed, ballast) : saturating_sub(needed, unclaimed_bytes(env));
     if (missing > ballast)
@@ -272,8 +277,9 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
         publish_ballast(blocks, env);
         return missing > 0;
     }
-    /* The caller checks the free disk space next.  Without a sync, the file system might not yet
-     * report the space that shrink_ballast has freed. */
+    /* Call this for its syncfs.  The caller checks the free disk space next, and without a sync the
+     * file system might not yet report the blocks freed by shrinking the filler file
+     * (shrink_ballast). */
     punch_holes_and_sync(blocks, env);
     publish_ballast(blocks, env);
     return true;
@@ -286,13 +292,14 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     blocks->unpunched_bytes += freed_bytes;
     return_free_pages_if_due(blocks, env);
 
-    /* The log and the state share the disk.  So leave DATA_FILE_STEP_BYTES free for the other store
-     * to grow, in addition to the usual reserve. */
+    /* This code runs for both the log store and the state store, which share the disk.  So on top
+     * of DISK_RESERVE_BYTES, each leaves DATA_FILE_STEP_BYTES free for the other to grow. */
     uint64_t wanted_free_bytes = DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES;
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
     uint64_t deficit = saturating_sub(wanted_free_bytes, free_bytes);
-    /* Cover the deficit by shrinking the ballast, a filler file that reserves disk space.  Shrink
-     * it by no more than this commit has taken from the disk. */
+    /* Cover the deficit by shrinking the ballast, a filler file that reserves disk space.  But
+     * cover only the part that this commit has caused, at most `grown_bytes`.  Otherwise the store
+     * would lose its ballast whenever something else fills the disk. */
     blocks->target_bytes = saturating_sub(blocks->target_bytes, MIN(grown_bytes, deficit));
     resize_ballast(blocks, env);
     return_free_pages_if_due(blocks, env);
@@ -305,9 +312,9 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     const char *path = dirname(copy);
-    /* Overwriting the lock file has just failed for lack of space, so the file system must be
-     * copy-on-write.  Create BALLAST_FILE if it is missing.  Even an empty one tells later starts
-     * that the file system is copy-on-write. */
+    /* Overwriting the lock file has just failed for lack of space.  An overwrite in place needs no
+     * space, so the file system must be copy-on-write.  Record that for the next startup by
+     * creating BALLAST_FILE, the filler file that reserves space.  Even an empty file is enough. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;

@@ -51,11 +51,12 @@ struct copy_on_write {
     size_t punched_before_txn;
 };
 
-/* Sets up the ballast, the filler file that reserves disk space, and creates it if it is missing.
- * Any space that was preallocated beyond the end of the data file is moved to the ballast.
+/* Starts reserving disk space in a filler file, the ballast, which is created if missing.  Space
+ * that was preallocated beyond the end of the data file is moved to the ballast.
  *
- * `step_bytes` is the amount by which the ballast grows or shrinks at a time.  `is_witness` is true
- * on a voter that stores no keys, and therefore needs no reserve for deleting keys. */
+ * `step_bytes` is the amount by which the ballast grows or shrinks at a time.  The ballast includes
+ * space for deleting keys, because even a delete writes new pages.  A voter that stores no keys
+ * (`is_witness`) does not need that space. */
 void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
                          bool is_witness);
 
@@ -78,12 +79,12 @@ void copy_on_write_end_write(void);
  * `code` is the errno of the failed write, or 0 if copy_on_write_begin_write refused the write. */
 bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes, int code);
 
-/* Call after each commit.  `grown_bytes` is how much the pages in use have grown, and `freed_bytes`
- * is the size of the pages that the commit has freed.
- *
- * The function refills the ballast, the file that holds spare disk space.  If the disk is getting
- * full, it makes the ballast smaller instead, and returns the data file's free pages to the file
- * system. */
+/* Call after each commit.  `grown_bytes` is the increase in the total size of the pages in use, and
+ * `freed_bytes` is the size of the pages that the commit has freed.  The function does two things:
+ *   - It resizes the ballast, a filler file that reserves disk space.  Normally it refills the
+ *     ballast.  If the disk is getting full, it shrinks the ballast by up to `grown_bytes`.
+ *   - It adds up the grown and the freed bytes.  Once the total is large enough, it returns the
+ *     data file's free pages to the file system. */
 void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_t grown_bytes,
                              uint64_t freed_bytes);
 
@@ -95,8 +96,9 @@ bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env 
  * a write raises SIGBUS.  The signal handler then calls this function, on any thread, with the path
  * of the lock file.
  *
- * The function frees disk space by shrinking the ballast, a file that only reserves space.  If that
- * frees nothing, it waits a second.  Returns true if the write should be retried. */
+ * The function frees disk space by shrinking the ballast, a filler file in the same directory.  If
+ * that frees nothing, it waits a second.  Returns true if the write should be retried, or false if
+ * the ballast cannot be opened or created for a reason other than a full disk. */
 bool copy_on_write_wait_for_lock_page(const char *file);
 
 #endif

@@ -1,11 +1,10 @@
-/* in_place.h - reserves disk space for a store on a file system that overwrites blocks in place,
- * such as ext4.  Copy-on-write file systems need another strategy, and allocation.h chooses between
- * the two.
+/* in_place.h - reserves disk space for a store's future writes, on a file system that overwrites
+ * blocks in place, such as ext4.  Copy-on-write file systems need another strategy, and
+ * allocation.h chooses between the two.
  *
  * If blocks are overwritten in place, writing to a block that a file already has cannot fail for
- * lack of space.  So the data file itself holds the reserved space.  Before LMDB needs the blocks,
- * fallocate allocates them, from the start of the file and without holes.  The file never gives a
- * block back. */
+ * lack of space.  So fallocate gives the data file its blocks ahead of LMDB's writes, without
+ * changing the file's length.  The file has no holes, and never gives a block back. */
 #ifndef STORAGE_LMDB_IN_PLACE_H
 #define STORAGE_LMDB_IN_PLACE_H
 

@@ -53,6 +53,8 @@ enum err storage_check_maps(const struct storage_options *options, char *message
     /* Up to three files are mapped at once: the log, the state, and a new file that is being built
      * to replace one of them.  So count the larger map twice. */
     uint64_t all_maps = smaller + 2 * larger;
+    /* The maps may take three fifths of the address space.  The rest is for the heap, stacks and
+     * libraries. */
     uint64_t needed = all_maps / MAPS * ADDRESS_SPACE_SHARES;
     bool smaller_maps_fit = ADDRESS_SPACE_SHARES * map_min <= memory_address_space();
     if (needed > memory_address_space())

@@ -57,8 +57,9 @@ uint64_t lmdb_map_bytes(MDB_env *env);
 uint32_t lmdb_page_bytes(MDB_env *env);
 
 /* Lets LMDB reuse pages that are pinned by readers that no longer need them.  Clears the reader
- * slots of dead processes, and renews the event loop's read transaction at the last commit.  Call
- * this only on the writer thread.  Returns 0 or LMDB's error code. */
+ * slots of dead processes, and gives the event loop a read transaction that sees the latest commit.
+ * Call this only on the writer thread, which manages the loop's read transactions.  Returns 0 or
+ * LMDB's error code. */
 int lmdb_release_readers(MDB_env *env);
 
 static inline MDB_val val_of(struct slice slice)

@@ -33,8 +33,9 @@ struct lmdb_txn {
     MDB_cursor *cursors[LMDB_RESERVED_HANDLES + ENV_DBS_MAX];
     /* parts.c, which cuts large values into parts, keeps its state for one transaction here. */
     struct {
-        /* The id, in the database `parts`, of the large value that this transaction most recently
-         * deleted from TABLE_REVISIONS.  0 if it has deleted none. */
+        /* The id of the large value that this transaction last deleted from TABLE_REVISIONS, or 0
+         * if none.  At the next such delete, parts_find_stranded looks for surviving values between
+         * the two deleted ids. */
         uint64_t last_deleted;
         /* The bytes in use in the last leaf page of the database `parts`, or 0 if that is not
          * known. */
@@ -67,9 +68,12 @@ bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct 
  * failed. */
 bool lmdb_txn_move(struct lmdb_txn *txn, MDB_dbi dbi, MDB_cursor_op op, struct slice *key,
                    struct slice *value);
-/* If `key` is new, adds a row and returns the space for its value, like lmdb_txn_reserve.  If the
- * key exists, changes nothing and returns NULL.  *old is then set to the existing value, and the
- * database's cursor is left on that row. */
+/* If `key` is new, adds a row and returns a buffer of `size` bytes for its value, like
+ * lmdb_txn_reserve.  Set `last` if the key is probably the greatest in the database.
+ *
+ * If the key exists, changes nothing and returns NULL.  *old is then set to the existing value, and
+ * the database's cursor is left on that row.  Also returns NULL if the transaction has failed,
+ * which `txn->code` shows. */
 unsigned char *lmdb_txn_insert(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                bool last, struct slice *old);
 /* These two functions change the current row of `dbi`, which the last seek, move or insert has

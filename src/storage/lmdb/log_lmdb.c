@@ -55,8 +55,8 @@ struct bounds {
     raft_index compacted; /* The index of the last entry that was compacted away, or 0. */
     /* The indexes of the first and the last stored entry. */
     raft_index first, last;
-    /* Each LMDB value in the log (a "part") has a sequence number, so that a lost one is noticed
-     * (log_row.h).  This is the number for the next one. */
+    /* The sequence number for the next LMDB value ("part") written to the log.  The values are
+     * numbered so that a lost value is noticed (log_row.h). */
     uint32_t next_part;
 };
 
@@ -89,8 +89,8 @@ struct log_lmdb {
     struct committer committer;
 
     struct bounds bounds; /* Only the writer thread uses `bounds` and `single_pages`. */
-    /* True if the current transaction must split large rows into parts of at most one page, because
-     * the file has too few adjacent free pages. */
+    /* True if the current transaction must split large rows into LMDB values of at most one page.
+     * It is set when the file has too few adjacent free pages, which a larger value needs. */
     bool single_pages;
 
     struct pinned_pages pinned;
@@ -182,8 +182,8 @@ static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
                      path);
         return err;
     }
-    /* Rename data.mdb first.  A tool may open the log at any moment, and LMDB opens lock.mdb before
-     * data.mdb.  With this order, a tool never gets the new lock file with the old data. */
+    /* Replace data.mdb before lock.mdb.  A tool may open the log at any moment, and LMDB opens
+     * lock.mdb first.  So a tool that gets the new lock file is sure to get the new data too. */
     files_move(&code, path, COPY_FILE, "data.mdb");
     /* Replace the lock file too.  The old LMDB environment is still open, and the new one must not
      * share a lock file with it. */
@@ -276,8 +276,11 @@ static bool sets_aside(const struct job_link *link)
     return ((const struct log_job *)link)->set_aside.what != SET_ASIDE_NOTHING;
 }
 
-/* Before `job` erases entries that may exist nowhere else, copies them to a separate folder for the
- * operator.  Returns false if the disk has no space for the copy.  The job must then wait. */
+/* `job` is about to erase log entries in order to install a snapshot.  This function first copies
+ * them to a separate folder, for the operator: if other members have lost data, the snapshot may
+ * lack committed writes that these entries contain.
+ *
+ * Returns false if the disk has no space for the copy.  The job must then wait. */
 static bool set_aside(struct log_lmdb *log, struct log_job *job)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -311,8 +314,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     struct log_lmdb *log = group->log;
     log->bounds = group->before;
     log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
-    /* From ATTEMPT_ALL_SPACE on, earlier attempts have failed for lack of space.  Write only the
-     * first job then, because one job may fit where the whole group does not. */
+    /* ATTEMPT_ALL_SPACE and later attempts are last resorts on a full disk.  In those attempts,
+     * write only the group's first job (write request), which may fit where the whole group does
+     * not. */
     bool alone = attempt >= ATTEMPT_ALL_SPACE;
     group->entries = group->bytes = 0;
     group->end = group->first;
@@ -325,8 +329,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    /* A node with a full log must still be able to vote and to compact.  So a transaction without
-     * new entries may use the space that the file keeps in reserve. */
+    /* A node must be able to vote and to compact even if its log is out of space.  The log's file
+     * keeps a small reserve of space for that.  Returning MAY_USE_RESERVE lets a transaction
+     * without new entries use it. */
     if (group->entries == 0)
         return MAY_USE_RESERVE;
     return group->used;

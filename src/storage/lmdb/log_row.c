@@ -84,8 +84,9 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
     if (last == 0)
         return ERR_CORRUPT;
     uint64_t part = big_endian_get((const char *)key.data + INDEX_SIZE, LOG_KEY_SIZE - INDEX_SIZE);
-    /* A batch of log entries (a row) may be stored as several LMDB values, called parts.  Count the
-     * parts from this one to the end of the row. */
+    /* A row (a batch of log entries) may be stored as several LMDB values, called parts.  They are
+     * numbered so that the final one is LOG_PART_LAST.  Count the parts from this one to the
+     * end. */
     uint32_t parts = LOG_PART_LAST - (uint32_t)part + 1;
     if (expected == 0 && parts == 1)
         return decode(last, 1, value, out) ? OK : ERR_CORRUPT;
@@ -167,8 +168,8 @@ struct row_writer {
     struct lmdb_txn *txn;
     MDB_dbi dbi;
     raft_index last;
-    /* `part_size` is the maximum size of a part.  `unreserved` is the number of the row's bytes
-     * that will go into parts that have not been started yet. */
+    /* `part_size` is the maximum size of a part.  `unreserved` is how many of the row's bytes have
+     * no space reserved in LMDB yet.  Space is reserved one part at a time. */
     size_t part_size, unreserved;
     /* `at` points to the next byte to write in the current part, and `free_bytes` is the space left
      * in that part. */
@@ -275,8 +276,8 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
 /* Rewrites `row`, a stored batch of log entries, so that only the entries `first` to `last` remain.
  * Entries may be removed from the front or from the back, but not from both.
  *
- * The log's LMDB values are numbered consecutively, so that a lost value is noticed.  Returns the
- * number that follows the last value of the rewritten row. */
+ * A row is stored in one or more parts, each with a sequence number.  Returns the sequence number
+ * of the rewritten row's last part, plus 1. */
 static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                          raft_index last)
 {
@@ -288,17 +289,17 @@ static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, 
     row.records.size -= rest.records.size;
     /* Copy the records, because deleting the old row may free their pages. */
     struct blob *kept = blob_copy(row.records);
-    /* Split the new row into LMDB values of at most one page.  A larger value would need adjacent
-     * free pages, which may not exist when the disk is full. */
+    /* Store the remaining entries in parts (separate LMDB values) of at most one page.  A larger
+     * value would need adjacent free pages, which may not exist when the disk is full. */
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
     uint32_t new_parts = parts_left(&writer);
     bool drops_front = last == row.last;
     uint32_t next_row_number = row.number + row.parts;
-    /* The log's LMDB values must stay numbered without gaps.  Suppose that this row shrinks from
-     * the three values 5, 6 and 7 to one value:
-     *   - If the front of the log is being dropped, the row at 8 remains, so use the number 7.
-     *   - If the back of the log is being dropped, the row at 4 remains, so use the number 5. */
+    /* The parts of all rows are numbered consecutively, so leave no gap to the neighboring row that
+     * stays in the log.  Suppose that this row shrinks from the parts 5, 6 and 7 to one part:
+     *   - With `drops_front`, the next row stays.  It starts at 8, so `first_number` is 7.
+     *   - Otherwise the previous row stays.  It ends at 4, so `first_number` is 5. */
     uint32_t first_number = drops_front ? next_row_number - new_parts : row.number;
     delete_rows(txn, dbi, row.last, row.last);
     put_field(&writer, first_number);

@@ -1,13 +1,13 @@
 /* log_row.h - how log entries are stored in the LMDB database `log`.
  *
- * Consecutive log entries are stored together in one LMDB row.  That saves disk writes, and also
- * space, because LMDB rounds each large value up to whole pages.  A row has this layout, with sizes
- * in bytes:
+ * Consecutive log entries are stored together in a batch, called a *row*.  That saves disk writes,
+ * and also space, because LMDB rounds each large value up to whole pages.  A row has this layout,
+ * with sizes in bytes:
  *
- *     sequence number (4)   entry count (4)   size (4), record   size (4), record   ...
+ *     sequence number (4)   entry count (4)   size (4), entry   size (4), entry   ...
  *
- * A large row needs adjacent free pages.  If the file has none and cannot grow, the row is cut into
- * several LMDB values of one page each, called *parts*.
+ * A row is normally one LMDB value, and a large value needs adjacent free pages.  If the file has
+ * none and cannot grow, the row is cut into several LMDB values of one page each, called *parts*.
  *
  * The sequence number counts LMDB values, so that a lost value shows as a gap in the numbers.  If a
  * row has the number 5 and is cut into three parts, the next row has the number 8. */
@@ -24,9 +24,11 @@
 
 #include <lmdb.h>
 
-/* A row of LOG_ROW_SIZE_MAX bytes takes exactly 16 pages of 4 KiB, including LMDB's page header.
- * LMDB needs adjacent pages for a row, so the size is limited to let new rows fit into the gaps
- * that deleted rows leave.  A row may exceed the limit only if it holds a single log entry. */
+/* LOG_ROW_SIZE_MAX limits the size of a row, a batch of log entries that is normally stored as one
+ * LMDB value.  Only a row with a single entry may be larger.
+ *
+ * With LMDB's page header, the limit is exactly 16 pages of 4 KiB.  A value needs adjacent pages,
+ * so a much larger one might not fit into the gaps that deleted rows leave. */
 enum {
     LOG_ROW_SIZE_MAX = 64 * 1024 - LMDB_PAGE_HEADER_BYTES,
     LOG_KEY_SIZE = 10,
@@ -34,9 +36,9 @@ enum {
 };
 
 struct log_row {
-    /* A row is stored as one or more LMDB values, and `number` is the sequence number of the first.
-     * All values of the log are numbered consecutively, modulo 2^32, so that a lost value is
-     * noticed without a scan: a log that runs from number 5 to number 9 must have five values. */
+    /* The sequence number of this row's first LMDB value.  (A row may be cut into several values.)
+     * All values in the log are numbered consecutively, modulo 2^32.  So a lost value is noticed
+     * without a scan: a log that runs from number 5 to number 9 must have five values. */
     uint32_t number;
     uint32_t parts; /* How many LMDB values store this row; normally 1. */
     /* The indexes of the first and the last entry in `records`.  log_row_take removes entries from
@@ -70,8 +72,9 @@ struct log_joiner {
  * more parts, and ERR_CORRUPT if it is malformed. */
 enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slice value,
                         struct log_row *out);
-/* Reads the first row whose last entry is at or after `index`.  If `index` is 0, reads the row
- * after the cursor's position.  Returns 0 or LMDB's error code. */
+/* Reads the row (a batch of entries) that holds the entry `index`, or else the first row after that
+ * index.  If `index` is 0, reads the row after the cursor's position.  Returns 0 or LMDB's error
+ * code. */
 int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index index,
                     struct log_row *out);
 /* Frees the copies of rows that `joiner` has assembled, which invalidates all pointers to their
@@ -96,9 +99,14 @@ void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
  * sequence number to pass as `*number` to the next log_rows_append. */
 uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last);
 
-/* Finds the indexes of the log's first and last entry.  Also sets *next_number to the sequence
- * number to pass to the next log_rows_append.  Returns 0 or LMDB's error code: MDB_NOTFOUND if the
- * log is empty, and MDB_CORRUPTED if some of the log's rows are missing. */
+/* Sets *first and *last to the indexes of the log's first and last entry.
+ *
+ * Entries are stored in batches, and each LMDB value has a sequence number of its own, so that a
+ * lost value is noticed.  Sets *next_number to the next unused sequence number, for
+ * log_rows_append.
+ *
+ * Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a value is
+ * missing. */
 int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uint32_t *next_number);
 
 #endif

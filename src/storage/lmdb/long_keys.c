@@ -238,9 +238,9 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, is_last, &old);
     if (txn->code != 0)
         return;
-    /* A NULL `out` means that the row already exists.  Do not overwrite it yet: if its old value
-     * was large, the row holds the id that delete_parts needs below.  Build the new value in a
-     * buffer instead. */
+    /* A NULL `out` means that the row already exists.  Do not overwrite the row yet: its value,
+     * `old`, may contain the id of a large value, which delete_parts needs below.  Build the new
+     * value in `replacement` instead. */
     if (out == NULL)
         out = replacement;
     if (is_whole && header > 0) {
@@ -257,11 +257,12 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     }
 }
 
-/* Compacts the database `parts`, which holds large values, after the record `deleted` was deleted.
+/* Frees almost empty pages in the database `parts`, which stores the large values of all tables.
+ * `deleted` is the id of a value that has just been removed from `parts`.
  *
- * New records are always appended, so the gaps that deletes leave are never filled.  A few
- * surviving records between two gaps can thus keep an almost empty page in use.  This function
- * rewrites such records at the end of the database, so that LMDB can free the page. */
+ * New values always get higher ids, so they never fill the gaps that deletes leave.  A few
+ * survivors just before `deleted` can thus keep a whole page in use.  This function moves such
+ * survivors to the end of `parts`, but only those that are values of TABLE_REVISIONS. */
 static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *deleted)
 {
     unsigned char ids[PARTS_STRANDED_MAX][PARTS_ID_SIZE];
@@ -298,8 +299,8 @@ static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct sta
     size_t depth = path.leaf;
     while (depth > 0 && !has_children(txn, dbis, path.ids[depth]))
         depth--;
-    /* A long key has one row for each of its segments.  Keys with a common prefix share those rows,
-     * so create only the ones that do not exist yet. */
+    /* A long key is cut into fixed-size segments, with one row for each.  Keys with a common prefix
+     * share rows, so create only the rows that do not exist yet. */
     for (; depth < path.leaf; depth++)
         lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
                      slice_of(path.ids[depth + 1], ID_SIZE));
@@ -408,10 +409,9 @@ static bool has_left_level(const struct table_cursor *cursor, const struct posit
     return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
 }
 
-/* A long key is cut into segments, which form a path through a tree.  This function descends one
- * level in that tree.  `at` must be on a link, which is a row that has children.  The function
- * pushes that row onto `cursor->ancestors`.  The caller must then move the cursor to one of the
- * children. */
+/* Long keys are cut into segments, whose rows form a tree.  `at` must be on a row that has children
+ * (a link).  Pushes that row onto `cursor->ancestors`, and increments `cursor->depth`.  The caller
+ * must then move to one of the children. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
@@ -450,8 +450,8 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
     cursor->depth--;
     at->key = cursor->ancestors[cursor->depth].lmdb_key;
     at->code = 0;
-    /* All depths above 0 share one LMDB cursor, which has moved on to the children.  Put that
-     * cursor back on the parent row.  Depth 0 has its own cursor, which is still on the parent. */
+    /* All depths from 1 on share one LMDB cursor, so move it back to the parent.  A parent at depth
+     * 0 needs no move: that depth has its own LMDB cursor, which is still on the parent. */
     if (cursor->depth > 0)
         move(cursor, at, MDB_SET);
     if (at->code == 0)
@@ -460,12 +460,12 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* Returns true if `row->key` is the key that the cursor is on.  A long key is stored as nested
- * segments, like directories, and the cursor has descended one level for each segment.  So the keys
- * are compared segment by segment.
+/* Returns true if `row->key` equals the long key at the cursor.  That key is stored in segments:
+ * the last one in cursor->key, and the earlier ones in cursor->ancestors.
  *
- * A checksum cannot replace this check.  `row` was fetched from the database `parts` by its id, and
- * a damaged id could fetch the intact row of another key. */
+ * The caller has fetched `row` from the database `parts`, by a record id stored at the cursor.  A
+ * damaged id could fetch the intact row of another key, and the row's checksum would not reveal
+ * that. */
 static bool key_matches_path(const struct table_cursor *cursor, const struct table_row *row)
 {
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
@@ -508,8 +508,9 @@ static bool is_on_link(const struct table_cursor *cursor, const struct position 
     return at->key.mv_size >= id_size + LINK_SIZE;
 }
 
-/* Moves the cursor from `at` to the nearest row that holds a value.  Long keys are stored as a
- * tree, in which only the leaves hold values. */
+/* Moves the cursor to the first row at or after `at` that holds a value, or with `backward` to the
+ * last such row at or before `at`.  A long key has one row for each of its segments.  Only the last
+ * segment's row holds the value, and the others are links to the next segment. */
 static int move_to_value(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 && has_left_level(cursor, at))
@@ -599,12 +600,8 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
-/* Decodes the large value in `check->parts.record` into `out`.  Returns false if it is malformed.
- *
- * Also checks that exactly one row points to this value.  For each row that points to a large
- * value, long_keys_check_row adds the row's checksum to `check->balance`.  This function computes
- * the checksum that the row for this value should have, and subtracts it.  If a row is missing or
- * extra, the final balance is not 0. */
+/* Decodes `check->parts.record`, a value that was stored in several pieces, into `out`.  Returns
+ * false if the value is malformed. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;
@@ -615,6 +612,9 @@ static bool check_record(struct long_keys_check *check, struct table_row *out)
     path_init(&path, out->table, out->key);
     unsigned database = path.leaf > 0 ? DATABASE_LONG_KEYS : (unsigned)out->table;
     struct slice id = slice_of(check->parts.id, PARTS_ID_SIZE);
+    /* Exactly one row must point to this value.  long_keys_check_row adds that row's checksum to
+     * `balance`, so subtract the same checksum here.  If the row is missing or there is an extra
+     * one, long_keys_check_finish finds that `balance` is not 0. */
     check->balance -= row_checksum(database, path_row(&path, path.leaf), id);
     return true;
 }

@@ -85,10 +85,9 @@ struct table_cursor {
     } ancestors[KEY_SEGMENTS_MAX - 1];
 };
 
-/* Opens a cursor on the LMDB database `table`.  `dbis` is the array of the state's database
- * handles.  The cursor needs two of them: those for long keys and for the parts of large values.
- * The Raft log has no such databases, so for a cursor on the log, pass an array in which those two
- * handles are 0. */
+/* Opens a cursor on the LMDB database `table`.  `dbis` is an array of database handles, of which
+ * the cursor uses dbis[DATABASE_LONG_KEYS] and dbis[DATABASE_PARTS].  Both must be 0 if `table` is
+ * in the Raft log's file, which lacks those two databases. */
 int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table,
                       const MDB_dbi *dbis);
 void table_cursor_close(struct table_cursor *cursor);
@@ -101,13 +100,14 @@ int table_cursor_step(struct table_cursor *cursor, bool backward);
 /* Replaces `cursor->stored`, the id of a large value, with the value itself, which it joins from
  * the pieces in the database `parts`.  Call this only if parts_is_id(cursor->stored) is true. */
 void table_cursor_join(struct table_cursor *cursor);
-/* Speeds up counting keys by moving the cursor to the last row of the current LMDB page.  The
- * cursor moves only if all of these conditions hold:
- *   - that row is at most *steps rows ahead;
- *   - its key is below `bound` (an empty `bound` means no limit);
- *   - no long key (a key that is stored in several rows) lies on the way.
+/* Speeds up counting keys by moving the cursor to the last row of the current LMDB page.  On entry,
+ * *steps is the most rows that may be skipped.  On return, it is the number skipped.  Returns 0 or
+ * LMDB's error code.
  *
- * Sets *steps to the number of rows skipped, which may be 0. */
+ * The cursor stays where it is if:
+ *   - the page's last row is more than *steps rows ahead;
+ *   - that row's key is at or above `bound` (an empty `bound` means no limit); or
+ *   - the move would pass a long key (a key that is stored in several rows). */
 int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
 
 /* ---- Verifying the rows of a file that cannot be trusted */
@@ -127,15 +127,15 @@ struct table_row {
     struct slice key, stored;
 };
 
-/* Checks one LMDB row.  Zero `check` once, and then call this for every row of every database, in
- * order.
+/* Feeds one LMDB row into the consistency check, whose verdict comes from long_keys_check_finish.
+ * Start with a zeroed `check`, and call this for every row of every database, in order.
  *
  * A long key is split over several LMDB rows.  Returns true if this row completes a key.  The whole
  * key and its value are then in *out until the next call. */
 bool long_keys_check_row(struct long_keys_check *check, unsigned database, struct slice key,
                          struct slice value, struct table_row *out);
-/* Frees the memory in `check`.  Returns true if the rows were consistent, so that both a get and a
- * cursor would find every key. */
+/* Frees the memory in `check`.  Returns true if the rows were consistent: each was well-formed, and
+ * the references from one row to another all matched. */
 bool long_keys_check_finish(struct long_keys_check *check);
 
 #endif

@@ -32,8 +32,8 @@ void loop_reader_end(MDB_env *env);
  * nothing unless loop_reader_attach was called for `env`. */
 int loop_reader_refresh(MDB_env *env);
 
-/* Returns true if a slot in LMDB's reader table belongs to one of the event loop's transactions.
- * `thread` is the thread id recorded in the slot.  Do not call this for a slot of another
+/* Given the `thread` id recorded in a slot of LMDB's reader table, returns true if that slot
+ * belongs to one of the event loop's transactions.  Do not call this for a slot of another
  * process. */
 bool loop_reader_owns(MDB_env *env, size_t thread);
 /* Returns the event loop's read transaction that sees the last commit.  Call this only on the

@@ -64,12 +64,13 @@ static void note_damaged(struct meta_scan *scan, struct slice key)
         scan->damaged[i] = isprint(bytes[i]) ? (char)bytes[i] : '?';
 }
 
-/* Verifies the checksum of each row in the LMDB database `meta`, and counts the results in *scan.
- * Returns false if the rows are out of order, or if their number differs from LMDB's own count.
+/* Verifies the checksum of each row in the LMDB database `meta`, and counts the intact and the
+ * damaged rows in *scan.  Returns false if the rows are out of order, or if their number differs
+ * from LMDB's own count.
  *
- * Set `has_parts` if large values are stored in the database "parts".  The row of such a value
- * holds just an id, with no checksum, and does not count as damaged.  The value itself is verified
- * whenever it is read. */
+ * Set `has_parts` if the file stores large values in a separate database, "parts".  The `meta` row
+ * of such a value holds just an id that refers to "parts".  That row has no checksum, and does not
+ * count as damaged.  The value itself is verified whenever it is read. */
 static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_scan *scan)
 {
     MDB_cursor *cursor;

@@ -14,12 +14,13 @@
 MUST_CHECK enum err meta_get_row(MDB_txn *txn, MDB_dbi meta, const char *key,
                                  char out[META_TEXT_MAX]);
 
-/* Checks the table `meta` for damaged or lost rows, so that the caller can take an absent row as
- * never written.  Returns ERR_CORRUPT if it finds damage, and describes the damage in `message`.
+/* Checks the rows of the table `meta` against their checksums and LMDB's row count.  After that,
+ * the caller can trust that an absent row was never written.  Returns ERR_CORRUPT if it finds
+ * damage, and describes the damage in `message`.
  *
  * `format` is the expected format, LOG_FORMAT or STATE_FORMAT.  A file in another format, or from
- * another program, gives OK without being verified.  The caller must refuse such a file itself,
- * with a better message. */
+ * another program, is not damaged, so it gives OK without being verified.  The caller must refuse
+ * such a file itself, with a better message. */
 MUST_CHECK enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *message);
 
 /* Opens the LMDB environment `<path>/<name>`, verifies its `meta` table, and reads `n` rows from

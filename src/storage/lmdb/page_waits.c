@@ -15,7 +15,8 @@
 #include <sys/resource.h>
 
 /* Reading a page from disk takes at least this long.  If a scan reaches its next page sooner, it
- * has not waited for the disk, and no system call is needed to check. */
+ * has not waited for the disk, so there is no need to ask the kernel for the thread's count of disk
+ * reads. */
 enum { GAP_US_MIN = 50 };
 
 /* The page that this thread visited last, the time of that visit, and the thread's count of disk

@@ -22,8 +22,8 @@ struct readers {
      * environment. */
     MDB_env *ignore_loop_in;
     size_t oldest; /* The id of the oldest read transaction found so far, or 0 if none was found. */
-    /* Identifies the process that holds the transaction `oldest`.  The number comes from LMDB's
-     * reader table, and need not be a pid (see reader_own_id). */
+    /* The pid field of the oldest read transaction's slot in LMDB's reader table.  A Holdfast
+     * process puts a random number there instead of its pid (see reader_own_id). */
     long oldest_id;
 };
 
@@ -47,12 +47,12 @@ size_t pinned_pages_oldest_read(MDB_env *env)
     return readers.oldest;
 }
 
-/* Translates `id` to a pid, and stores the pid in `out->pinned_by`.  Stores 0 if the process runs
- * in another container.
+/* Sets `out->pinned_by` to the pid of the process whose read transaction keeps LMDB from reusing
+ * free pages, or to 0 if that process runs in another container.
  *
- * `id` identifies the process whose read transaction keeps LMDB from reusing free pages.  It comes
- * from LMDB's reader table, where Holdfast processes register under random ids, because pids are
- * not unique across containers. */
+ * `id` identifies that process in LMDB's reader table.  The id need not be a pid, so
+ * reader_find_process looks the pid up.  `used`, the bytes in pages that are in use, helps to
+ * decide whether to log a warning. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
@@ -64,8 +64,9 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
     uint64_t unused = saturating_sub(out->allocated_bytes + growth, used);
     bool pins_half_of_unused = 2 * out->pinned_bytes >= unused;
     bool is_in_other_container = id == pinned->pinning_id && out->pinned_by == 0;
-    /* A process in another container has no pid here, so a later "no space" error could not name
-     * it.  Warn about it now, while space is left. */
+    /* We cannot see the pid of a process in another container, so a later "no space" error could
+     * not point to that process.  So warn once in advance, when it pins half of the unused
+     * space. */
     if (!is_in_other_container || !pins_half_of_unused || pinned->logged)
         return;
     pinned->logged = true;
@@ -90,9 +91,9 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                      lmdb_path(env));
         pinned->logged = false;
     }
-    /* LMDB cannot reuse the pages that were freed since the oldest read transaction began.  Earlier
-     * calls have counted them up to the transaction id `pinned->counted`, so add only the pages
-     * that later commits have freed. */
+    /* LMDB cannot reuse the pages that were freed since the oldest read transaction began.
+     * `pinned->pages` already includes those freed by the transactions up to `pinned->counted`, so
+     * add only the pages that later transactions have freed. */
     if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
         loop_reader_end(env);

@@ -14,12 +14,12 @@
 /* What pinned_pages_measure remembers between calls.  Zero it for each newly opened file. */
 struct pinned_pages {
     size_t oldest; /* The id of the oldest open read transaction; 0 if there is none. */
-    /* `pages` counts the freed pages that the oldest reader keeps from being reused.  `counted` is
-     * the id of the last write transaction included in that count. */
+    /* The id of the last write transaction whose freed pages are counted in `pages`, below. */
     size_t counted;
-    uint64_t pages;
-    /* The other process that was last found pinning pages, as LMDB's reader table identifies it.
-     * Holdfast processes use a random id there, because pids are not unique across containers. */
+    uint64_t pages; /* How many freed pages the oldest reader keeps from being reused. */
+    /* Identifies the process that was most recently seen to pin pages.  The id comes from the pid
+     * field of LMDB's reader table.  Holdfast processes put a random number in that field, because
+     * pids are not unique across containers. */
     long pinning_id;
     long pinning_pid; /* The pid of that process, or 0 if it runs in another container. */
     /* True once we have warned that a process in another container holds a read transaction open,
@@ -33,9 +33,10 @@ struct pinned_pages {
  * the event loop's thread. */
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out);
-/* Returns the id of the oldest open read transaction.  The event loop's transactions count too.
- * Pages that were freed before the oldest one began may be overwritten or discarded.  Call only on
- * the store's writer thread. */
+/* Returns the LMDB transaction id of the oldest snapshot that any thread or process is reading.  If
+ * no reader is behind the latest commit, returns that commit's id.  Pages that were freed before
+ * the transaction with this id began may be overwritten or discarded.  Call only on the store's
+ * writer thread. */
 size_t pinned_pages_oldest_read(MDB_env *env);
 
 #endif

@@ -48,9 +48,9 @@ static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
     }
 }
 
-/* Starts to load the page at the file offset `offset` in the background.  Does nothing if `offset`
- * is 0.  Returns true if the caller should retry its read later, because the page is being loaded
- * or the queue of pages to load is full. */
+/* Starts to load the page at the file offset `offset` in the background.  An `offset` of 0 means
+ * that there is no page to load.  Returns true if the caller should retry its read later: either
+ * the page is being loaded, or the queue is too full to take the request. */
 static bool request_page(struct prefetcher *prefetcher, struct state_env *env, uint64_t offset)
 {
     struct state_store *store = prefetcher->store;
@@ -72,13 +72,12 @@ static bool request_page(struct prefetcher *prefetcher, struct state_env *env, u
     return true;
 }
 
-/* A large value is stored in pieces in the database `parts`.  Prefetches the uncached pages of the
- * value `id`, and returns true if there were any.
+/* Prefetches the uncached pages of the large value `id`, which is stored in pieces in the database
+ * `parts`.  Returns true if it found such a page.
  *
- * The cursor below finds the pieces by reading the B-tree's leaf pages, and would block on a leaf
- * that is not cached.  So if the first leaf is not cached, the function prefetches only that leaf.
- * Further leaves are not checked, so the function can still block if the value's pieces span
- * several leaves. */
+ * Finding the pieces means reading the B-tree leaves that list them, which blocks if a leaf is not
+ * cached.  So if the leaf with the first piece is not cached, only that leaf is prefetched.  Later
+ * leaves are read without that check. */
 static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                           struct slice id)
 {

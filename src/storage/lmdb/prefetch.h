@@ -14,15 +14,17 @@
 
 /* Loads pages of the state into the page cache before they are read.
  *
- * The event loop's prefetcher has `store` and `wake` set, and loads the pages on a helper thread.
- * Other threads use a zeroed prefetcher, which has no helper thread.  prefetch_row then only asks
- * the kernel to read ahead (posix_fadvise). */
+ * The event loop's prefetcher has `store` and `wake` set.  It loads the pages on a helper thread,
+ * which then calls the callback in `wake` to wake the event loop.
+ *
+ * Other threads use a zeroed prefetcher.  It has no helper thread, and only asks the kernel to read
+ * ahead (posix_fadvise). */
 struct prefetcher {
     /* The store whose counters `pages_requested` and `pages_fetched` this prefetcher updates. */
     struct state_store *store;
     struct storage_options wake;
-    /* The helper thread, or NULL until a page first has to be loaded.  It only reads: struct writer
-     * serves here as a general worker thread with a job queue. */
+    /* The helper thread, or NULL until a page first has to be loaded.  Despite its name, struct
+     * writer is a general worker thread with a job queue.  This one only reads. */
     struct writer *thread;
 };
 
@@ -31,8 +33,8 @@ struct prefetcher {
  * no such page is found, so that the get can go ahead. */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key);
-/* Updates the store's counter `pages_fetched`: adds the pages that the prefetch thread has loaded
- * since the last call. */
+/* Collects the requests that the prefetch thread has finished since the last call, and adds their
+ * number to `prefetcher->store->pages_fetched`. */
 void prefetch_drain(struct prefetcher *prefetcher);
 void prefetch_close(struct prefetcher *prefetcher);
 

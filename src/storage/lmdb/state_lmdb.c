@@ -5,7 +5,8 @@
  * reads verify that checksum.
  *
  * Installing a snapshot replaces the whole LMDB environment.  The event loop keeps reading the old
- * environment until it calls the store's `drain` and finds that the installation is complete. */
+ * environment until the loop collects the finished installation job from the writer thread (in
+ * `drain`). */
 #include "state_lmdb.h"
 
 #include "../crash_point.h"
@@ -46,11 +47,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* The threshold for two special treatments of a transaction:
- *   - If it writes this much, it is flushed to disk in small steps.  One large flush would
- *     delay the writes to the Raft log.
- *   - If it shrinks the state by this much, the freed pages are made reusable at once.
- *     Otherwise a long read could begin first, and keep LMDB from reusing them until it ends. */
+/* The threshold for a large transaction.  It has two uses:
+ *   - A commit that writes at least this many bytes sends them to the disk a few pages at a time,
+ *     so as not to delay writes to the Raft log.
+ *   - A commit that shrinks the state by at least this many bytes is followed at once by a dummy
+ *     commit, because LMDB reuses freed pages only after one more commit. */
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
@@ -121,8 +122,9 @@ static struct state_lmdb *self(struct state_store *store)
 /* ---- Writing, on the writer thread */
 
 /* Call this before writing change number `i` of the job.  It prefetches the pages that later
- * changes will need, so that the disk can read them in parallel.  For a delete, it also prefetches
- * the pages of a large value, because LMDB reads each page that it frees. */
+ * changes will need, so that the disk can read them in parallel.  If change `i + PARTS_AHEAD` is a
+ * delete, the row to be deleted is prefetched too, because LMDB reads a large value's pages in
+ * order to free them. */
 static void request_pages(struct state_env *env, MDB_txn *txn, const struct state_job *job,
                           size_t i)
 {
@@ -172,8 +174,9 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
      * writes to the Raft log. */
     paced_flush_enable(is_large_commit);
     crash_point("state: before commit");
-    /* A full store must still be able to delete data.  So a transaction that does not grow the data
-     * may use the space that the file keeps in reserve. */
+    /* A full store must still be able to delete data.  So a transaction that needs no more pages
+     * than it frees may use the space that is reserved for deletes.  For any other transaction,
+     * return the bytes in use: the caller fails the transaction if it would need that reserve. */
     if (flush->used <= flush->used_before)
         return MAY_USE_RESERVE;
     return flush->used;
@@ -189,7 +192,8 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     crash_point("state: after commit");
     bool has_shrunk_much = flush.used_before >= flush.used + LARGE_FLUSH_BYTES;
     /* LMDB reuses freed pages only after one more commit.  Make that commit now.  Otherwise a long
-     * read could begin first, and keep the pages unusable for as long as the read lasts. */
+     * read could begin before the next commit, and keep the pages unusable for as long as the read
+     * lasts. */
     if (has_shrunk_much)
         committer_release_pages(&state->committer);
     commit_stats_add(&state->stats, job->n, flush.bytes, state->committer.commit_us, flush.used);
@@ -384,10 +388,10 @@ static void print_key(struct slice key, char *out, size_t size)
 }
 
 /* Verifies the checksum at the end of `stored`, and sets *value to the bytes before the checksum.
- * If `stored` had to be paged in from the disk, adds the waiting time to `waited_us`.
+ * Adds any time spent waiting for the disk to `state->base.waited_us`.
  *
- * `stored` normally points into LMDB's map.  A large row is read into a heap buffer instead, and
- * the caller passes that buffer as `copy`.  `copy` may be NULL. */
+ * `stored` points either into LMDB's map or, for a large row, into the heap buffer `copy`.  `copy`
+ * serves to tell these two cases apart, and may be NULL if `stored` is in the map. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
@@ -570,12 +574,12 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
     return finish(cursor, code, found_key, value);
 }
 
-/* Implements state_store_ops.skip: moves the cursor forward by up to *steps rows, and sets *steps
- * to the number of rows skipped.
+/* Implements state_store_ops.skip: moves the cursor forward by up to *steps rows, staying below the
+ * key `bound`.  Sets *steps to the number of rows skipped.
  *
- * The caller budgets only a little time for each row, so the function stops early when rows get
- * expensive.  It stops after any wait for the disk, and before any key longer than
- * KEY_SEGMENT_SIZE. */
+ * The caller budgets only a little time for each row, so the function stops early in two cases:
+ *   - Reading a row had to wait for the disk.
+ *   - A key is longer than KEY_SEGMENT_SIZE.  Such a key takes several LMDB rows. */
 static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
                            struct slice *found_key)
 {
@@ -609,8 +613,9 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     state->base.waited_us += waited_us;
     bool verifies = *steps > 0 && !parts_is_id(stored);
     enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
-    /* The cursor must end on `key`, the last row that the loop above accepted.  If the loop stepped
-     * one row too far, or off the end of the table, move the cursor back. */
+    /* The cursor must end on `key`, the last row counted in *steps.  The loop above may have
+     * overshot: step back if it stopped on the next row, or seek to `key` if it ran off the end of
+     * the table. */
     if (err == OK && has_overshot && (code == 0 || code == MDB_NOTFOUND))
         code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))
@@ -631,8 +636,8 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->used_bytes = state->stats.used_bytes;
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
     allocation_measure(&state->committer.allocation, state->env->env, out->used_bytes, &out->space);
-    /* A snapshot has replaced the state, and the old file is about to be freed.  Count that file's
-     * blocks as available already. */
+    /* If a snapshot has just replaced the state, the old file is about to be freed.  So report the
+     * free disk space that is expected afterwards, `free_after_close`. */
     if (state->free_after_close > 0) {
         out->space.disk_bytes = MAX(out->space.disk_bytes, state->free_after_close);
         out->space.was_refused = false;

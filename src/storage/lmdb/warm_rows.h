@@ -1,10 +1,11 @@
 /* warm_rows.h - remembers the rows whose pages were recently found in the page cache.
  *
- * In a state that is larger than memory, a get first asks the kernel whether the row's pages are
- * cached (prefetch.h).  That check costs about as much as the get.  A row that was cached a moment
- * ago almost certainly still is, so a frequently read row needs the check only now and then.
+ * When the state's file is larger than memory, a get first asks the kernel whether the row's pages
+ * are cached (prefetch.h).  That check costs about as much as the get.  A row that was cached a
+ * moment ago almost certainly still is, so a frequently read row needs the check only now and then.
  *
- * The answers are only hints.  After a wrong one, the event loop waits for the disk once. */
+ * This module's answers are only hints.  After a wrong one, the event loop waits for the disk
+ * once. */
 #ifndef STORAGE_LMDB_WARM_ROWS_H
 #define STORAGE_LMDB_WARM_ROWS_H
 

@@ -20,12 +20,13 @@ struct cold_search {
     unsigned depth;
 };
 
-/* Returns the handle with which the functions below locate leaf pages of `database`.  `map` is the
- * address of LMDB's map; with NULL, they find no pages.  The handle must not outlive `txn`, and
- * does not reflect changes that `txn` has made. */
+/* Prepares a search for leaf pages of `database`, for use with the functions below.  `map` is the
+ * address of LMDB's map; if it is NULL, the search finds no pages.  The result must not outlive
+ * `txn`, and does not reflect changes that `txn` has made. */
 struct cold_search cold_search_in(const void *map, MDB_txn *txn, const char *database);
-/* Stores up to `most` addresses in `leaves`: that of the leaf page where `key` belongs, and those
- * of the following leaves under the same branch page.  Returns how many it has stored. */
+/* Finds the leaf page where `key` belongs, and the following leaves under the same branch page.
+ * Stores their addresses in `leaves`, which has room for `most` elements.  Returns how many
+ * addresses it has stored. */
 unsigned cold_find_leaves(const struct cold_search *search, struct slice key, uintptr_t *leaves,
                           unsigned most);
 /* Returns the file offset of the leaf page where `key` belongs, if that page is not in the page

@@ -1,5 +1,5 @@
-/* lmdb_version.h - says which versions of LMDB have the layout that this folder relies on.  The
- * configure script includes this header too. */
+/* lmdb_version.h - says which versions of LMDB lay out their internal data structures as the code
+ * in this folder expects.  The configure script includes this header too. */
 #ifndef STORAGE_LMDB_INTERNALS_LMDB_VERSION_H
 #define STORAGE_LMDB_INTERNALS_LMDB_VERSION_H
 

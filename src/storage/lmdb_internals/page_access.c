@@ -81,8 +81,8 @@ struct missing {
 
 /* Counts the pages that lie beyond the end of the file but are in LMDB's free list.  The free list
  * may itself be stored beyond the end, and reading it then raises SIGBUS.  So call this function
- * through mapped_files_try, which aborts it on that signal.  The caller must close the cursor and
- * the transaction. */
+ * through mapped_files_try, which catches that signal and returns early.  The caller must close
+ * `missing->cursor` and `missing->txn`. */
 static void count_free(void *arg)
 {
     struct missing *missing = arg;
@@ -102,9 +102,9 @@ static void count_free(void *arg)
     missing->code = code == MDB_NOTFOUND ? 0 : code;
 }
 
-/* Even a healthy file may end before LMDB's last page, because LMDB does not write a page that one
- * transaction has allocated and freed again.  So the file counts as truncated only if one of the
- * missing pages is not in the free list. */
+/* Even a healthy file may end before LMDB's last page, because LMDB does not write a page that was
+ * allocated and freed within the same transaction.  So the file counts as truncated only if one of
+ * the missing pages is not in the free list. */
 int lmdb_check_length(MDB_env *env)
 {
     MDB_envinfo info;
@@ -149,8 +149,9 @@ uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last)
     return pages;
 }
 
-/* Punches a hole for the pages from `first` up to, but excluding, `end`.  It first asks whether
- * they still hold data, which is much cheaper than punching the same hole again. */
+/* Punches a hole for the pages from `first` up to, but excluding, `end`.  An earlier call may have
+ * punched this hole already, so check with SEEK_DATA first, which is much cheaper than punching
+ * again. */
 static void punch(int fd, size_t page_size, size_t first, size_t end)
 {
     off_t from = (off_t)(first * page_size), to = (off_t)(end * page_size);

@@ -26,11 +26,13 @@ int lmdb_check_length(MDB_env *env);
  * since.  `txn` must be read-only. */
 uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
 /* Gives disk blocks back to the file system, by punching holes into the data file `fd`.  `oldest`
- * is the id of the oldest open read transaction.  The holes cover the pages that were freed before
- * that transaction, and any space after the last page.
+ * is the id of the oldest transaction that a reader has open.  The holes cover the pages that were
+ * freed before that transaction, and any space after the last page.
  *
  * Pages that were freed later keep their blocks, because readers may still need them.  Returns the
- * size of those pages in bytes.  `txn` must be a read transaction on the latest commit, and no
+ * size in bytes of these kept pages, not of the holes.
+ *
+ * `txn` is used to read the free list.  It must be a read transaction on the latest commit, and no
  * write transaction may be open. */
 uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd);
 

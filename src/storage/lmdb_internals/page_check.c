@@ -324,8 +324,9 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
 
 /* ---- Checking the whole file */
 
-/* Reads a consistent copy of LMDB's two meta pages.  If a concurrent commit changes the first page
- * during the read, both pages are read again. */
+/* Reads LMDB's two meta pages as they were at one moment, despite concurrent commits.  Page 0 is
+ * read both before and after page 1.  If page 0 has not changed, it was current when page 1 was
+ * read.  Otherwise the function starts over. */
 static bool read_metas(struct check *check, struct meta *first, struct meta *second)
 {
     struct meta again;
@@ -365,18 +366,21 @@ static bool check_metas(struct check *check)
     if (check->io_failed)
         return false;
     check->file_pages = (uint64_t)file.st_size / check->page_size;
-    /* We will allocate one bit for each page up to `last_page`, so a forged `last_page` must not be
-     * huge.  In a valid file, page numbers beyond the end of the file must be in the free list,
-     * where each takes 8 bytes.  So there are at most st_size / 8 of them. */
+    /* We will allocate one bit for each page up to `last_page`, so reject a huge, forged
+     * `last_page`.  Pages beyond the end of the file are valid only if they are free.  Each free
+     * page takes 8 bytes in the file's free list, so at most st_size / 8 pages lie beyond the
+     * end. */
     uint64_t pages_max = check->file_pages + (uint64_t)file.st_size / sizeof(uint64_t);
     const struct meta *meta = &check->meta;
     bool has_our_flags = (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;
     return meta->last_page < pages_max && meta->transaction < UINT64_MAX / 2 && has_our_flags;
 }
 
-/* Returns true if every page number that lies beyond the end of the file is in the free list.  A
- * valid file may end before its last pages if they are free, because LMDB never writes a page that
- * one transaction has both allocated and freed. */
+/* Returns true if all pages from the end of the file up to `last_page` are free.  A valid file may
+ * lack such pages, because LMDB never writes a page that one transaction has both allocated and
+ * freed.
+ *
+ * Checking the free list has already claimed each free page, so claim_page must fail for them. */
 static bool missing_pages_are_free(struct check *check)
 {
     for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)

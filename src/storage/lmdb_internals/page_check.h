@@ -30,8 +30,8 @@ struct page_visitor {
  * that LMDB does not reuse these pages. */
 MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
 /* Checks only the pages that LMDB would read to open and scan the database `name`.  Returns true if
- * one of them is damaged.  If the check is impossible, because the meta pages are invalid or a read
- * fails, returns false. */
+ * one of them is found damaged.  False does not prove that they are intact: invalid meta pages or a
+ * failed read prevent the check, and also give false. */
 bool pages_database_is_damaged(int fd, const char *name);
 /* Returns true if the transaction ids in the two meta pages are not consecutive.  LMDB's commits
  * alternate between the two pages, so such ids mean that a page is damaged.  LMDB might then

@@ -30,8 +30,8 @@
 enum {
     REMAINING_SIZE = 4,
     PART_KEY_SIZE = PARTS_ID_SIZE + REMAINING_SIZE,
-    /* An LMDB node (one key and value in a page) has a header and a key.  It also takes 2 bytes for
-     * its offset in the page, and up to 1 byte of padding. */
+    /* The bytes that a part takes in a leaf page besides its data: LMDB's node header, the key, and
+     * 3 more (a 2-byte offset in the page, and up to 1 byte of padding). */
     PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3,
 };
 
@@ -67,9 +67,9 @@ static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
      * header, or LMDB would move it to an overflow page. */
     size_t node_max = capacity / 2;
     bool is_free_space_unknown = leaf_used == 0;
-    /* If we do not know how full the last leaf page is, keep the part small.  A part that does not
-     * fit makes LMDB start a new page, and the space left in the old page is smaller than the part.
-     * So at most `waste_max` bytes are wasted. */
+    /* If we do not know how full the last leaf page is, write at most `waste_max` bytes.  If they
+     * do not fit, LMDB starts a new page.  The space wasted in the old page is then less than
+     * `waste_max`. */
     if (is_free_space_unknown)
         node_max = waste_max;
     bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;
@@ -94,9 +94,9 @@ static void update_leaf_used(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, 
         txn->parts.leaf_used += node;
 }
 
-/* Moves `size` bytes from an array of slices to `out`.  `piece` points to the slice to start with.
- * Returns the slice at which the next call must continue, after modifying it to skip the bytes
- * already copied. */
+/* Copies `size` bytes to `out` from an array of slices, starting with the slice `piece`.  Returns
+ * the slice at which the next call must continue.  That slice is shortened in place, so that it
+ * starts at the first byte not yet copied. */
 static struct slice *gather(struct slice *piece, unsigned char *out, size_t size)
 {
     for (; piece->size < size; piece++) {
@@ -194,8 +194,9 @@ bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part
     return joiner->missing == 0;
 }
 
-/* Moves to a part of the record `id`: to its first part with MDB_SET_RANGE, or to the next with
- * MDB_NEXT.  Returns false if the row there belongs to another record. */
+/* Moves `cursor` to a part (one LMDB row) of the record `id`: to the first part if `op` is
+ * MDB_SET_RANGE, or to the next if it is MDB_NEXT.  Returns false if the record has no such part,
+ * or if LMDB fails. */
 static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *key, MDB_val *part)
 {
     *key = val_of(slice_of(id, PARTS_ID_SIZE));
@@ -222,8 +223,9 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
     readahead_row(readahead, run);
 }
 
-/* In a scan, the next part of a record usually lies in the next page.  The CPU's prefetcher stops
- * at page boundaries, so prefetch that page explicitly. */
+/* A large record is stored as several parts, and the part after `part` usually lies in the next
+ * memory page.  The CPU's prefetcher stops at page boundaries, so a scan prefetches that page
+ * explicitly. */
 static void prefetch_next_page(MDB_val part)
 {
     enum { CACHE_LINE = 64 };

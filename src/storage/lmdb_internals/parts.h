@@ -36,15 +36,15 @@ void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
 enum { PARTS_STRANDED_MAX = 3 };
 
-/* Call this after deleting each record that held a row of TABLE_REVISIONS, with that record's `id`.
- * Finds the *stranded* records: those whose ids lie between `id` and the id from the previous call
- * in `txn`.  Deleting 10 and then 13 strands 11 and 12.
+/* Finds *stranded* records: the survivors between two deleted records.  If `txn` deletes the ids 10
+ * and then 13, it strands 11 and 12, which may keep an almost empty leaf page in use.  The caller
+ * can free that page by writing them again, because new records go to the end of the database.
  *
- * Stranded records may keep an almost empty leaf page in use.  The caller can free that page by
- * moving them to the end of the database.
+ * Call this after deleting each record that held a large value of TABLE_REVISIONS.  `id` is that
+ * record's id, 13 in the example.
  *
- * Stores their ids in `out`, and returns their number.  Returns 0 if they are too costly to move:
- * there are more than PARTS_STRANDED_MAX, or one of them uses an overflow page. */
+ * Stores the stranded ids in `out`, and returns their number.  Returns 0 if rewriting would cost
+ * too much: there are more than PARTS_STRANDED_MAX, or one of them uses an overflow page. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 
@@ -62,7 +62,8 @@ struct parts_reader {
 };
 
 /* Joins the parts of the record `id` into a new blob, which the caller must release.  Returns NULL
- * if a part is missing or misplaced.  `reader` may be NULL. */
+ * if a part is missing, or does not continue where the previous part ended.  `reader` lets several
+ * calls share a cursor, and may be NULL. */
 struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader);
 /* Closes the reader's cursor, which must happen before its transaction ends.  The reader can then
  * be used again. */

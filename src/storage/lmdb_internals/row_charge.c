@@ -2,8 +2,9 @@
  * *charge*.  It is the row's size, plus its share of the empty space in LMDB's pages, plus its
  * share of the B-tree's branch pages.
  *
- * For example, a row of 100 bytes that is appended to its table costs about 110, because LMDB fills
- * those pages.  Inserted in the middle it costs about 220, because a split leaves pages half empty.
+ * For example, a row of 100 bytes that is appended to its table costs about 110, because appending
+ * leaves full pages behind.  Inserted in the middle it costs about 220, because a split leaves
+ * pages half empty.
  *
  * The figures are for pages of 4 KiB.  They also hold for larger pages, which waste a smaller
  * share. */
@@ -29,8 +30,8 @@ enum {
      * did not fit. */
     ASSUMED_GAP_BYTES = 240,
     /* The size of the two optional fields of a row in TABLE_REVISIONS: a lease id, and a link to
-     * the key's previous change.  Callers of state_row_charge count these bytes even if the row
-     * lacks the fields. */
+     * the key's previous change.  The size passed to state_row_charge may include both even if the
+     * row has neither, so the real row may be smaller by this many bytes. */
     OPTIONAL_FIELDS_BYTES = 20,
 };
 
@@ -46,15 +47,15 @@ static uint64_t with_branches(uint64_t bytes, size_t key_size)
     return bytes + howmany(bytes * branch_bytes_per_page, PAGE_BYTES);
 }
 
-/* Returns the worst-case disk usage of a row that is appended at the end of its table.  When a row
- * does not fit into the last page, LMDB starts a new page and leaves a gap in the old one.  The
- * result includes the row's share of those gaps. */
+/* Returns the disk space to charge for a row that is appended at the end of its table.  LMDB starts
+ * a new page whenever a row does not fit, so each page may end with unused space.  The result
+ * includes the row's share of that space, in the worst case. */
 static uint64_t append_charge(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
-    /* If this row does not fit into the rest of the last page, that rest stays empty: a gap of
-     * almost `node` bytes at worst.  `filled_per_page` already allows for ASSUMED_GAP_BYTES of it,
-     * so add only the bytes beyond that. */
+    /* A row that does not fit into a page leaves a gap of up to `node` bytes at the end of that
+     * page.  `filled_per_page` below assumes a gap of only ASSUMED_GAP_BYTES.  So if `node` exceeds
+     * ASSUMED_GAP_BYTES, add the excess. */
     uint64_t with_own_gap = node + saturating_sub(node, ASSUMED_GAP_BYTES);
     uint64_t filled_per_page = USABLE_BYTES - ASSUMED_GAP_BYTES;
     /* Only `filled_per_page` bytes of each page hold rows, so scale the size up by PAGE_BYTES /
@@ -68,15 +69,14 @@ static uint64_t insert_charge(size_t key_size, size_t value_size)
 {
     uint32_t node = (uint32_t)(NODE_OVERHEAD + key_size + value_size);
     uint32_t half_page = USABLE_BYTES / 2;
-    /* A page is emptiest just after a split.  It is then about half full, but may fall short of the
-     * half by one row.  It always keeps at least one row. */
+    /* A page is emptiest just after a split.  The smaller half may be one row (`node` bytes) short
+     * of half a page, but has at least one row.  So this is max(half_page - node, node). */
     uint32_t filled_per_page = node < half_page / 2 ? half_page - node : node;
     return with_branches(howmany(node * PAGE_BYTES, filled_per_page), key_size);
 }
 
-/* Returns the most space that a large record of `size` bytes can take in the file.  Such a record
- * is stored in parts (parts.c): as many whole pages as it fills, and small rows for the
- * remainder. */
+/* Returns the most space that `size` bytes can take in the file when they are stored out of line.
+ * parts.c cuts such data into whole pages, and stores the remainder in small rows. */
 static uint64_t parts_charge(uint64_t size)
 {
     enum {
@@ -91,11 +91,13 @@ static uint64_t parts_charge(uint64_t size)
     return size + size / PAGES_DIVISOR + remainder / REMAINDER_DIVISOR + LAST_PART_BYTES;
 }
 
-/* Returns the worst-case disk usage of one LMDB row.  `key_size` is the size of its LMDB key, which
- * for a long key holds only the last segment (long_keys.h).
+/* Returns the worst-case disk usage of one LMDB row.  `key_size` is the size of the key that LMDB
+ * sees.  For a long key that is split over several rows (long_keys.h), pass the key size of the
+ * last row.
  *
- * If the row is too large, its value moves to a record in the database `parts`.  `record_size` is
- * the size of such a record: a header, the key with all its segments, and the value. */
+ * A row larger than STATE_WHOLE_ROW_MAX is stored out of line (parts.h), and only an id stays in
+ * its table.  `record_size` is the size of the out-of-line data: a header, the full key, and the
+ * value. */
 static uint64_t lmdb_row_charge(bool is_appended, size_t key_size, size_t value_size,
                                 size_t record_size)
 {
@@ -105,9 +107,9 @@ static uint64_t lmdb_row_charge(bool is_appended, size_t key_size, size_t value_
         return row_charge(key_size, value_size);
 
     uint64_t if_in_parts = parts_charge(record_size) + row_charge(key_size, PARTS_ID_SIZE);
-    /* `row_size` counts optional fields that the real row may lack.  Without them, the row may be
-     * small enough to be stored whole, instead of having its value moved to the database `parts`.
-     * So charge for the more expensive of the two cases. */
+    /* `row_size` may count optional fields that the real row lacks.  So if `row_size` is just above
+     * STATE_WHOLE_ROW_MAX, the real row may still be small enough to be stored whole, and not in
+     * parts.  Return the disk usage of whichever form takes more. */
     bool may_be_whole = row_size <= STATE_WHOLE_ROW_MAX + OPTIONAL_FIELDS_BYTES;
     uint64_t if_whole = may_be_whole ? row_charge(key_size, STATE_WHOLE_ROW_MAX - key_size) : 0;
     return MAX(if_in_parts, if_whole);

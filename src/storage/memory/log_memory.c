@@ -20,8 +20,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The memory store has no file, but must report a size.  The default is 2^36 bytes (64 GiB), the
- * same as the default map size of the LMDB store. */
+/* The memory store has no LMDB map, but its statistics must include a map size.  If the option
+ * `log_map_bytes` is 0, it reports 2^36 bytes (64 GiB), the LMDB store's default. */
 enum { DEFAULT_BYTES_LOG2 = 36 };
 
 struct log_memory {

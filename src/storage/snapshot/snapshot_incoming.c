@@ -2,12 +2,13 @@
  * new state file.
  *
  * A transfer can resume after a restart, although its byte offset is not recorded.  The restarted
- * process reads back the rows that it has stored, and encodes them as the sender did.  The length
- * of the result is the offset.  This works because each LMDB commit stores whole blocks, and equal
- * rows always encode to equal bytes.
+ * process reads back the rows that it has stored, and encodes them as the sender did.  The number
+ * of bytes that this produces is the offset at which to resume.  This works because each LMDB
+ * commit stores whole blocks, and equal rows always encode to equal bytes.
  *
- * The checksum of each block also depends on all earlier blocks.  So if the next block that arrives
- * has the expected checksum, the stored rows have survived the restart unchanged. */
+ * Encoding the rows again also recomputes their checksum, on which the next block's checksum
+ * depends.  So if the next block that arrives is valid, the stored rows have survived the restart
+ * unchanged. */
 #include "snapshot_incoming.h"
 #include "../crash_point.h"
 #include "../files.h"
@@ -125,9 +126,9 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     return err == OK && in->size <= job->info.size;
 }
 
-/* Marks the node's current state for deletion at the next startup, to make room for the incoming
- * snapshot.  Returns false, and keeps the state, if the job forbids this or the snapshot would
- * still not fit. */
+/* Marks the node's current state for deletion at the next startup.  The caller then exits, and the
+ * restarted node has room for the snapshot.  Returns false, and keeps the state, if the job forbids
+ * this or the snapshot would still not fit.  `map` is the size of LMDB's map in bytes. */
 static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
                           uint64_t needed, uint64_t map)
 {
@@ -136,9 +137,9 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
     if (!job->may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
         files_join(discarded, path, DISCARDED_FILE) != 0)
         return false;
-    /* Only rename the file.  Deleting it would free nothing while this process has it open.  A
-     * rename is atomic and needs no disk space.  The new name tells the next startup that the state
-     * was discarded rather than damaged. */
+    /* Rename the file, and leave its deletion to the next startup.  Deleting it now would free
+     * nothing, because this process has it open.  A rename is atomic and needs no disk space.  The
+     * new name tells the next startup that the state was discarded rather than damaged. */
     return needed <= allocation_max_snapshot(path, map, files_unshared_bytes(file)) &&
            rename(file, discarded) == 0;
 }

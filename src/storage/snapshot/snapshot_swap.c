@@ -72,12 +72,13 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* When a snapshot replaces the log and the state, the node may keep the old ones for the operator
- * (set_aside.h).  This function does the last step.  The old log entries are already in
- * SETTING_ASIDE_DIRECTORY, so it moves the old state there too, and gives the folder its final
- * name.
+/* Finishes saving the log and the state that a snapshot replaces, because they may be the only copy
+ * of some writes (set_aside.h).  The old log entries have already been copied to the folder
+ * SETTING_ASIDE_DIRECTORY.  This function moves the old state there too, and gives that folder its
+ * final name.
  *
- * Returns true on success, and false if there was nothing to keep or a step failed. */
+ * Returns true on success, and false if there was nothing to keep or a step failed.  A step that
+ * fails stores its errno in *code. */
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
@@ -91,8 +92,8 @@ static bool finish_setting_aside(int *code, const char *path)
         files_sync(code, path, SETTING_ASIDE_DIRECTORY);
         files_move(code, path, SETTING_ASIDE_DIRECTORY, unused_set_aside_folder(path));
     } else {
-        /* The node copied its log into SETTING_ASIDE_DIRECTORY, but crashed before it installed the
-         * snapshot.  The original log is still intact, so delete the copy. */
+        /* The node saved a copy of its log because a snapshot was about to replace the log, but
+         * crashed before the replacement.  The original log is still intact, so delete the copy. */
         files_remove_environment(code, path, SETTING_ASIDE_DIRECTORY "/log");
         files_remove_directory(code, path, SETTING_ASIDE_DIRECTORY);
     }

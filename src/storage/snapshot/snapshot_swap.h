@@ -24,13 +24,16 @@
  * then `snapshot.incoming` to `state`.  The directory is flushed after each step.  Calling this
  * again finishes an interrupted swap.  Returns 0 or an errno.
  *
- * If the folder `set-aside.new` exists, the old data must be kept for the operator.  The function
- * then moves `state.old` into that folder, and renames the folder to `set-aside` or
- * `set-aside.N`. */
+ * If the old data must be kept for the operator, the node has already saved its old log entries in
+ * the folder `set-aside.new`.  The function then also moves `state.old` there, and renames
+ * `set-aside.new` to `set-aside` or `set-aside.N`. */
 int swap_in(const char *path);
-/* Removes the old state that swap_in has left behind.  Also removes the leftovers of a repair: the
- * folder `state.empty` and the file CHECK.  Call this only if the current state is intact.  Returns
- * 0 or an errno. */
+/* Removes these leftovers from the data directory `path`:
+ *   - the folder `state.old`, which swap_in leaves behind;
+ *   - the folder `state.empty`, a stand-in for a damaged state until a snapshot replaces it;
+ *   - the file CHECK, which makes the next start verify the log and the state.
+ *
+ * Call this only if the state in the folder `state` is intact.  Returns 0 or an errno. */
 int swap_clear(const char *path);
 
 /* Call this at startup, with the data directory `path` locked.  Finishes a snapshot installation

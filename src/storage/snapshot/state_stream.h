@@ -1,5 +1,5 @@
-/* state_stream.h - encodes a state as a stream of rows, the format of snapshots and backups, and
- * decodes such a stream.  Both directions verify the rows. */
+/* state_stream.h - encodes a state as a stream of rows, and decodes such a stream.  Snapshots and
+ * backups use this format.  Both directions verify the rows. */
 #ifndef STORAGE_SNAPSHOT_STATE_STREAM_H
 #define STORAGE_SNAPSHOT_STATE_STREAM_H
 
@@ -21,9 +21,9 @@ MUST_CHECK enum err state_stream_scan(struct state_store *store, const struct st
 MUST_CHECK enum err state_stream_write(struct state_store *store, uint64_t space,
                                        struct verifier *verifier, struct row_encoder *encoder);
 
-/* Decodes and verifies a snapshot stream.  Initialize the struct with stream_reader_init, and then
- * feed the stream's bytes to `decoder` with row_decoder_feed.  At the end, free `decoder.stream`
- * with row_stream_fini. */
+/* Decodes and verifies a snapshot stream.  Call stream_reader_init, and then pass the stream's
+ * bytes to row_decoder_feed(&reader.decoder, ...).  To free the reader's memory at the end, call
+ * row_stream_fini(&reader.decoder.stream). */
 struct stream_reader {
     struct row_decoder decoder;
     struct verifier *verifier;
@@ -34,9 +34,10 @@ struct stream_reader {
 
 void stream_reader_init(struct stream_reader *reader, struct verifier *verifier,
                         stream_row_fn *take, void *arg);
-/* Finishes the verification of a stream.  `err` is the result of the last row_decoder_feed.
- * Returns OK if the stream held a complete and intact state.  Otherwise verifier->fault says what
- * is wrong. */
+/* Finishes the verification of a stream.  `err` is the result of the caller's last
+ * row_decoder_feed(&reader->decoder, ...).  Returns OK if the stream held a complete and intact
+ * state.  On any failure, including one passed in as `err`, reader->verifier->fault says what is
+ * wrong. */
 MUST_CHECK enum err state_stream_end(struct stream_reader *reader, enum err err);
 
 #endif

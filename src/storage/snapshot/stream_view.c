@@ -61,8 +61,9 @@ static bool advance_below(struct state_cursor *cursor, struct slice key, bool in
 {
     if (!advance(cursor))
         return false;
-    /* With `inclusive`, an empty `key` counts as greater than all keys, which lets view_seek find
-     * the last row.  Without `inclusive`, it is less than all keys, as usual. */
+    /* With `inclusive`, an empty `key` counts as greater than all keys, so that a backward seek to
+     * an empty key finds the table's last row.  Without `inclusive`, it is less than all keys, as
+     * usual. */
     if (key.size == 0)
         return inclusive;
     int order = slice_compare(cursor->row.key, key);

@@ -10,8 +10,9 @@ struct stream_row;
 struct state_store *stream_view_new(void);
 /* Adds the next row of the backup file to `view`, a result of stream_view_new.
  *
- * The row's bytes are not copied, so they must lie in the file's memory mapping.  To get such rows,
- * pass the whole mapping to row_decoder_feed in one call. */
+ * The view keeps pointers to the row's bytes.  So the caller must map the file into memory, and
+ * decode all of it with a single call of row_decoder_feed.  The decoded rows then point into the
+ * mapping, rather than into a temporary buffer. */
 enum err stream_view_add(void *view, const struct stream_row *row);
 
 #endif

@@ -39,8 +39,9 @@ struct directory_check {
  * with the first finding that needs it. */
 const char *directory_check_advice(struct directory_check *check);
 
-/* Call this before reading the log or the state.  If a damaged page then crashes LMDB, the process
- * prints a finding that says so, and exits with status 1. */
+/* Call this before reading the log or the state, as selected by the argument `which`.  A damaged
+ * page can crash LMDB with SIGBUS, SIGSEGV or SIGABRT.  This function installs signal handlers that
+ * then report the damage and exit with status 1. */
 void directory_check_guard(const struct directory_check *check, enum readonly_env which);
 
 #endif

@@ -52,8 +52,9 @@ static void check_file(struct report *report, const char *path)
 
 /* ---- A folder */
 
-/* Describes the previous readable backup in a folder.  Doctor compares it with the next backup, to
- * find a period of time that neither covers.  Both fields are 0 if there is no previous backup. */
+/* Doctor checks a folder's backups from oldest to newest.  This struct records what the previous
+ * readable backup covers, so that doctor can find a gap in time before the next backup.  Both
+ * fields are 0 at the start. */
 struct coverage {
     uint64_t timeline; /* An id that changes when the cluster is rebuilt from scratch. */
     /* The time at which the previous backup's log entries end, or 0 if it has no entries. */
@@ -89,8 +90,8 @@ static void describe_chain(struct report *report, const char *name, const struct
                SIZE_TEXT(extent->bytes), TIME_TEXT(extent->begin_ms), TIME_TEXT(extent->end_ms),
                file->latest.revision, extent->latest.revision);
     /* A cluster that restarts without data gets a new `timeline` id, and its revision numbers start
-     * over.  --at=REVISION means a revision of the newest timeline.  So for a backup of an older
-     * timeline, suggest --at=TIME. */
+     * over.  --at=REVISION means a revision of the newest backup's timeline.  So if the cluster was
+     * rebuilt after this backup, suggest --at=TIME. */
     bool was_rebuilt = extent->end.timeline != newest_timeline;
     const char *at = was_rebuilt ? TIME_TEXT(extent->end_ms)
                                  : text_number(extent->latest.revision, revision).data;

@@ -1,5 +1,5 @@
 /* doctor_backup.h - `holdfast doctor --backup` verifies a backup file or a folder of backups, and
- * prints which moments can be restored. */
+ * prints the points in time to which the data can be restored. */
 #ifndef TOOLS_DOCTOR_DOCTOR_BACKUP_H
 #define TOOLS_DOCTOR_DOCTOR_BACKUP_H
 

@@ -334,7 +334,7 @@ static void query_members(struct holdfast *db, const char *node, struct observed
 /* Chooses the cluster that doctor reports on, and leaves it in *out.  The endpoints may lead to
  * nodes of several clusters, for example if one node has lost its disk and started anew.  On entry,
  * *out describes the cluster of the first node that answered, which may be the wrong one.  So this
- * function asks each other cluster for its members, and keeps the best according to
+ * function also fetches the member lists of the other clusters, and keeps the best according to
  * doctor_is_better_cluster. */
 static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
 {
@@ -418,12 +418,14 @@ bool doctor_needs_another_sample(const struct observed_cluster *cluster,
     bool may_be_new_leader = term != 0 && term != sampling->previous_term;
     sampling->previous_term = term;
     sampling->n_samples++;
-    /* A link between members counts as working only after they have exchanged two status reports.
-     * The members may have just started, so allow more samples than usual. */
+    /* The broken link may be a false alarm from members that have just started: a link counts as
+     * working only after its two ends have exchanged two status reports.  So allow more samples
+     * than usual. */
     if (cluster->has_broken_link)
         return sampling->n_samples < EXTENDED_SAMPLES_MAX;
-    /* A new leader reports each member as down until that member has answered it.  Doctor relies on
-     * that report for members that it does not reach, such as a witness.  So wait longer too. */
+    /* A new leader reports each member as down until that member has answered it.  For a member
+     * that we cannot query, such as a witness, that report is all we have.  So allow more samples
+     * than usual. */
     if (may_be_new_leader && any_down(cluster))
         return sampling->n_samples < EXTENDED_SAMPLES_MAX;
     return !is_stable(cluster) && sampling->n_samples < SAMPLES_MAX;

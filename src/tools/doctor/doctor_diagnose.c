@@ -31,8 +31,11 @@
 enum { BACKUP_AGE_MAX_HOURS = 48, BACKUP_LAG_MAX_MS = 60 * 1000, HOUR_MS = 3600 * 1000 };
 
 /* Returns true if a node that is still forming the cluster has heard from `member`, which shows
- * that `member` is running.  `holdfast doctor` may have no way to ask `member` itself: members
- * publish their HTTP addresses in the log, and a new cluster's log is still empty. */
+ * that `member` is running.  Such a node's `waiting_for` lists the members that it has yet to hear
+ * from.
+ *
+ * Doctor may be unable to query `member` directly.  Members publish their HTTP addresses in the
+ * Raft log, and a new cluster's log is still empty. */
 static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
                                   const struct observed_member *member)
 {
@@ -47,9 +50,9 @@ static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
     return false;
 }
 
-/* Returns true if the leader can reach `member`.  If no leader has reported on the members,
- * `member` counts as reachable in two cases: it has answered `holdfast doctor` itself, or it has
- * answered a node that is still forming the cluster. */
+/* Returns true if the leader can reach `member`.  If no leader has reported on the members, any
+ * sign that `member` is running counts: it has answered our own query, or it has answered a node
+ * that is still forming the cluster. */
 static bool is_reachable(const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
@@ -108,9 +111,9 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
 
 /* ---- Choosing the cluster to diagnose, if nodes of several clusters respond */
 
-/* Returns true if `cluster` was restored from a backup, and `other_id` is the id of an empty
- * cluster with the same members.  Such a twin forms if the operator restores only some members, and
- * starts the rest with empty data directories. */
+/* Returns true if `cluster` was restored from a backup, and `other_id` is the id of a cluster that
+ * started empty with the same configured member list.  Such a twin forms if the operator restores
+ * only some nodes, and starts the rest with empty data directories. */
 static bool is_unrestored_twin(const struct observed_cluster *cluster, const char *other_id)
 {
     raft_id ids[MEMBERS_MAX];
@@ -225,8 +228,8 @@ static const char *join_address(const struct observed_cluster *cluster,
 }
 
 /* Writes to `out` the advice for the unreachable member `gone`.  The advice depends on whether
- * `cluster` has formed yet, and on whether a node of a different cluster now responds with the
- * address or the id of `gone`. */
+ * `cluster` has formed yet, and on whether a node of a different cluster now runs at the address of
+ * `gone`, or has its id. */
 static void advise_recovery(const struct observed_cluster *cluster,
                             const struct observed_member *gone, char *out, size_t size)
 {
@@ -308,7 +311,7 @@ static void check_one_way(struct report *report, const struct observed_cluster *
 }
 
 /* Reports a problem if another node cannot connect to `member`, and returns true if a problem was
- * reported.  `responds` says whether the member answers doctor itself.  A member that does not
+ * reported.  `responds` says whether the member has answered our own query.  A member that does not
  * answer is probably down, so failed connections to it are reported only if they point to a
  * configuration error. */
 static bool check_links(struct report *report, const struct observed_cluster *cluster,
@@ -517,9 +520,9 @@ static void report_bootstrap(struct report *report, const struct observed_cluste
 {
     char advice[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
     /* If some members cannot start, doctor advises the operator to form the cluster with one node,
-     * and to let the others join it.  `seed_addr` is that node's Raft address: the lowest among the
-     * reachable members that store data.  The nodes log the same advice, and also pick the lowest,
-     * so that both name the same node. */
+     * and to let the others join it.  `seed_addr` is that node's Raft address: the first in strcmp
+     * order among the reachable members that store data.  The nodes print the same advice in their
+     * logs, and choose by the same rule, so that the advice agrees. */
     const char *seed_addr = NULL;
     bool restored = false, missing = false, refused = false;
     for (uint32_t i = 0; i < cluster->n_members; i++) {

@@ -9,11 +9,12 @@
 /* Runs all checks on `cluster`, and prints the findings without a summary. */
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
-/* If the responding nodes belong to two clusters, `holdfast doctor` must choose which to diagnose.
- * Returns true if `one` is a better choice than `other`.
+/* Returns true if `holdfast doctor` should diagnose the cluster `one` in preference to the cluster
+ * `other`, for example because `one` was restored from `other`.  Doctor must choose when the
+ * responding nodes belong to two clusters.
  *
- * The choice also depends on the nodes outside a cluster.  So in both arguments, `nodes` must list
- * every node that doctor has queried, whichever cluster that node belongs to. */
+ * Both arguments must list all queried nodes in `nodes`.  The `id` of each argument selects the
+ * nodes that belong to it. */
 bool doctor_is_better_cluster(const struct observed_cluster *one,
                               const struct observed_cluster *other);
 

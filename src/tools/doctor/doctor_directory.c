@@ -191,8 +191,10 @@ static void read_state_rows(struct directory_check *check)
     readonly_end(check->state);
 }
 
-/* Checks for a snapshot that the node has begun to install, but that has not replaced the state
- * yet.  Reports a problem if the snapshot's file is missing. */
+/* Checks for a snapshot that the node has begun to install, but that has not replaced the node's
+ * state database yet.  `check->install` is that snapshot's log index, or 0 if there is none.
+ * Reports a problem if the node is stopped and `snapshot.incoming` in its data directory does not
+ * hold that snapshot. */
 static void check_install(struct directory_check *check)
 {
     const struct directory_scan *found = &check->directory;
@@ -214,9 +216,9 @@ static void check_install(struct directory_check *check)
     check->applied = check->install;
 }
 
-/* Checks that the log still has every entry that the state has not applied.  A running node cannot
- * cause a false alarm: the start of the log (`base`) was read before `applied`, and both values
- * only grow. */
+/* Checks that the log still has every entry that the state has not applied.  A running node may
+ * compact its log while doctor reads its files.  That causes no false alarm: doctor has read `base`
+ * (the start of the log) before `applied`, and `applied` only grows. */
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)
@@ -243,8 +245,8 @@ static void set_path(struct directory_check *check, const char *path)
 }
 
 /* Called for each row of the log's `meta` table.  Sets the bool at `arg` if the node is a witness,
- * a voter that stores no data.  Only a witness has the rows "witness" and "mark".  Either is
- * enough, because the other may be damaged. */
+ * a voter that stores no data.  Only a witness has the rows "witness" and "mark" (its log
+ * position).  Accept either row, because one of them may be damaged. */
 static bool note_witness(void *arg, struct slice key, struct slice text)
 {
     (void)text;

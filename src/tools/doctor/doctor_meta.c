@@ -18,8 +18,8 @@
 
 /* ---- Checking that the log and the state belong to the same node */
 
-/* Copies the text of the `meta` row `key` to `out`.  If the row is absent or cannot be read, it
- * sets `out` to "" and returns false. */
+/* Looks up `key` in the LMDB table `meta`, and copies the row's text to `out`.  If the row is
+ * absent or cannot be read, sets `out` to "" and returns false. */
 static bool get_text(struct readonly *readonly, const char *key, char out[META_TEXT_MAX])
 {
     out[0] = '\0';

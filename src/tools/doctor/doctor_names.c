@@ -25,8 +25,8 @@ const char *doctor_member_argument(const struct observed_cluster *cluster,
     return member_label(member);
 }
 
-/* Returns true for a learner or a leaving member.  While one member replaces another, the two may
- * have the same name for a time, and that is not a fault. */
+/* Returns true for a learner or a leaving member.  Such a member may be replacing another, or being
+ * replaced.  The two may then have the same name for a time, and that is not a fault. */
 static bool is_part_of_replacement(const struct observed_member *member)
 {
     return !doctor_is_voter(member) || strcmp(member->role, "leaving") == 0;

@@ -7,8 +7,8 @@
 #include "observed_cluster.h"
 
 /* Returns the argument that identifies `member` in a suggested command, such as `member remove`.
- * This is normally the member's name or Raft address.  If that would be ambiguous, it is the
- * member's id. */
+ * This is normally the member's name, or its Raft address if it has no name.  If that would be
+ * ambiguous, it is the member's id. */
 const char *doctor_member_argument(const struct observed_cluster *cluster,
                                    const struct observed_member *member);
 

@@ -114,8 +114,9 @@ static void check_events(struct report *report, const struct observed_node *node
         warning(report, node_label(node), "", "is stopping");
 }
 
-/* Reports a node whose disk is much slower than the disks of all other nodes.  The case that all
- * disks are slow needs no check here, because the nodes then raise their own disk_slow alarm. */
+/* Reports a node whose disk is much slower than the disks of all other nodes.  If all disks are
+ * slow, this check finds nothing, but a node raises the alarm disk_slow by itself if its log
+ * writes take more than 250 ms. */
 static void check_disks(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *slowest = NULL, *next = NULL;

@@ -62,7 +62,8 @@ static bool majority_can_store(const struct observed_cluster *cluster)
 
 /* Reports a node that needs a snapshot to catch up, but has no space for it.  A snapshot is as
  * large as the pages in use in the leader's state file.  These pages also hold old revisions, and
- * gaps left by deletes.  So compacting and defragmenting the leader can make the snapshot fit. */
+ * deletes may have left them partly empty.  So compacting and defragmenting the leader can make the
+ * snapshot fit. */
 static void check_snapshot_space(struct report *report, const struct observed_cluster *cluster,
                                  const struct observed_node *node)
 {

@@ -2,9 +2,9 @@
  * `holdfast recover` was run although the old majority was still alive.  Neither terms nor
  * revisions say which cluster has the writes that matter, so the operator has to choose.
  *
- * This file also reports fenced nodes, which neither vote nor serve.  A node becomes fenced when
- * both of these hold: its cluster has no stable leader, and the node has found a recovered or
- * restored copy of that cluster. */
+ * This file also reports fenced nodes, which neither vote nor serve.  A node becomes fenced if its
+ * cluster has no stable leader, and it has reached a node of a newer cluster that `holdfast
+ * recover` or `holdfast restore` made from its cluster's data. */
 #include "doctor_split.h"
 
 #include <holdfast/client.h>
@@ -117,8 +117,8 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
            report_fence(report, cluster, cluster->id);
 }
 
-/* Reports the alarm of the node `old`, which has detected a second running cluster.  That cluster
- * was recovered or restored from the one to which `old` belongs. */
+/* Reports a split that the node `old` has detected: a second cluster is running, which was
+ * recovered or restored from the data of `old`'s cluster. */
 static void report_old_side(struct report *report, const struct observed_cluster *all,
                             const struct observed_node *old)
 {

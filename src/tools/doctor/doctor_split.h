@@ -6,15 +6,14 @@
 #include "doctor_report.h"
 #include "observed_cluster.h"
 
-/* Checks for a split: two clusters that both serve clients.  If there is one, reports it and
- * returns true.
+/* Checks for a split: two clusters, A and B, that both serve clients.  If there is one, reports it
+ * and returns true.
  *
- * `cluster` is the cluster that doctor is examining.  `foreign` is a responding node that belongs
- * to another cluster.  Normally the function checks these two clusters, and `successor` is NULL.
+ * `cluster` is the cluster being diagnosed, and cluster->nodes lists all queried nodes.  `foreign`
+ * is a responding node of another cluster, A.
  *
- * If doctor has found a cluster that was recovered or restored from the foreign one, pass one of
- * its nodes as `successor`.  The split is then between `foreign` and `successor`, whether or not
- * `successor` is in `cluster`. */
+ * `successor` is a node of a cluster that was recovered or restored from A, or NULL.  B is the
+ * cluster of `successor`, or `cluster` if `successor` is NULL. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *successor);
 
@@ -29,8 +28,10 @@ void doctor_check_split_alarms(struct report *report, const struct observed_clus
  * members, because the fenced members are already running. */
 bool doctor_check_fenced_cluster(struct report *report, const struct observed_cluster *cluster);
 
-/* Returns true if the node has found that its data differs from the leader's (the alarm
- * `state_undecided`), but the leader has not raised that alarm and still serves clients. */
+/* Returns true if `node` has the alarm `state_undecided` and the leader does not.  A node raises
+ * that alarm, and stops serving, when the members' data differs and it cannot tell which data is
+ * right.  A leader without the alarm still serves clients, so doctor regards `node` as the one that
+ * has diverged. */
 bool doctor_node_differs_from_leader(const struct observed_cluster *cluster,
                                      const struct observed_node *node);
 void doctor_report_divergence(struct report *report, const struct observed_node *node);

@@ -79,12 +79,12 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
     return check->damaged_values < check->damaged_changes;
 }
 
-/* Reports the damaged rows that were found in the history.  Such a row holds either a key's current
- * value or an old value.  Damaged current values are reported with their keys, and damaged old
- * values are only counted.
+/* Reports the damaged rows of the history, the table that stores every change of a key.  A row with
+ * a key's current value is reported by key.  Rows with old values are only counted.
  *
- * A damaged row cannot tell us reliably which key it belongs to.  So this function goes through the
- * index of keys, and tries to read each key's current value. */
+ * The key inside a damaged row cannot be trusted.  So walk the separate table of keys, and read the
+ * current value that each key points to.  The damaged rows not found this way must be old
+ * values. */
 static void report_damaged_changes(struct state_check *check, struct readonly *state)
 {
     struct walk walk = { .readonly = state, .arg = check };

@@ -23,9 +23,9 @@
 
 enum { ADVICE_MAX = 4096 };
 
-/* What doctor knows about a split into two clusters: a new cluster has started at the addresses of
- * some members of an older one.  The new cluster is called the rival.  The remaining members of the
- * older cluster are called survivors. */
+/* What doctor knows about a split into two clusters.  Some members of a cluster have started a new
+ * cluster at their old addresses, for example after losing their disks.  The new cluster is called
+ * the rival.  The members that remain in the older cluster are called survivors. */
 struct situation {
     /* The survivor with the most data.  Witnesses store no data, so a witness is chosen only if all
      * survivors are witnesses. */
@@ -214,9 +214,9 @@ static bool is_talking_to_data_survivor(const struct observed_cluster *cluster)
 /* Looks for a witness that still has its old data directory, although all other members were just
  * restored from a backup.  Returns true, and fills *out, if there is one.
  *
- * Normally a node detects such a restore itself: the ids of the other members' data directories
- * differ from those in its log.  But a witness that stopped before those ids reached its log has
- * nothing to compare. */
+ * A witness stores no keys, but its Raft log records the id of each member's data directory.  A
+ * restore changes those ids, so normally the witness notices the restore itself.  This function
+ * covers a witness that stopped before it had recorded any ids to compare with. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };
@@ -226,8 +226,9 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
         if (node == NULL)
             return false;
         bool is_freshly_restored = node->bootstrapping && node->lineage.founded_ms != 0;
-        /* After a restore from a backup, a witness should start with an empty log.  So a witness
-         * that has log entries is left over from the old cluster. */
+        /* After a restore, a witness (a voter without data) should start with an empty log.  The
+         * restored cluster is still forming, and has sent the witness no entries.  So a witness
+         * that has entries is left over from the old cluster. */
         bool is_old_witness = node->witness && node->last.index > 0;
         if (is_old_witness) {
             out->witness = true;
@@ -242,11 +243,15 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
     return out->witness && out->rival_addr[0] != '\0';
 }
 
-/* Reports a half-done restore: the operator has restored a backup on some members, but the others
- * (the survivors) still have their old data directories.  The advice is to replace those too.
+/* Checks for a half-done restore: the operator has restored a backup on some members, but the
+ * others (the survivors) still have their old data directories.
  *
- * Returns true if the caller should skip its checks of each member.  That is the case if all
- * survivors are witnesses. */
+ * Reports each member in cluster->survivors, and advises how to finish the restore there.  Reports
+ * nothing if one of the queried nodes is itself a survivor with data (not a witness): the later
+ * checks cover that case.
+ *
+ * Returns true if it has reported the survivors and all are witnesses.  The report then explains
+ * everything, and the caller skips its checks of each member. */
 static bool check_partial_restore(struct report *report, const struct observed_cluster *cluster,
                                   const struct situation *situation)
 {
@@ -279,7 +284,8 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_displaced_data(report, &situation);
         return true;
     }
-    /* Members of the old and of the new cluster are running, and neither cluster has a leader.  A
-     * restore that was run on only some members leads to this state, so assume that cause. */
+    /* Some members still have an old cluster's data, others form a new cluster, and neither cluster
+     * has a leader.  Assume that a backup was restored on only some of the members, which made them
+     * a new cluster. */
     return check_partial_restore(report, cluster, &situation);
 }

@@ -1,10 +1,11 @@
 /* doctor_witness.c - checks a cluster that has a witness, a voter that stores no data.
  *
  * The checks report three situations:
- *   - A node is down, and the witness acknowledges writes in its place.  Those writes are
- *     stored on fewer disks than usual.
+ *   - A node is down, and the witness acknowledges writes in its place.  Those writes are stored on
+ *     fewer disks than usual.
  *   - The witness refuses to vote for a node that has missed those writes.
- *   - The number of voters with data is odd, so that the witness adds no safety. */
+ *   - The number of voters with data is odd.  The witness then does not help: 3 voters survive one
+ *     failure, and so do 3 voters plus the witness. */
 #include "doctor_witness.h"
 
 #include "doctor_recovery.h"
@@ -37,10 +38,11 @@ bool doctor_is_node_plus_witness(const struct observed_cluster *cluster)
     return count_data_voters(cluster) == 1 && count_role(cluster, "witness") == 1;
 }
 
-/* Reports whether new writes are stored on the usual number of nodes, and lists the nodes that
- * could take over as leader.  The list is left out if a network link is broken, because even a
- * healthy node may then be unable to take over.  Doctor reports broken links separately, in its
- * check of the quorum. */
+/* Reports whether new writes are stored in the usual number of copies.  They have fewer copies
+ * while the witness, which stores no data, acknowledges writes in place of a missing node.
+ *
+ * Also lists the nodes that could take over as leader.  Omits that list if a network link is broken
+ * (another check reports that), because even a healthy node may then be unable to take over. */
 static void check_copies(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_node *leader)
 {
@@ -63,9 +65,9 @@ static void check_copies(struct report *report, const struct observed_cluster *c
 static void advise_on_refusal(const struct observed_cluster *cluster,
                               const struct observed_node *refused, char *out, size_t size)
 {
-    /* As a last resort, the advice is to run `holdfast recover` on `best`.  That choice must not
-     * depend on `refused`.  If two refused nodes got different advice, the operator would recover
-     * two nodes, and so create two clusters. */
+    /* As a last resort, the advice is to run `holdfast recover` on `best`, the responding node with
+     * the newest log.  The choice of `best` must not depend on `refused`.  Each recovery creates a
+     * new cluster, so advice that named two nodes would lead to two clusters. */
     const struct observed_node *best = doctor_node_to_recover(cluster);
     int used = snprintf(out, size, "bring %s back", refused->waits_for);
     if (best != NULL)

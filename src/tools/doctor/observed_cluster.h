@@ -74,8 +74,8 @@ struct observed_node {
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
         version[32], alarms[128];
 
-    /* If the node has found a newer copy of its cluster, made by a recover or a restore, this is
-     * the Raft address at which that copy runs.  Otherwise it is "". */
+    /* The Raft address of a node in a newer cluster, which `holdfast recover` or `holdfast restore`
+     * has made from this cluster's data.  It is "" if the node has found no such cluster. */
     char newer_cluster_at[ADDRESS_MAX + 1];
     /* Another cluster may list this node as a member too.  If this node has noticed that, the field
      * holds the Raft address of a node of the other cluster.  Otherwise it is "". */
@@ -83,8 +83,8 @@ struct observed_node {
     /* True if the node has stopped voting and serving, because a restored or recovered cluster (at
      * `newer_cluster_at`) has replaced the node's cluster. */
     bool is_fenced;
-    /* True if the node is a *survivor*: it still has its cluster's data, while other members have
-     * formed a new cluster, for example after losing their disks. */
+    /* True if the node is a *survivor*: it still has its cluster's data, while other nodes of that
+     * cluster have started over as a new cluster, for example after losing their disks. */
     bool is_survivor;
     bool knows_survivors; /* True if the node's /status lists any survivors. */
 
@@ -94,15 +94,17 @@ struct observed_node {
     /* The average duration of a write to the node's log.  Both 0 and UINT64_MAX mean unknown. */
     uint64_t log_write_us;
     /* `round_trip_us` is how long the node needs to get an answer from a majority of the voters.
-     * `clock_ahead_ms` is how far its wall clock is ahead of a majority's, and negative if it is
-     * behind. */
+     *
+     * `clock_ahead_ms` compares the node's wall clock with the clocks of a majority of the voters:
+     * 500 means at least 500 ms ahead of them, and -500 at least 500 ms behind. */
     double round_trip_us, clock_ahead_ms;
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
     uint32_t n_narrow;
     struct narrow_link narrow[MEMBERS_MAX];
-    /* How often each overload limit has refused a client since the node started.  The count is
-     * reported as 0 if the limit's last refusal was more than ten minutes ago. */
+    /* How often the node has refused a client for overload, indexed by the limit that was reached
+     * (connections, memory, ...).  An element is 0 if its limit has refused nobody in the last ten
+     * minutes.  Otherwise it is the total since the node started. */
     uint64_t turned_away[OVERLOAD_COUNT];
     /* The size of the node's files, and the part of that size that consists of free pages. */
     uint64_t file_bytes, unused_bytes;
@@ -116,22 +118,21 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;
-    /* Installing a snapshot replaces a node's data.  If that might lose writes, the node first
-     * saves its old log entries, and possibly its old state, in folders inside its data directory.
-     * `set_aside_dir` is the path of the data directory, or "" if it has no such folders.
-     * `set_aside_states` is the number of saved states. */
+    /* The path of the node's data directory if it contains set-aside data, and otherwise "".
+     * Set-aside data is old log entries, and possibly an old state, that the node saved before a
+     * snapshot replaced them.  They may be the only copy of some writes. */
     char set_aside_dir[512];
-    uint64_t set_aside_states;
+    uint64_t set_aside_states; /* The number of old states that were set aside. */
 
     bool witness; /* True if the node is a voter that stores no data. */
-    /* How long the witness has been acknowledging writes in place of a missing node, which leaves
-     * those writes with fewer copies.  0 or UINT64_MAX (null in the node's JSON) if the witness is
-     * not doing so. */
+    /* How long new writes have had fewer copies than usual, because the witness acknowledges them
+     * in place of a missing node.  Both 0 and UINT64_MAX mean that writes have all their copies. */
     uint64_t fewer_copies_ms;
     /* The names of the members that are able to be the leader now, including the current leader. */
     char can_lead[256];
-    /* Normally "".  If the witness refuses to vote for this node because the node lacks a log
-     * entry, `waits_for` names the unavailable voters that may have the entry. */
+    /* Normally "".  The witness refuses to vote for a node that lacks a log entry that the witness
+     * has acknowledged.  If this node lacks such an entry, `waits_for` names the voters that may
+     * have the entry but are unavailable. */
     char waits_for[128];
 
     /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message
@@ -196,8 +197,9 @@ struct observed_cluster {
      * This list has every survivor that a queried node has reported. */
     uint32_t n_survivors;
     struct survivor survivors[MEMBERS_MAX];
-    /* True if the list of members includes information from the leader.  Otherwise `may_fail`,
-     * `must_not_fail`, `weaknesses` and each member's health and lag are invalid. */
+    /* True if the list of members came from the leader, directly or through the queried node.
+     * Otherwise `may_fail`, `must_not_fail`, `weaknesses` and each member's health and lag are
+     * invalid. */
     bool from_leader;
     /* The number of further voters that may fail without stopping the cluster, whichever voters
      * they are. */

@@ -289,9 +289,9 @@ static bool add_role(struct etcd *to, const struct account_role *role)
     return ok;
 }
 
-/* Creates a user and grants it its roles.  If the destination is Holdfast, the user gets no
- * password.  If the destination is etcd, the user gets a random password, because etcd cannot later
- * give a password to a user that was created without one. */
+/* Creates a user and grants it its roles.  If the destination is Holdfast (`to->db` is set), the
+ * user gets no password.  If the destination is etcd, the user gets a random password, because etcd
+ * cannot later give a password to a user that was created without one. */
 static bool add_user(struct etcd *to, const struct account_user *user)
 {
     Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;

@@ -117,9 +117,9 @@ static bool start_tls(struct channel *channel, struct channel_error *error)
     }
     memcpy(host, channel->config->host, sizeof host);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
-    /* SSL_read must not block, because our timeout is enforced by the poll before it.  That poll
-     * also wakes up for a TLS record without application data, such as a session ticket.  With
-     * AUTO_RETRY, SSL_read would consume that record and then block for the next one. */
+    /* Make SSL_read return after a TLS record without application data, such as a session ticket.
+     * Otherwise SSL_read could block forever on the next record, because our timeout applies only
+     * to the poll before each SSL_read. */
     SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
     SSL_set_alpn_protos(ssl, (const unsigned char *)"\2h2", 3);
     bool is_address = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1;

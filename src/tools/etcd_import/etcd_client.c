@@ -239,16 +239,16 @@ static void try_login(struct etcd *etcd, char *name)
                        MESSAGE_MAX));
 }
 
-/* Tries to log in to the etcd server at `url`, on a new connection and without the importer's
- * token.  Presents the client certificate `cert`, unless that is NULL.  The outcome is left in
- * etcd->error. */
+/* Finds out which authentication the server at `url` requires, by attempting a login with a made-up
+ * user name on a new connection.  Presents the client certificate `cert`, unless that is NULL.  The
+ * caller reads the answer from etcd->error. */
 static void probe_anonymously(struct etcd *etcd, const char *url, const char *cert)
 {
     struct etcd anonymous = {
         .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
     };
-    /* The login has no password, so it will fail and show up in the server's log.  The user name
-     * shows the server's operator where the attempt came from. */
+    /* The login has no password and is meant to fail: we need only its error.  The failure shows up
+     * in the server's log, so choose a user name that tells the operator who tried. */
     char name[] = "holdfast etcd-import probe";
     if (etcd_open(&anonymous, url) || fail_invalid(&anonymous)) {
         anonymous.config.timeout_s = PROBE_TIMEOUT_S;
@@ -347,9 +347,9 @@ static Etcd__RangeResponse *read_page(struct etcd *etcd, struct etcd_scan *scan)
                  scan->limit > 1 ? 2 * SCAN_BYTES : MESSAGE_MAX);
         if (page != NULL || etcd->error.code != GRPC_RESOURCE_EXHAUSTED || scan->limit == 1)
             return page;
-        /* The response was too large, so ask for fewer keys.  If we rejected the response,
-         * `error.size` is its size.  If etcd refused to send it, `error.size` is 0, and we assume
-         * gRPC's maximum message size. */
+        /* The response was too large, so ask for fewer keys.  If it exceeded the size limit that we
+         * passed to call(), `error.size` is its size.  If etcd refused to send it, `error.size` is
+         * 0, and we assume gRPC's maximum message size. */
         size_t size = etcd->error.size > 0 ? etcd->error.size : INT32_MAX;
         scan->limit = MAX(1, scan->limit * SCAN_BYTES / size);
     }

@@ -9,8 +9,8 @@
 /* Functions in this folder that return an int return COMMAND_OK, another exit status of
  * command_line.h, or one of these values.  They print the reason for a failure themselves. */
 enum {
-    /* The import was refused: the destination is not empty, or is less protected than the source,
-     * or some data does not fit. */
+    /* The import was refused.  For example, the destination is not empty, or does not require
+     * authentication although the source does, or a key exceeds Holdfast's size limit. */
     IMPORT_REFUSED = 1,
     IMPORT_INCOMPLETE = COMMAND_UNKNOWN,
     /* The negative values are internal: a caller handles them, and they never become an exit

@@ -1,5 +1,5 @@
-/* import_access.c - makes sure that no client gains access to data when that data is copied between
- * etcd and Holdfast.
+/* import_access.c - makes sure that a copy from etcd to Holdfast, or back, gives no client more
+ * rights to the data than it had before.
  *
  * If the source requires authentication or client certificates, the destination must require them
  * before it receives the first key.  Otherwise anyone could get the keys by downloading a backup

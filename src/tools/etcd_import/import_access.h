@@ -1,5 +1,5 @@
-/* import_access.h - copies the users and roles when data is copied between etcd and Holdfast, and
- * makes sure that no client gains access that it did not have before.  Functions that return an int
+/* import_access.h - copies the users and roles from etcd to Holdfast, or back, and makes sure that
+ * no client has more rights at the destination than at the source.  Functions that return an int
  * return COMMAND_OK, or print an error and return the exit status. */
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_ACCESS_H
 #define TOOLS_ETCD_IMPORT_IMPORT_ACCESS_H

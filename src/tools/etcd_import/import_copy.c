@@ -3,12 +3,12 @@
  * An import has three phases:
  *
  *  1. Bulk load.  The import starts a watch on all keys, and then reads the keys page by page.
- *     Each page is read at etcd's latest revision, so that a compaction cannot fail the read.
- *     If the first page is read at revision 100 and the last at 107, the first may be stale by
- *     then.  So the import also stores the changes 101 to 107 from the watch.  Storing a change
- *     twice does no harm.  The load uses IMPORT_LOAD requests, which keep no history.
+ *     Each page is read at etcd's latest revision, so that a compaction cannot fail the read.  If
+ *     the first page is read at revision 100 and the last at 107, the first page misses the changes
+ *     101 to 107.  So the import also stores those changes, from the watch.  Storing a change twice
+ *     does no harm.  The load uses IMPORT_LOAD requests, for which Holdfast keeps no history.
  *  2. Catching up.  The watch's later revisions (108, 109, ...) are stored in order, with
- *     IMPORT_APPEND requests, which keep the history.
+ *     IMPORT_APPEND requests, for which Holdfast keeps the history.
  *  3. Cut-over.  Once etcd's clients have stopped, the import verifies the copy, adds leases and
  *     users, and opens the Holdfast cluster to clients. */
 #include "import_copy.h"
@@ -52,17 +52,19 @@ struct copy {
     struct move *move;
     uint64_t position; /* The watch has delivered all changes up to this revision. */
     /* Changes up to this etcd revision are sent to Holdfast with IMPORT_LOAD, which keeps no
-     * history.  Later changes are sent with IMPORT_APPEND.  The value is:
-     *   - UINT64_MAX while etcd's existing keys are being read.
-     *   - Then the revision at which the last page of those keys was read.
-     *   - Later the most recent revision, if any, that was too large for one IMPORT_APPEND
-     *     request. */
+     * history.  Later changes are sent with IMPORT_APPEND.
+     *
+     * The field is UINT64_MAX while etcd's existing keys are being read page by page.  It then
+     * becomes the revision at which the last page was read.
+     *
+     * If a revision is too large for one IMPORT_APPEND request, the field is raised to that
+     * revision, and Holdfast discards the history before it. */
     uint64_t bulk_load_until;
     uint64_t load_revision; /* The highest revision of any change queued for IMPORT_LOAD. */
     /* Collects the changes or leases for the next request to the Holdfast cluster. */
     struct batch batch;
-    /* Collects the changes of revision `position + 1` until the watch has delivered them all,
-     * because IMPORT_APPEND accepts only whole revisions. */
+    /* Collects the changes of one revision until the watch on etcd has delivered them all, because
+     * an IMPORT_APPEND request to Holdfast must carry whole revisions. */
     struct batch partial;
     /* True if the watch on etcd has begun to deliver the changes of a revision, and more changes of
      * that revision may follow. */
@@ -133,8 +135,8 @@ static int end_revision(struct copy *copy)
 }
 
 /* Prepares to send `revision`, which is too large for one request, in several requests.  Only
- * requests of the type IMPORT_LOAD allow that.  The price is that they make Holdfast discard the
- * history before `revision`. */
+ * IMPORT_LOAD requests can split a revision.  The price is that Holdfast discards the history
+ * before `revision`. */
 static int switch_to_loading(struct copy *copy, uint64_t revision)
 {
     /* First send the earlier revisions that are still in the batch. */
@@ -230,10 +232,10 @@ static int catch_up(struct copy *copy)
     if (!etcd_revision(copy->etcd, &revision))
         return import_fail_etcd(copy->etcd);
     int status = read_changes(copy, revision);
-    /* Up to the revision `bulk_load_until`, a request may end in the middle of a revision.  So
-     * Holdfast's copy is consistent only once it has reached `bulk_load_until`.  Loop, because
-     * read_changes raises `bulk_load_until` if one revision has too many changes for one
-     * request. */
+    /* read_changes may have copied only part of the revision `bulk_load_until`, because a very
+     * large revision is sent in several requests.  So read on until that revision is complete.
+     * Loop, because read_changes raises `bulk_load_until` if it meets another very large
+     * revision. */
     while (status == COMMAND_OK && copy->position < copy->bulk_load_until)
         status = read_changes(copy, copy->bulk_load_until);
     /* Send the queued changes.  Do so even if there are none, because Holdfast's response shows

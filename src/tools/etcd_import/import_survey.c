@@ -1,6 +1,6 @@
-/* import_survey.c - reads all of etcd's keys without copying them.  It computes a checksum over the
- * keys, and reports those that exceed Holdfast's limits.  This file also prints the progress and
- * error messages that all modes of etcd-import share. */
+/* import_survey.c - reads all of etcd's keys without importing them.  It computes a checksum over
+ * the keys, and reports those that exceed Holdfast's limits.  This file also prints the progress
+ * and error messages that all modes of etcd-import share. */
 #include "import_survey.h"
 
 #include "import.h"
@@ -39,8 +39,8 @@ void import_show_progress(const char *verb, const struct etcd_scan *scan)
 int import_fail_etcd(const struct etcd *etcd)
 {
     const char *text = etcd->error.text, *advice = "";
-    /* If `db` is set, the server is Holdfast.  Give no hint then, because the hints below name
-     * flags that apply only to a real etcd. */
+    /* If `db` is set, the server is a Holdfast cluster that speaks etcd's API.  Give no hint then,
+     * because the hints below name flags that apply only to a real etcd. */
     if (etcd->db != NULL)
         advice = "";
     else if (strstr(text, "user name is empty") != NULL)
@@ -78,9 +78,8 @@ int import_refuse_data(void)
     return command_fail(IMPORT_REFUSED, "change or delete that in etcd first");
 }
 
-/* Lease ids are collected from the keys as well as from the server's list of leases, because that
- * list can be incomplete.  The server may be a Holdfast cluster that speaks etcd's API, and
- * Holdfast does not list the leases that it creates for keys with their own time to live. */
+/* Reads all keys, and collects their checksum and the lease ids in `out`.  The server behind `etcd`
+ * is a real etcd, or a Holdfast cluster that speaks etcd's API. */
 bool import_survey(struct etcd *etcd, struct survey *out)
 {
     while (!out->scan.ended) {
@@ -93,6 +92,9 @@ bool import_survey(struct etcd *etcd, struct survey *out)
             out->exceeds_limit |= !import_item_fits(&item);
             if (out->visit != NULL)
                 out->visit(&item);
+            /* Collect lease ids from the keys too, because the list that etcd_add_leases fetches
+             * below can be incomplete.  The server may be Holdfast, serving etcd's API, and
+             * Holdfast does not list the leases of keys that have their own time to live. */
             lease_ids_add(&out->leases, item.lease);
         }
         import_show_progress("read", &out->scan);

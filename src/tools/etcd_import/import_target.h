@@ -18,8 +18,8 @@ struct target {
     struct holdfast *db;
     uint32_t timeout_ms;
     /* A random id that identifies this run of etcd-import to the Holdfast cluster, or 0 if no
-     * import is in progress.  If the outcome of IMPORT_BEGIN is unknown, the import counts as in
-     * progress. */
+     * import is in progress.  An IMPORT_BEGIN request with an unknown outcome (a timeout, say)
+     * counts as starting the import, because the cluster may have applied it. */
     uint64_t session;
     /* The remaining fields come from the cluster's response to the most recent step of the
      * import. */

@@ -1,5 +1,6 @@
-/* inspect_meta.c - `holdfast inspect meta` prints the `meta` table and the file size of both the
- * log and the state.  It also prints the number of log entries, keys and members. */
+/* inspect_meta.c - implements `holdfast inspect meta`.  The log and the state each have a `meta`
+ * table.  The command prints both tables, both file sizes, and the number of log entries, keys and
+ * members. */
 #include <holdfast/command_line.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>

@@ -1,5 +1,5 @@
-/* inspect_output.h - opens and closes the log or the state for `holdfast inspect`, and buffers the
- * output while the file is being read. */
+/* inspect_output.h - opens and closes the log or the state for `holdfast inspect`.  Also buffers
+ * the command's output, so that slow printing does not keep a read transaction open. */
 #ifndef TOOLS_INSPECT_INSPECT_OUTPUT_H
 #define TOOLS_INSPECT_INSPECT_OUTPUT_H
 

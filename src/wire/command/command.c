@@ -1,8 +1,9 @@
 /* command.c - decodes any command by dispatching on its type, and encodes the simple commands.  The
  * other files of this folder each handle one family of commands.
  *
- * A node stores no log entry that it cannot decode.  So all nodes must agree on which commands are
- * valid, and a change of these rules needs a new cluster version. */
+ * A node refuses to store a log entry that it cannot decode, so all nodes must agree on which
+ * commands are valid.  Changing what is valid therefore needs a new cluster version
+ * (version_table.c). */
 #include <holdfast/command.h>
 
 #include "../cursor.h"

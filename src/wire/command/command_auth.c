@@ -99,8 +99,8 @@ bool role_decode(struct slice bytes, struct auth_role *out)
 
 struct blob *command_encode_token(const struct auth_token *token)
 {
-    /* `generation` is the version number of a user's password, or 0 if there is no password.  The
-     * salt is encoded only if there is a password. */
+    /* A user is stored as a token too.  `generation` is the version number of the user's password,
+     * or 0 if there is no password.  The salt is encoded only if there is a password. */
     struct slice salt = slice_of(token->salt, token->generation != 0 ? sizeof token->salt : 0);
     size_t size = TOKEN_HEADER_SIZE + token->name.size + salt.size;
     if (!auth_token_valid(token))

@@ -1,4 +1,4 @@
-/* command_lease.c - encodes and decodes the log commands that manage leases (command_lease.h).
+/* command_lease.c - encodes and decodes the commands that manage leases (command_lease.h).
  *
  * Each command consists of a type byte, a flag byte, six zero bytes and some 64-bit numbers:
  *
@@ -8,8 +8,13 @@
  *       COMMAND_KEEP_LEASE   id                           only ask for the remaining time
  *       COMMAND_RENEW_LEASE  id                           none (always 0)
  *
- * `granted` is the log index at which the lease was granted.  COMMAND_END_LEASE ends the lease only
- * if that index matches.  A `granted` of 0 matches any index. */
+ * KEEP_LEASE is a client's keepalive request, and is never written to the Raft log.  When the
+ * leader needs to log a keepalive, it writes a RENEW_LEASE.
+ *
+ * `owner` is the id of the token that created the lease, and `granted` is the log index of the
+ * grant.  When the state machine applies a SET_LEASE, it ignores the encoded values of both, and
+ * sets them itself.  An END_LEASE takes effect only if its `granted` is 0 or equals the stored
+ * lease's. */
 #include <holdfast/command_lease.h>
 
 #include "../cursor.h"

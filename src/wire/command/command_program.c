@@ -26,10 +26,12 @@ enum { PROGRAM_FLAGS_OFFSET = 1 };
 enum { PROGRAM_FLAG_WRITES = 1 << 0, PROGRAM_FLAG_MUST_BE_READY = 1 << 1 };
 
 /* The bit fields of an encoded operation, from the lowest bit up:
- *   first byte       type (4 bits), scope (2), condition (2)
- *   16-bit options   aspect (4 bits), relation (4), the flags in FIELDS_IN_OPTIONS
+ *   first byte       type (4 bits), scope (2), precondition (2: enum kv_condition)
+ *   16-bit options   what to compare (4 bits), comparison operator (4), FIELD_* flags (7),
+ *                    unused (1)
  *
- * Only a KV_GUARD has an aspect (what it compares) and a relation (the comparison operator). */
+ * Only a KV_GUARD compares something.  What it compares is its `aspect`, and the operator is its
+ * `relation`. */
 enum {
     TYPE_MASK = 0x0f,
     SCOPE_SHIFT = 4,

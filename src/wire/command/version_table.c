@@ -16,9 +16,8 @@
 enum {
     /* An upper bound for the values of enum kv_op_type, used as an array size. */
     OP_TYPES = 16,
-    /* A flag in the table `versions`: the cluster version adds the operation type itself, and not
-     * just new fields for it.  The flag shares a mask with the FIELD_* bits, and must not collide
-     * with them. */
+    /* A bit in `fields[t]` below.  It means that operation type t is new in that cluster version.
+     * The other bits of `fields[t]` are FIELD_* bits, so NEW_TYPE must differ from all of them. */
     NEW_TYPE = 1 << 30
 };
 

@@ -19,10 +19,11 @@ enum {
 };
 
 /* The body of a Raft message has two parts.  The frame's checksum covers the first, the *checked*
- * part.  The second part holds the log records of an append, each with its own checksum.  These two
- * functions return the sizes of the two parts. */
+ * part.  The second part holds the log records of an AppendEntries message, each with its own
+ * checksum.  The two *_size functions return the sizes of these parts. */
 size_t frame_raft_checked_size(enum raft_msg_type type);
 size_t frame_raft_records_size(const struct frame *frame);
+
 void frame_raft_write(struct writer *writer, const struct frame *frame);
 
 /* Sets `checked` to the number of bytes of `body` that the frame's checksum covers.  Returns false

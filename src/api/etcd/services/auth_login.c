@@ -1,11 +1,11 @@
 /* auth_login.c - etcd's Authenticate method, which exchanges a user name and a password for a login
  * token.
  *
- * A login reads the user from the node (find_user), hashes the password on a separate thread
- * (check_password), and has the node verify the resulting token (verify_token).
+ * A login looks up the user (find_user), derives a token by hashing the password on a separate
+ * thread (check_password), and has the node verify that token (verify_token).
  *
- * Nothing is written to the Raft log.  The token is derived from the password (password_check in
- * admission.h), so every node can verify it against the stored user.
+ * Nothing is written to the Raft log.  Because the token is derived from the password
+ * (admission.h), every node can verify it against the stored user.
  *
  * In place of a password, a client may also send an existing Holdfast token of that user, or a root
  * token.  The login then returns that token unchanged. */

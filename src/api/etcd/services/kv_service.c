@@ -57,12 +57,12 @@ struct streaming {
     bool fetching;
 };
 
-/* One message in the response to etcd's RangeStream call.  It carries one page of keys,
- * `range->items`, inside a RangeResponse. */
+/* One of the messages that etcd's RangeStream call sends.  The message wraps a RangeResponse with
+ * one page of keys. */
 struct chunk {
     const struct range_read *range;
-    /* The field of the enclosing protobuf message that contains `response`.  encode_chunk begins
-     * with that field's tag and length.  NULL while `size` is being computed. */
+    /* The field of RangeStreamResponse in which `response` is sent.  If `field` is NULL,
+     * encode_chunk omits the field's tag and length, which is how `size` is computed. */
     const ProtobufCFieldDescriptor *field;
     /* The RangeResponse without its keys.  The keys are encoded directly from the current page of
      * `range`. */
@@ -97,8 +97,8 @@ static void send_page(struct call *call)
         chunk.response.more = range->more;
     }
     /* `chunk.size` must cover only the RangeResponse, without the protobuf tag and length that
-     * precede it.  encode_chunk omits those while `chunk.field` is NULL, so set the field
-     * afterwards. */
+     * precede it.  encode_chunk omits the tag and length while `chunk.field` is NULL, so compute
+     * the size before setting `chunk.field`. */
     chunk.size = encoded_size(encode_chunk, &chunk);
     chunk.field = &etcd__range_stream_response__descriptor.fields[0];
     if (!stream_fits(call, (size_t)chunk.size)) {
@@ -193,9 +193,9 @@ void etcd_delete(struct call *call)
 }
 
 /* Delays the response to Compact until this node has applied the compaction.  Otherwise the
- * client's next serializable read could still see the compacted revisions.  After other writes,
- * such a read waits for the revision that the write created, but a compaction creates no
- * revision. */
+ * client's next serializable read, which this node answers from its own state, could still see the
+ * compacted revisions.  Making that read wait for a revision, as after a Put, would not help: a
+ * compaction creates no revision. */
 static void on_compacted(struct call *call)
 {
     const Etcd__CompactRequest *request = call->rpc->request;

@@ -35,10 +35,10 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return response;
 }
 
-/* Returns a response header whose revision does not go back in time.  For example, a follower may
- * have answered a client's write with revision 10, while the follower itself has applied only
- * revision 9.  So the header shows at least `written_revision`, the revision of the latest write
- * that this worker thread has answered. */
+/* Returns a response header whose revision is at least that of the latest write that this worker
+ * thread has answered.  The node's own revision may be lower, because a follower can pass on the
+ * leader's answer before applying the write.  With the node's revision in the header, the client
+ * would see the revision go backwards. */
 static Etcd__Header monotonic_header(struct call *call)
 {
     uint64_t revision = rpc_revision(call_node_status(call)),
@@ -50,9 +50,10 @@ static Etcd__Header monotonic_header(struct call *call)
 
 static void on_granted(struct call *call)
 {
-    /* etcd refuses every grant of a lease id that is already in use.  Our node refuses such a grant
-     * only if its TTL or owner differs, and otherwise succeeds without creating anything.  Report
-     * both cases with etcd's error. */
+    /* If the lease id is already in use, etcd always fails the grant, so we must too.  Our state
+     * machine reports a used id in one of two ways:
+     *   - ERR_BAD_REQUEST, if the existing lease has another TTL or owner;
+     *   - otherwise success, with `created` false. */
     bool conflicts = call->op.err == ERR_BAD_REQUEST;
     if (!conflicts && rpc_failed(call, 1))
         return;

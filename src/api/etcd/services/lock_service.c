@@ -114,8 +114,9 @@ static void on_waited(struct call *call, enum lock_wait_result result)
         call_fail_op(call);
 }
 
-/* Puts the client into the lock's queue of waiters.  If the request named no lease, etcd_lock first
- * creates a lease, and this function runs as the completion callback of that write. */
+/* Puts the client into the lock's queue of waiters.  If the request named no lease, etcd_lock has
+ * first submitted a write that creates one, so this function checks that the write (call->op)
+ * succeeded. */
 static void enqueue(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
@@ -161,8 +162,9 @@ void etcd_unlock(struct call *call)
         call_write(call, command_encode_program(&op, 1), rpc_reply_done);
 }
 
-/* Sets or deletes the election key in `request->leader`, if the client is still the election's
- * leader.  That is the case if the key still has the create revision with which the client won. */
+/* Sets or deletes the key that `request->leader` names, if the client is still the election's
+ * leader.  That is the case if the key's create revision still equals `request->leader->rev`, which
+ * the client got when it won. */
 static void write_as_leader(struct call *call, enum kv_op_type type, void (*finish)(struct call *))
 {
     const Etcd__ProclaimRequest *request = call->rpc->request;
@@ -285,9 +287,9 @@ void etcd_leader(struct call *call)
         read_leader(call, reply_leader);
 }
 
-/* Called when the watch on an election's candidate keys returns.  Schedules a read of the
- * election's winner as of the first revision that changed one of those keys.  The Observe RPC
- * visits these revisions one at a time, so that it reports even a short-lived winner. */
+/* Called when the watch on an election's candidate keys completes.  Takes the revision of the first
+ * change, and schedules a read of who was leader at that revision.  The Observe RPC steps through
+ * the changes one revision at a time, so that it reports even a short-lived leader. */
 static void on_candidates_changed(struct call *call)
 {
     struct observer *observer = call->rpc->state;

@@ -274,9 +274,9 @@ void etcd_health_watch(struct call *call)
     call_submit(call, OP_STATUS, open_health_stream);
 }
 
-/* Handles the Check method of gRPC's health service.  rpc_reply cannot send the reply, because it
- * adds etcd's response header, which gRPC's health response does not have.  So the reply is sent by
- * etcd_health_watch, as a stream that ends after one message. */
+/* Handles the Check method of gRPC's health service.  rpc_reply would add etcd's response header,
+ * but a health response has no such field.  So Check reuses the Watch method's stream, and
+ * send_health ends that stream after one message.  The client sees an ordinary reply. */
 void etcd_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;

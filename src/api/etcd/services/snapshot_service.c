@@ -1,9 +1,9 @@
 /* snapshot_service.c - etcd's Snapshot method, which `etcdctl snapshot save` calls.  It streams the
  * same backup file as GET /snapshot, followed by the file's SHA-256, which etcd's clients require.
  *
- * The handler first asks the node to create the backup (OP_BACKUP_OPEN).  Whenever the client is
- * ready for more, it then reads one chunk (OP_BACKUP_READ).  Each read uses a separate `struct
- * call`, the "child", because call->op still holds the backup's id and size. */
+ * The client's call first asks the node to create the backup (OP_BACKUP_OPEN), and keeps the
+ * backup's id and size in call->op.  Whenever the client is ready for more, one chunk is read
+ * (OP_BACKUP_READ).  Each read uses a child call, so as not to overwrite call->op. */
 #include "../../call.h"
 #include "../errors.h"
 #include "../etcd_api.h"

@@ -69,8 +69,9 @@ struct event_batch {
 struct watcher {
     RB_ENTRY(watcher) by_id;
     TAILQ_ENTRY(watcher) link;
-    /* The list in which the watcher waits until it may send events again: `stalled` or `held` of
-     * struct watching.  NULL if the watcher is in neither list. */
+    /* The list in which the watcher waits before it sends more events, or NULL.  It waits in
+     * `stalled` until the stream can send again, or in `held` until a progress response has been
+     * sent.  Both lists are in struct watching. */
     struct watchers *list;
     /* `stream` is the client's Watch call.  `call` is a child call of `stream`, and reads the
      * changes for this watcher. */
@@ -81,11 +82,11 @@ struct watcher {
      * created, this is that revision.  Otherwise it is 0. */
     uint64_t future_start;
     /* If `wants_progress_notify` is set, the time at which the next periodic progress notification
-     * is due. */
+     * is due.  Sending events postpones that time, but a change that the filters drop does not. */
     uint64_t notify_due_ms;
     bool wants_progress_notify;
-    /* True while the watcher reads changes for a second time.  It had to drop them the first time,
-     * because its stream could not send them. */
+    /* True while the watcher reads changes for a second time.  It discarded them after the first
+     * read, because the client was receiving too slowly. */
     bool is_rereading;
     bool client_chose_id;
     struct watch_cursor cursor;
@@ -121,9 +122,9 @@ struct watching {
      * the progress response must reach the client before any such event. */
     struct watchers held;
     unsigned n_rereading; /* How many watchers are rereading changes that they had to drop. */
-    /* The watcher that is reading a revision with too many events for one read, or NULL.  Its
-     * response is sent in several pieces, so no other watcher may send on the stream until this one
-     * has finished. */
+    /* The watcher that has the stream to itself, or NULL.  When a revision has more events than one
+     * read returns, the watcher sends its response in several pieces, and no other watcher may send
+     * in between. */
     struct watcher *exclusive_sender;
     /* The number and total size of the events in the current response.  The events are measured
      * first, and then sent. */
@@ -187,8 +188,8 @@ static void refuse(struct call *call, const char *why)
 /* ---- Encoding events.  The events of one response are sent as one message, page by page.  If the
  * client accepts fragments, they are sent as several messages instead. */
 
-/* The events that one stream_write sends.  They are consecutive, come from one page of changes, and
- * belong to one message. */
+/* The consecutive events that one stream_write sends.  They all come from the result of one read
+ * (`changes`), and go into the same WatchResponse. */
 struct piece {
     struct call *stream;
     const struct event_format *format;
@@ -220,13 +221,12 @@ static uint64_t events_first_revision(const struct event_format *format,
     return next_event(format, changes, &(size_t){ 0 }, &change) ? change.item.revision : UINT64_MAX;
 }
 
-/* Decides how many watch events go into `piece`, which is sent in one write.  Counts the events in
- * `piece->changes` from the byte offset `piece->from` on, and adds their number to `piece->n` and
- * their size to `piece->bytes`.
+/* Counts the watch events that fit into `piece`, the data for one stream_write.  Adds their number
+ * to `piece->n`, and their size to `piece->bytes`.
  *
- * Stops before the revision `end`, or before an event that would make the piece larger than
- * `bytes_max`.  The first event may exceed `bytes_max`.  Returns the byte offset at which the next
- * piece begins. */
+ * Starts at byte offset `piece->from` in `piece->changes`, and returns the offset at which it
+ * stopped.  Stops at the first event whose revision is at least `end`, or that would make the piece
+ * larger than `bytes_max`.  The piece's first event is exempt from `bytes_max`. */
 static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_max)
 {
     struct kv_change change;
@@ -357,9 +357,9 @@ static void events_send(struct call *stream, const struct event_format *format,
         at = measure_piece(&piece, batch->end, format->fragments ? FRAGMENT_BYTES : UINT64_MAX);
         if (piece.n == 0)
             return;
-        /* The client has already been told the response's size, so fail if the events no longer
-         * add up to it.  Their size changes if a compaction has since removed the old values
-         * (etcd's prev_kv) that they include. */
+        /* The response begins with its total size, of which `batch->bytes` is still unsent.  Fail
+         * if the events no longer match that size.  This happens if a compaction has removed their
+         * previous values (etcd's prev_kv) since the size was computed. */
         bool exceeds_announced_size = piece.n > batch->n || piece.bytes > batch->bytes;
         bool ends_at_wrong_size = piece.n == batch->n && piece.bytes != batch->bytes;
         if (exceeds_announced_size || ends_at_wrong_size) {
@@ -482,13 +482,14 @@ static void read_changes(struct watcher *watcher)
     struct call *call = watcher->call;
     bool blocks_stream = watching->exclusive_sender == watcher;
     bool delays_progress_response = watcher->next_revision <= watching->progress_revision;
-    /* call_watch normally waits until a key changes, which may take forever.  Do not wait if
-     * other watchers are waiting for this one, or if the client is waiting for a report on how
-     * far its watchers have got (a progress response). */
+    /* call_watch normally blocks until a key changes, which may take forever.  Do not block if
+     * something is waiting for this watcher:
+     *   - other watchers, while this one has the stream to itself for a large response;
+     *   - a requested progress report, which cannot be sent until this watcher catches up. */
     bool holds_up_others = blocks_stream || delays_progress_response;
-    /* A rereading watcher fetches changes that it had to discard while the client was slow.  It
-     * must not wait either: it occupies one of only REREADING_MAX slots, which other watchers
-     * may need. */
+    /* A watcher that dropped changes because its client was slow rereads them from the store.  That
+     * read must not block either: only REREADING_MAX watchers of a stream may reread at a time, and
+     * others may be waiting for their turn. */
     watcher->cursor.no_wait = holds_up_others || watcher->is_rereading;
     watcher->read_from = watcher->cursor.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
@@ -549,8 +550,8 @@ static uint64_t deliver(struct watcher *watcher, struct change_page *changes, ui
     return end;
 }
 
-/* Sends the periodic progress notification if it is due.  Each event that the watcher sends
- * postpones the notification, but a change that its filters drop does not. */
+/* If the watcher's periodic progress notification is due, schedules the next one and tries to send
+ * this one.  A notification that cannot be sent now is skipped. */
 static void notify(struct watcher *watcher)
 {
     const struct watching *watching = watching_of(watcher);
@@ -573,9 +574,9 @@ static void end_sending(struct watcher *watcher)
     stream_wake(watcher->stream);
 }
 
-/* A revision with several pages of changes is read twice: first to compute the response's size,
- * and then to send it.  This function counts one page of the first pass.  If the total is too
- * large for gRPC, it cancels the watcher and returns false. */
+/* A revision with several pages of changes is read twice: first to compute the response's size, and
+ * then to send it.  In the first pass, this function adds one page's bytes to that size.  If the
+ * response is too large for gRPC, the function cancels the watcher and returns false. */
 static bool on_page_to_measure(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -624,24 +625,24 @@ static void on_read_failed(struct watcher *watcher, enum err err)
 {
     struct watching *watching = watching_of(watcher);
     bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
-    /* A revision that is too large for one read is read twice.  The first pass (`keys_only`)
-     * computes the message's size, and the second sends the message.  During both passes the
-     * watcher is the `exclusive_sender`, and no other watcher may use the stream.  If the first
-     * pass has failed, nothing has been sent yet, so the other watchers can have the stream
-     * back. */
+    /* A message's size must be sent before its content.  So a revision too large for one read takes
+     * two passes: the first (`keys_only`) sums the recorded sizes without loading values, and the
+     * second sends.  The watcher has the stream to itself for both.  If the first pass has failed,
+     * nothing has been sent yet, so give the stream back to the other watchers. */
     if (watching->exclusive_sender == watcher && watcher->cursor.keys_only)
         end_sending(watcher);
     if (watching->exclusive_sender == NULL || !is_refusal) {
         fail(watcher, err, false);
     } else if (watching->exclusive_sender == watcher) {
-        /* This watcher has sent part of a message, and cannot complete it.  No response can follow
-         * half a message, so `err` cannot be reported.  Close the stream with an error that makes
-         * the client retry.  The resumed watch then runs into `err` again, and reports it. */
+        /* This watcher has sent half a message and cannot complete it, so the stream cannot carry
+         * another message to report `err`.  Close the stream with an error that makes the client
+         * retry.  The new watch repeats the failed read before it sends any events, and so can
+         * report `err`. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
     } else {
-        /* The client must be told that this watcher has failed, but another watcher's message is
-         * only partly sent.  So repeat the read once the stream is free.  The read will fail again,
-         * and the error is reported then. */
+        /* This watcher's read of changes has failed, but the error cannot be sent while another
+         * watcher's message is only partly sent.  So rewind, and wait in `stalled` until that
+         * message is complete.  The read will then fail again, and report the error. */
         watcher->cursor.next = watcher->read_from;
         end_rereading(watcher);
         move_to_list(watcher, &watching->stalled);
@@ -738,17 +739,18 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     size_t size = sizeof(struct watcher) + lower.size + upper.size + 1;
     struct call *child = stream_child(call, size);
     struct watcher *watcher = child->ctx;
-    /* Make the node verify the stream's token again for the new watcher.  After a change of
-     * password, the old token keeps existing watchers running, but must not create new ones. */
+    /* Clear `is_confirmed`, so that the node verifies the token's secret again.  A change of
+     * password invalidates the old token: existing watchers keep running, but new ones must be
+     * refused. */
     child->op.credential.is_confirmed = false;
     watcher->stream = call;
     watcher->call = child;
     watcher->reserved_bytes = size + sizeof *child;
     slice_copy(slice_copy(watcher->bounds, lower), upper);
     watcher->cursor.lower = slice_of(watcher->bounds, lower.size);
-    /* A watch on the single key K uses the range [K, K + "\0").  `upper` is K in that case, so
-     * extend it by one byte.  That byte is a NUL, because `bounds` was allocated zeroed and one
-     * byte longer than the two keys. */
+    /* Without `ranged`, the watch is on a single key K, and both bounds were set to K above.
+     * Extend the upper bound by one byte, to get [K, K + "\0").  That byte is a NUL, because
+     * `bounds` was allocated zeroed and one byte longer than the two keys. */
     size_t upper_size = range.ranged ? upper.size : upper.size + 1;
     watcher->cursor.upper = slice_of(watcher->bounds + lower.size, upper_size);
     arena_clear(&arena);
@@ -832,9 +834,9 @@ static void begin_progress(struct call *call)
             continue;
         watching->n_lagging++;
         /* The progress response must wait until this watcher has reached `revision`.  But the
-         * watcher may be in a long poll (OP_WATCH) for a change that never comes.  Setting
-         * `cancelled` ends the poll without an error, and advances the watcher to the latest
-         * revision. */
+         * watcher may be in a long poll (OP_WATCH) for a change that never comes.  `cancelled`
+         * makes the poll return early and successfully, so the watcher can catch up with the node's
+         * current revision. */
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
     if (watching->n_lagging > 0)
@@ -919,9 +921,9 @@ static void refuse_all(struct call *call)
     for (request = stream_receive(call); request != NULL; request = stream_receive(call))
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->auth_error, text));
-    /* If the stream's first message was large, memory was reserved for it, and stays reserved until
-     * the stream ends.  An unauthenticated client must not hold that memory, so close the
-     * stream. */
+    /* If the request that opened the stream was large, it counts against the clients' memory budget
+     * (`rpc->reserved`) until the stream ends.  An unauthenticated client must not tie up that
+     * memory, so close the stream. */
     if (call->rpc->reserved > 0)
         rpc_fail(call, watching->auth_error);
 }

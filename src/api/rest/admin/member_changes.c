@@ -107,12 +107,13 @@ static void write_configuration(struct json *out, const char *name,
     json_close(out, ']');
 }
 
-/* Returns the id of the member that the change has added or affected.  The request may lack the id,
- * because the leader can choose it.  So the function takes the first of these that exists:
- *   1. the member of the new configuration `now` that has the request's incarnation (the
+/* Returns the id of the member that the request `change` has added or affected.  The id in the
+ * request may be missing or outdated: the leader can choose the id, or give a joining node the id
+ * of an existing learner.  In order of preference, the result is:
+ *   1. the id of the member in the new configuration `now` that has the request's incarnation (the
  *      random id of a data directory);
  *   2. the id in the request;
- *   3. the member of `now` that has the request's address. */
+ *   3. the id of the member in `now` that has the request's address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
     raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
@@ -246,17 +247,19 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
         /* A learner at the joining node's address is presumably left over from that node's earlier
          * attempt to join. */
         bool is_earlier_attempt = !members[i].voter && has_same_address;
-        /* The leader decides whether a node may join at a voter's address.  It replaces the voter
-         * if that voter is dead (--remove-dead-after), and otherwise refuses the request. */
+        /* If a node asks to be added at a voter's address, do not report a clash with that voter's
+         * name.  The leader decides: it replaces the voter if the voter is dead
+         * (--remove-dead-after), and otherwise refuses the join. */
         bool is_left_to_leader = has_same_address && change->type == MEMBER_ADD;
         if (!slice_equal(name, slice_text(members[i].name)) || is_in_change || is_earlier_attempt ||
             is_left_to_leader)
             continue;
         /* members[i] already has the requested name.  If that member is running at another address,
-         * it is a different, live node, so only suggest another name.
+         * the joining node is a different node, and must choose another name.
          *
-         * Otherwise also suggest --replace.  Either the member is silent, and may be gone for good,
-         * or the request comes from the member's address, which means that it has lost its disk. */
+         * If the member is silent, or the new node joins from the member's address (as after the
+         * loss of a disk), the member may be lost for good.  The error then also suggests
+         * --replace. */
         if (members[i].silence_ms < RECENT_CONTACT_MS && !has_same_address)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
                                "the name %s belongs to the member at %.100s, which is running",
@@ -269,10 +272,10 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     return true;
 }
 
-/* Handles a special case of rejoining.  A node that has lost its disk asks to replace its former
- * self, and identifies that member by name.  But if the node never announced its name to the
- * cluster, no member has that name.  So this function looks for an unnamed member at the requesting
- * node's address.  If there is one, it stores the member's id in change->id and returns true. */
+/* A node named N that has lost its disk rejoins with the request "replace member N".  But a member
+ * has no name until it announces one in the log, and the disk may have been lost before that.  So
+ * this function looks for an unnamed member at the requesting node's address.  If there is one,
+ * returns true with that member's id in change->id. */
 static bool find_unnamed_self(const struct node_cluster *cluster, const struct json_value *values,
                               struct member_change *change)
 {
@@ -305,9 +308,9 @@ static raft_id find_former_self(const struct node_cluster *cluster, const struct
     return 0;
 }
 
-/* Call this when a joining node's --replace=X has failed because there is no member X.  If the
- * joining node's own `name` belongs to a member, the operator may have meant that member, so
- * `problem` gets an error that names it.  Otherwise `problem` stays as it is. */
+/* Call this when a joining node's --replace=X has failed because there is no member X.  If a member
+ * already has the joining node's `name`, the operator may have meant that member, so `problem` gets
+ * an error that points to that member.  Otherwise `problem` stays as it is. */
 static void suggest_member_to_replace(const struct node_cluster *cluster, struct slice name,
                                       const struct member_change *change, struct problem *problem)
 {
@@ -351,8 +354,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
 }
 
 /* Returns false, with the error in `problem`, if the new member's software version is incompatible
- * with this cluster.  A request from a joining node must state the node's versions.  A request from
- * an operator may omit them. */
+ * with this cluster.  A request from a joining node must state `format_version`, the version of the
+ * network frames that the node uses.  A request from an operator may omit it. */
 static bool is_compatible(const struct call *call, const struct json_value *values,
                           struct problem *problem)
 {
@@ -375,10 +378,10 @@ static const char *sender_raft_addr(const struct call *call, const struct member
 {
     const char *own_addr = call->worker->api->identity.raft_addr;
     const char *header = http_request_header(call->http, RAFT_ADDR_HEADER);
-    /* If a firewall keeps the joining node from connecting to us, we connect to it, check its
-     * certificate, and download its join request (src/server/bootstrap/question.h).  We then
-     * submit the request to ourselves.  In that case we are the sender, so return our own
-     * address. */
+    /* Normally the sender is the joining node.  But if a firewall blocks that node's connections,
+     * we connect to it, check its certificate, and fetch its request
+     * (src/server/bootstrap/question.h).  To reuse this handler, we then send the request to
+     * ourselves, with our own certificate and with our own address in RAFT_ADDR_HEADER. */
     bool is_from_self = header != NULL && strcmp(header, own_addr) == 0;
     return is_from_self ? own_addr : change->raft_addr;
 }

@@ -10,11 +10,13 @@
 
 struct member_query {
     struct slice text; /* The member's id, name or raft address, as the request gives it. */
-    /* While a learner replaces a member, the two may share a name and an address.  The query then
-     * means the learner if this flag is set, and otherwise the member that is being replaced. */
+    /* A member and its successor, the learner that is replacing it, may share a name and an
+     * address.  If both match, the lookup returns the successor if this field is true, and
+     * otherwise the old member. */
     bool prefers_successor;
-    /* The id of the joining node, or 0 if the request is not a join.  The lookup skips this id, so
-     * that a node cannot replace itself. */
+    /* For a node that joins with --replace=X, `text` is X, and this is the joining node's own id.
+     * The lookup skips this id, so that the node cannot replace itself.  0 if the request is not a
+     * join. */
     raft_id joiner_id;
     /* The joining node's raft address, or NULL.  If several members match `text`, the lookup
      * prefers the one at this address. */

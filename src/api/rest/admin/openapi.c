@@ -120,9 +120,9 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
 {
     const cJSON *takes = cJSON_GetObjectItem(entry, "takes");
     const cJSON *body = takes != NULL ? takes : cJSON_GetObjectItem(entry, "may_take");
-    /* One route may serve several paths, such as .../promote and .../replace.  The source file
-     * openapi.json then has one `entry` per path, and the entry's "path" overrides the path in the
-     * route's label. */
+    /* The URL path normally comes from `route->label`, which has the form "METHOD path".  But one
+     * route may serve several URL paths, such as .../promote and .../replace.  Each then has its
+     * own `entry` in src/api/openapi.json, whose "path" member is used instead. */
     const char *variant = text_of(entry, "path");
     char method[WORD_MAX], path[WORD_MAX];
     int n = sscanf(route->label, "%127s %127[^?]", method, path);

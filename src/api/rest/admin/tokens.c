@@ -98,8 +98,9 @@ static void on_created(struct call *call)
  * of the last applied log entry if that is later. */
 static uint64_t token_clock_ms(struct call *call)
 {
-    /* `clock_ms` is the later of those two times, as of when the node's status was copied.  The
-     * copy goes stale while the node is idle, so the current wall clock may be later still. */
+    /* The node computes `clock_ms` as the later of those two times.  But this thread has only a
+     * copy of the node's status, which goes stale while the node is idle.  So compare with the
+     * current wall clock again. */
     return max_u64(call_node_status(call)->clock_ms, call_wall_ms(call));
 }
 
