@@ -26,7 +26,7 @@ static const struct flag extra_flags[] = {
       "with --at: the time to live of keys whose own one is not in the backup (default: 1m)",
       flag_duration, AT(unknown_ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS,
       .groups = OPTION_RESTORE },
-    { "again", NULL, "replace the result of an earlier restore, if no node has started on it",
+    { "again", NULL, "replace an earlier single-node restore, if no node has started on it",
       flag_true, AT(again), .groups = OPTION_RESTORE },
     { "min-revision", "N",
       "start the new cluster at this revision or above; needed if the clock is wrong", flag_count,
