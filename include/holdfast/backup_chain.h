@@ -28,7 +28,7 @@ enum {
      * first entry was written. */
     CHAIN_FILE_BYTES = 32 * 1024 * 1024,
     CHAIN_FILE_MS = 60 * 1000,
-    /* The reader refuses any file above CHAIN_FILE_BYTES_MAX.  The factor 2 leaves room for a
+    /* The reader refuses any file above CHAIN_FILE_BYTES_MAX.  The factor 2 leaves space for a
      * file's last block, which may extend beyond CHAIN_FILE_BYTES. */
     CHAIN_FILE_BYTES_MAX = 2 * CHAIN_FILE_BYTES,
 };

@@ -45,7 +45,7 @@ struct budget {
     struct budget_pool {
         uint64_t used;
         /* True if the caller should evict from the client that holds the most in this pool
-         * (budget_victim), to make room for smaller clients.
+         * (budget_victim), to make space for smaller clients.
          *
          * Set when a client asks for more than is left, and with that amount would still hold at
          * most half as much as the largest client.  Cleared when the pool is within its limit

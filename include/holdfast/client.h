@@ -52,7 +52,7 @@
  *
  * The outcome HOLDFAST_UNKNOWN means that a write may or may not have been applied.  Usually the
  * deadline has passed, or the response was lost and the write had no idempotency key, for example
- * because the cluster had no room to store one.  Only the caller can know whether calling again is
+ * because the cluster had no space to store one.  Only the caller can know whether calling again is
  * then safe.  It is safe if both calls have the same `if_revision`, or the same `idempotency_key`
  * of the caller's own.
  *

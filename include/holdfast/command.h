@@ -135,7 +135,7 @@ struct command {
     /* For a COMMAND_LIMITS, the new limit that keeps the disks from filling up.  Each write adds
      * its worst-case disk usage in bytes to a counter, and is refused if the counter would exceed
      * this limit.  The counter never decreases, so the leader keeps raising the limit while the
-     * disks have room. */
+     * disks have space. */
     uint64_t charge_limit;
     /* For a COMMAND_LIMITS, the limit on the size of the current keys and values, in bytes. */
     uint64_t quota;

@@ -60,7 +60,7 @@ struct entry_block {
 /* Returns a checksum, never 0, by which two encoded records with the same index can be compared. */
 uint64_t entry_fingerprint(struct slice record);
 
-/* Writes `record` to `out`, which must have room for ENTRY_SIZE_BYTES + record.size bytes. */
+/* Writes `record` to `out`, which must have space for ENTRY_SIZE_BYTES + record.size bytes. */
 void entry_block_put(unsigned char *out, struct slice record);
 /* Returns the encoded block in a new blob, which the caller owns. */
 struct blob *entry_block_encode(const struct entry_block *block);

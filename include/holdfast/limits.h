@@ -75,7 +75,8 @@ enum {
     /* A put with a time to live creates a lease for its key.  This many low bits of that lease's id
      * are random.  The higher bits hold a sequence number (own_lease_id). */
     OWN_LEASE_RANDOM_BITS = 32,
-    /* A lock's keys consist of its name plus a lease id, so the name must leave room for the id. */
+    /* A lock's keys consist of its name plus a lease id, so the name must leave space for the id.
+     */
     LOCK_NAME_MAX = KEY_SIZE_MAX - 32,
     /* The most clients that may hold one lock together.  A lock request chooses the number with its
      * query parameter `limit`. */

@@ -56,8 +56,8 @@ struct log_job {
     uint64_t submitted_us;
 };
 
-/* Returns a zeroed job with room for `n_entries` log entries and `n_meta` metadata rows.  The job's
- * counts of entries and rows are already set. */
+/* Returns a zeroed job with space for `n_entries` log entries and `n_meta` metadata rows.  The
+ * job's counts of entries and rows are already set. */
 struct log_job *log_job_new(uint32_t n_entries, uint32_t n_meta);
 /* Frees the job, and releases its reference to each entry's buffer.  `job` may be NULL. */
 void log_job_free(struct log_job *job);

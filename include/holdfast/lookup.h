@@ -13,7 +13,7 @@ struct lookup;
 enum { LOOKUPS_MAX = 128 };
 
 /* Performs the blocking lookup, on the lookup's own thread.  The caller defines the struct `query`,
- * which holds the question and has room for the answer.  That struct is copied with memcpy, so it
+ * which holds the question and has space for the answer.  That struct is copied with memcpy, so it
  * must not point to other memory. */
 typedef void lookup_run_fn(void *query);
 typedef void lookup_done_fn(void *arg, const void *query);

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
-/* Reads a whole file of at most `max` bytes into `out`, and appends a NUL.  `out` must have room
+/* Reads a whole file of at most `max` bytes into `out`, and appends a NUL.  `out` must have space
  * for that extra byte.  Fails if the file is larger, cannot be read, or is accessible to other
  * users.  On failure, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);

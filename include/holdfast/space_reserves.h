@@ -10,9 +10,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns true if both the disk and LMDB's map have room for the state's data, plus a reserve with
+/* Returns true if both the disk and LMDB's map have space for the state's data, plus a reserve with
  * which a client can delete all keys (even a delete needs new pages).  Disk space that is kept free
- * for the log does not count as room.
+ * for the log does not count as space.
  *
  * `flushed` is the state's space usage as of the last flush, and determines the reserve.
  *

@@ -3,7 +3,7 @@
  * workers.
  *
  * One greedy client must not be able to fill the node's request queues.  So the budgets for reads,
- * writes and watches are smaller than those queues.  The spare room is for clients that hold much
+ * writes and watches are smaller than those queues.  The spare space is for clients that hold much
  * less than the greediest one: they may overdraw the budget by a margin (budget.h). */
 #include "client_budgets.h"
 

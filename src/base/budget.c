@@ -86,7 +86,7 @@ static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held
         return false;
     pool->contested = true;
     /* One client may hold far more than `limit`, because usage can be added without a check
-     * (budget_add).  Ignore what that client holds above `limit`.  Otherwise no room would be left
+     * (budget_add).  Ignore what that client holds above `limit`.  Otherwise no space would be left
      * for the small clients. */
     uint64_t excess_of_largest = largest_held > limit ? largest_held - limit : 0;
     uint64_t used = pool->used - excess_of_largest;

@@ -78,7 +78,7 @@ struct call {
      * GET /readyz says that they cannot serve requests. */
     uint64_t last_resort_ms;
     struct idempotency key;
-    /* True if the cluster had no room for the write's idempotency key.  The write is then sent
+    /* True if the cluster had no space for the write's idempotency key.  The write is then sent
      * again without a key.  That retry is allowed even in a call that normally makes a single
      * attempt because `only_node` is set. */
     bool dropped_key;

@@ -9,8 +9,8 @@
  * connection.  So call the function directly from the event loop, never while a connection is being
  * served. */
 void evict_for_connections(struct http_server *server);
-/* Makes room within the memory limit for `connection` to buffer `bytes` more, by closing other,
- * idle connections if necessary.  Returns false if there is still no room. */
+/* Makes space within the memory limit for `connection` to buffer `bytes` more, by closing other,
+ * idle connections if necessary.  Returns false if there is still no space. */
 bool evict_for_bytes(struct connection *connection, size_t bytes);
 /* Brings the buffered bytes back within the memory limit, by closing connections of the clients
  * that use the most.  (budget.h lets the total exceed the limit for a short time.)  This may free

@@ -147,7 +147,7 @@ struct connection {
     /* True while the connection carries a streamed response of unknown length, or HTTP/2
      * streams. */
     bool streaming;
-    /* True if evict.c has cancelled this connection's pending request, to make room for a new
+    /* True if evict.c has cancelled this connection's pending request, to make space for a new
      * connection.  The handler still sends a response, and then the connection closes. */
     bool cancelled;
 };

@@ -32,8 +32,8 @@ struct mode_flags {
      * snapshot/snapshot_fetch.c. */
     bool snapshot_too_large;
     /* True if this node is out of disk space and cannot apply entries, but still appends them as
-     * far as its log has room.  It does so only when the cluster would otherwise lose its majority.
-     * Set by update_logs_only_mode in snapshot/snapshot_fetch.c. */
+     * far as its log has space.  It does so only when the cluster would otherwise lose its
+     * majority. Set by update_logs_only_mode in snapshot/snapshot_fetch.c. */
     bool logs_only;
 
     /* A write to the log has taken so long that the disk counts as failed.  Set by

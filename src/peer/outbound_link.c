@@ -47,7 +47,7 @@ enum {
      * client writes that a node may have pending, at one message each. */
     BULK_FRAMES_MAX = 16 * 1024,
     /* The most bytes in the queue of the bulk connection, which carries the large messages.  There
-     * is room for three messages of the maximum size, one of each large kind: a log entry, a write
+     * is space for three messages of the maximum size, one of each large kind: a log entry, a write
      * that is forwarded to the leader, and the result of a forwarded write. */
     BULK_BYTES_MAX = 3 * PEER_BODY_MAX,
     /* While the connection's output buffer holds this many bytes, further messages stay in the

@@ -376,7 +376,7 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
     if (n_replaced == 0) {
         /* The snapshot replaces no configuration: even the oldest, `configs[0]`, is newer than the
          * snapshot.  This happens if push() has dropped older ones because the array was full.
-         * Make room for `base` in the same way, by dropping the oldest configuration. */
+         * Make space for `base` in the same way, by dropping the oldest configuration. */
         ASSERT(n_kept > 0);
         n_replaced = 1;
         n_kept--;

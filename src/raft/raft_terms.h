@@ -24,7 +24,7 @@ struct raft_terms {
 /* Initialises `terms` for a log with the entries from base+1 to `last`.  `runs` describes that log
  * as `n` runs of consecutive entries with the same term.
  *
- * `terms` has room for only RAFT_RUNS_MAX runs, and drops the oldest ones as if they had been
+ * `terms` has space for only RAFT_RUNS_MAX runs, and drops the oldest ones as if they had been
  * compacted.  Returns true if any run was dropped. */
 bool terms_init(struct raft_terms *terms, raft_index base, raft_term base_term, raft_index last,
                 const struct raft_run *runs, uint32_t n);

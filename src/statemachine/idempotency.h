@@ -19,7 +19,7 @@ void idempotency_fini(struct statemachine *sm);
  * result of the first attempt.  It also happens after an error, which `result` then reports. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
-/* Returns true if there is room to store the current command's result for retries.  The result has
+/* Returns true if there is space to store the current command's result for retries.  The result has
  * `data_bytes` bytes of keys and values.
  *
  * Only a result above IDEMPOTENCY_SMALL_DATA_MAX bytes can be refused, when the memory budget for

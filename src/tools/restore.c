@@ -126,7 +126,7 @@ static enum err replay_entries(void *arg, struct state_store *state, struct raft
 
 /* Returns true if both the disk and LMDB's map have the free space that a node must keep in
  * reserve.  Otherwise prints an error.  LMDB needs new pages even for a delete, so without that
- * free space the node could never delete data to make room. */
+ * free space the node could never delete data to make space. */
 static bool has_reserves(const struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;

@@ -83,8 +83,8 @@ static void reclaim_large_output_slot(struct h2 *h2)
     if (!h2->has_large_output)
         return;
     /* While the connection has a slot, its unsent bytes are exempt from the client's memory budget.
-     * Without the slot they count.  So leave the slot with the connection if the budget has no room
-     * for them. */
+     * Without the slot they count.  So leave the slot with the connection if the budget has no
+     * space for them. */
     if (!budget_allows(connection->server->byte_budget, connection->client, unsent))
         return;
     h2_set_counted_output(h2, unsent);

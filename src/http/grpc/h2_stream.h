@@ -33,8 +33,8 @@ void h2_set_counted_output(struct h2 *h2, size_t bytes);
  * stream->behind, which makes the sender wait.  After other changes, use h2_stream_recount. */
 void h2_stream_recount(struct h2_stream *stream);
 void h2_stream_count_output(struct h2_stream *stream);
-/* Returns true if `more` additional bytes fit within the server's memory limit.  To make room, this
- * function may close other connections that are idle. */
+/* Returns true if `more` additional bytes fit within the server's memory limit.  To make space,
+ * this function may close other connections that are idle. */
 bool h2_stream_fits(struct h2_stream *stream, size_t more);
 /* Passes `request` to the server's handler.  The stream takes ownership of `request`.  The bytes of
  * `body` are not copied, so they must stay valid until the handler has finished. */

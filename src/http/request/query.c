@@ -25,7 +25,7 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "a percent sign in the query must be followed by two hex digits";
     if (memchr(name, '\0', size) != NULL)
         return "the name of a query parameter contains a NUL byte";
-    /* There is room for the NUL.  The caller's buffer is one byte longer than the whole query, and
+    /* There is space for the NUL.  The caller's buffer is one byte longer than the whole query, and
      * the '=' or '&' that follows a name is not copied into that buffer. */
     name[size] = '\0';
     parameter->name = (const char *)name;

@@ -139,7 +139,7 @@ bool plan_is_promotable(const struct node *node, raft_id id)
     if (health_of(node, id) > HEALTH_FULL)
         return false;
     /* `charged` is a running total of the worst-case sizes of all the cluster's writes.  Each
-     * member reports, as `charge_limit`, the highest total for which its disk has room.  If the
+     * member reports, as `charge_limit`, the highest total for which its disk has space.  If the
      * cluster is already past the learner's limit, the data may not fit on the learner. */
     uint64_t charged = statemachine_account(node->sm).durable.charged;
     return peers_find(node, id)->report.space.charge_limit >= charged;

@@ -56,7 +56,7 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
     /* New changes go into the buffer `open`.  memory_bytes estimates what flushing that buffer will
-     * need.  The estimate may use only part of the --write-buffer size, to leave room for the
+     * need.  The estimate may use only part of the --write-buffer size, to leave space for the
      * changes that arrive during the flush. */
     uint64_t left_for_open =
         saturating_sub(eighths_of_budget(node, STOP_APPLYING_EIGHTHS), memory_bytes(node, &open));

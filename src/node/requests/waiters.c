@@ -714,7 +714,7 @@ uint64_t waiters_deadline(const struct node *node)
     if (all->n == 0)
         return UINT64_MAX;
     /* Ignore the writes' timeouts (`until_ms`) while the limit on writes in flight is reached.  A
-     * write whose wait times out must still be submitted, to get its result, and there is no room
+     * write whose wait times out must still be submitted, to get its result, and there is no space
      * for that now.  The next write that completes wakes the node. */
     if (!may_attempt(all))
         return all->scan_ms;

@@ -163,7 +163,7 @@ static bool is_needed_for_majority(const struct node *node)
 
 /* Updates `node->modes.logs_only`.  The mode is on while this node is out of disk space, but the
  * other voters cannot form a majority without it.  The node then still stores entries as far as its
- * log has room, although it cannot apply them. */
+ * log has space, although it cannot apply them. */
 static void update_logs_only_mode(struct node *node)
 {
     bool is_needed = node_is_out_of_space(node) && is_needed_for_majority(node);
@@ -214,7 +214,7 @@ static raft_index min_useful_index(const struct node *node)
     /* A node that has lost its state needs a snapshot that leaves no gap before its log. */
     if (node->modes.stateless)
         return max_u64(raft_first_index(node->raft), 2) - 1;
-    /* This node's disk is full, so the node may have to delete its state to make room for the
+    /* This node's disk is full, so the node may have to delete its state to make space for the
      * snapshot.  is_state_dispensable allows that only for a snapshot beyond this node's last log
      * index, because such a snapshot covers every entry that this node has acknowledged. */
     if (space_is_stalled(node))

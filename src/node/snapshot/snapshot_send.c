@@ -408,7 +408,7 @@ static void evict_stalled_backup(struct node *node, struct receiver *backup)
                  "its client has stopped reading, and another is waiting");
 }
 
-/* Makes room for a new snapshot: finds a snapshot whose backup clients have all stopped reading,
+/* Makes space for a new snapshot: finds a snapshot whose backup clients have all stopped reading,
  * and ends their backups.  `taken` has bit i set if a backup uses the snapshot
  * node->sender->files[i]. */
 static void free_stalled_snapshot(struct node *node, unsigned taken)
@@ -470,7 +470,7 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        /* A new snapshot is needed.  To make room, start deleting the snapshots that nobody is
+        /* A new snapshot is needed.  To make space, start deleting the snapshots that nobody is
          * reading.  The deletion runs in the background, so only a later call can use their
          * slots. */
         sender_drop_unused(node);

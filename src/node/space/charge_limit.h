@@ -44,15 +44,15 @@ enum space_outcome { SPACE_ADMITTED, SPACE_AWAITED, SPACE_REFUSED };
  *   - It asks the members to grow their files.
  *   - It hands the leadership to a member that has more space.
  *   - It compacts the history.
- * After SPACE_REFUSED the leader may compact the history too, to make room for a retry.
+ * After SPACE_REFUSED the leader may compact the history too, to make space for a retry.
  *
  * Call this for the oldest waiting write, and again in each loop iteration while it returns
  * SPACE_AWAITED. */
 enum space_outcome charge_limit_request_space(struct node *node, const struct op *op,
                                               uint64_t pending_charge);
 
-/* Returns how many bytes the leader should free by compacting the history, to make room for a write
- * that is waiting or was refused.  Returns 0 if no space is lacking.
+/* Returns how many bytes the leader should free by compacting the history, to make space for a
+ * write that is waiting or was refused.  Returns 0 if no space is lacking.
  *
  * Also returns 0 if the other voters have enough space to commit the write without this node, and
  * one of them can take over as leader.  A handover then avoids the compaction. */

@@ -149,7 +149,7 @@ const struct space_sample *space_sample_now(struct node *node)
         /* Keep the leader from counting this node among those that have space for a write. */
         sample->report.free_bytes = 0;
         bool is_needed_for_majority = node->modes.logs_only;
-        /* Also report no room for log entries.  But a node that the cluster needs for a majority
+        /* Also report no space for log entries.  But a node that the cluster needs for a majority
          * must keep storing entries, even if it cannot apply them, so that deletes can still commit
          * and free space. */
         if (!is_needed_for_majority)
@@ -247,8 +247,8 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* A node that has no space to apply the log can catch up from a snapshot instead.  To make room for
- * the snapshot, the node may be able to delete its old state.
+/* A node that has no space to apply the log can catch up from a snapshot instead.  To make space
+ * for the snapshot, the node may be able to delete its old state.
  *
  * No snapshot is needed if the shortage is caused by another process's LMDB read transaction, which
  * keeps free pages from being reused.  (`pinned_by` is that process's pid.)  Waiting is enough
@@ -303,9 +303,9 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     if (size == 0)
         return true;
     /* Refuse new entries while this node has no space to apply them.  The node may have to catch up
-     * from a snapshot, and delete its state to make room for it.  That is safe only if the snapshot
-     * covers every entry that the node has acknowledged (is_state_dispensable), so the log must
-     * stop growing.
+     * from a snapshot, and delete its state to make space for it.  That is safe only if the
+     * snapshot covers every entry that the node has acknowledged (is_state_dispensable), so the log
+     * must stop growing.
      *
      * In the mode `logs_only`, accept the entries anyway.  That mode means that the other voters
      * have no majority without this node. */

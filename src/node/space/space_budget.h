@@ -50,7 +50,7 @@ struct log_budget {
     /* True if space is so short that the log should drop every entry whose changes are already
      * flushed to the state's file. */
     bool is_short;
-    /* True if the log has almost no room for new entries, even after dropping its old ones. */
+    /* True if the log has almost no space for new entries, even after dropping its old ones. */
     bool is_full;
     /* The size to which the file should grow; 0 if it need not or cannot. */
     uint64_t allocate_bytes;
@@ -66,10 +66,10 @@ struct state_budget {
      * freed pages that open LMDB read transactions keep from being reused. */
     uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
-    /* The file has room for writes until state_account.charged reaches this limit.  That counter is
-     * the sum of the worst-case sizes (*charges*) of all writes so far.  For example, if the
-     * counter is at 900 MB and the file has room for 100 MB more, the limit is 1000 MB.  Applying a
-     * write raises the counter, so the limit needs no update. */
+    /* The file has space for writes until state_account.charged reaches this limit.  That counter
+     * is the sum of the worst-case sizes (*charges*) of all writes so far.  For example, if the
+     * counter is at 900 MB and the file has space for 100 MB more, the limit is 1000 MB.  Applying
+     * a write raises the counter, so the limit needs no update. */
     uint64_t charge_limit;
     /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  This figure
      * ignores the changes in the write buffer, which will use some of the space when they are

@@ -67,7 +67,7 @@ static uint64_t needed_by(const struct leader_facts *leader, const struct write_
     uint64_t with_headroom = write->charge + headroom(leader);
     bool is_worth_compacting = leader->history_bytes >= headroom(leader);
     /* A write that used up the last free space would raise the alarm `no_space`.  So if a
-     * compaction can help, make the write wait until there is room for the write plus a safety
+     * compaction can help, make the write wait until there is space for the write plus a safety
      * margin (headroom). */
     if (is_worth_compacting && compaction_may_help(leader, write, with_headroom))
         return with_headroom;
@@ -183,9 +183,9 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* When the leader refuses a write, it may raise the target, `need.free_bytes`, to make room for
-     * a retry.  The write may never fit, and the leader must not keep discarding new history for
-     * it.  So once all revisions up to the refusal are compacted, cap the target at the usual
+    /* When the leader refuses a write, it may raise the target, `need.free_bytes`, to make space
+     * for a retry.  The write may never fit, and the leader must not keep discarding new history
+     * for it.  So once all revisions up to the refusal are compacted, cap the target at the usual
      * margin of free space, headroom(). */
     bool is_compacted_up_to_refusal = compacted >= need.refused_revision;
     if (is_compacted_up_to_refusal)

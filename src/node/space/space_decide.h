@@ -58,7 +58,7 @@ enum write_verdict {
     WRITE_ADMIT,
     /* The write waits for two steps: the members preallocate disk space for it, and the leader then
      * appends a log entry that raises the limit on disk usage (`charge_limit`).  Chosen if the
-     * disks of a majority have room for the write, or if their free space is not known yet. */
+     * disks of a majority have space for the write, or if their free space is not known yet. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,

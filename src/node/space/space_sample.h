@@ -32,7 +32,7 @@ struct space_sample {
     /* True if disk space for the log is running out.  The log should then drop every entry whose
      * changes are already flushed to the state's file. */
     bool is_log_short;
-    /* True if the state file is nearly full: it has room for fewer than TIGHT_PAGES more pages.
+    /* True if the state file is nearly full: it has space for fewer than TIGHT_PAGES more pages.
      * The node should then at once delete the old versions that a compaction has left on disk, and
      * the snapshots that it is not sending to anyone. */
     bool is_tight;

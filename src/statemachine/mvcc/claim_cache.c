@@ -174,7 +174,7 @@ static void replace_stale_ranges(struct claim_scan *scan, size_t valid_index)
 {
     struct job_range *range = &scan->queue->ranges[valid_index];
     bool can_merge = range->jobs + scan->jobs <= RANGE_JOBS_MAX;
-    /* Add the scanned jobs to `range` if it has room for them.  Ranges shrink as their jobs are
+    /* Add the scanned jobs to `range` if it has space for them.  Ranges shrink as their jobs are
      * deleted, so without merging the cache would fill with tiny ranges. */
     if (can_merge) {
         range->jobs += scan->jobs;

@@ -45,7 +45,7 @@ enum {
      * It is charged for each change examined, and again for each obsolete row deleted. */
     WORK_SWEEP = WORK_ROW_MIN,
     /* The maximum number of obsolete rows that are queued for deletion (4 MiB of memory).  Rows are
-     * queued so that they can be deleted in sorted order.  A full queue makes room by deleting the
+     * queued so that they can be deleted in sorted order.  A full queue makes space by deleting the
      * rows with the lowest revisions. */
     SWEEP_QUEUE_MAX = 256 * 1024,
     /* The maximum number of rows that sweep_change queues for deletion in one call.  Compacting a

@@ -343,7 +343,7 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
         txn = try_commit(committer, ATTEMPT_ALL_SPACE, build, arg);
     }
     /* mdb_txn_commit needs extra pages to record the freed pages in LMDB's free list.  If it found
-     * no room for them, retry and leave that recording to later commits. */
+     * no space for them, retry and leave that recording to later commits. */
     bool free_list_did_not_fit = txn.code == MDB_MAP_FULL && txn.committing;
     if (free_list_did_not_fit)
         txn = try_commit(committer, ATTEMPT_FREE_LATER, build, arg);

@@ -25,7 +25,7 @@ struct cold_search {
  * `txn`, and does not reflect changes that `txn` has made. */
 struct cold_search cold_search_in(const void *map, MDB_txn *txn, const char *database);
 /* Finds the leaf page where `key` belongs, and the following leaves under the same branch page.
- * Stores their addresses in `leaves`, which has room for `most` elements.  Returns how many
+ * Stores their addresses in `leaves`, which has space for `most` elements.  Returns how many
  * addresses it has stored. */
 unsigned cold_find_leaves(const struct cold_search *search, struct slice key, uintptr_t *leaves,
                           unsigned most);

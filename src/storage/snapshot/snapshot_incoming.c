@@ -127,8 +127,8 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
 }
 
 /* Marks the node's current state for deletion at the next startup.  The caller then exits, and the
- * restarted node has room for the snapshot.  Returns false, and keeps the state, if the job forbids
- * this or the snapshot would still not fit.  `map` is the size of LMDB's map in bytes. */
+ * restarted node has space for the snapshot.  Returns false, and keeps the state, if the job
+ * forbids this or the snapshot would still not fit.  `map` is the size of LMDB's map in bytes. */
 static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
                           uint64_t needed, uint64_t map)
 {
@@ -161,7 +161,7 @@ static enum err check_space(const struct incoming *in, const struct snapshot_job
         files_free_now();
     if (needed <= allocation_max_snapshot(path, map, 0))
         return OK;
-    /* Try to make room by giving up the current state's whole file.  Deleting rows would not help,
+    /* Try to make space by giving up the current state's whole file.  Deleting rows would not help,
      * because an LMDB file never shrinks. */
     if (!discard_state(in, job, needed, map)) {
         bool exceeds_map = needed > allocation_max_snapshot(path, map, INT64_MAX);

@@ -599,7 +599,7 @@ static bool on_page_to_measure(struct watcher *watcher, struct change_page *chan
 
 /* Sends one page of a revision whose changes fill several pages.  Returns true if the watcher may
  * read the next page now.  Returns false if the stream's output is full; on_ready resumes the
- * watcher when there is room. */
+ * watcher when there is space. */
 static bool on_page_to_send(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
