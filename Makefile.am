@@ -44,7 +44,7 @@ PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libadmission.a libno
 	libpeer.a libdial.a libhttp.a libtls.a libtrace.a libwire.a libauth.a libraft.a libbase.a
 PROGRAM_LIBS = $(PROGRAM_ARCHIVES) libclient.la libbase.a $(LIBRARY_LIBS)
 
-# Writes a rule's files as arrays named after folder and file, so that the program needs no files beside it.
+# Writes a rule's files as arrays named after folder and file, so that the program needs no separate files.
 EMBED = $(AM_V_GEN)$(MKDIR_P) $(@D) && { echo '\#include <stddef.h>'; for file in $^; do \
 	name=`basename $$(dirname $$file)`_`basename $$file | tr . _`; \
 	echo "extern const unsigned char $$name[]; extern const size_t $${name}_size;"; \

@@ -21,8 +21,8 @@ static int fail(const char *what, struct holdfast_result *r)
     return EXIT_FAILURE;
 }
 
-/* Adds one to a counter, whoever else does so at the same time: the write takes place only if
- * the key is still at the revision that was read. */
+/* Adds one to a counter, even if other clients do so at the same time: the write takes place only
+ * if the key is still at the revision that was read. */
 static int count_up(struct holdfast *db, struct holdfast_bytes key)
 {
     for (;;) {
@@ -49,7 +49,7 @@ static int count_up(struct holdfast *db, struct holdfast_bytes key)
         }
         if (r->error != HOLDFAST_CONDITION_FAILED)
             return fail("put", r);
-        holdfast_result_free(r); /* somebody was faster: read again */
+        holdfast_result_free(r); /* another client was faster: read again */
     }
 }
 

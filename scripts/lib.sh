@@ -32,7 +32,7 @@ die() {
 }
 
 # confirm ACTION: returns only if the user agrees.  Root without a terminal is a container or a
-# build machine, where nobody could answer.
+# build machine, where no user could answer.
 confirm() {
     local answer
     [ "$agreed" = no ] || return 0

@@ -27,7 +27,7 @@ def count_attempt(db: holdfast.Client, job: holdfast.Result, key: str) -> int | 
     except holdfast.Error as error:
         if error.code != "no_space":
             raise
-        return 1  # The quota leaves no room to count. Run the job anyway, which makes room.
+        return 1  # The quota has no space for the counter. Run the job anyway, to free space.
     return int(counted.results[0].text) if counted else None
 
 

@@ -164,7 +164,7 @@ uint64_t admission_login_key(const struct admission *admission, const char *addr
  *
  * If admission_guess_has_failed returns true for the hash, the same attempt has already failed.
  * The caller can then refuse the login without the slow password hashing.  It need not count
- * another failed login, because repeating a wrong password tells an attacker nothing. */
+ * another failed login, because repeating a wrong password reveals nothing to an attacker. */
 uint64_t admission_guess_key(const struct admission *admission, uint64_t login_key,
                              struct slice name, const struct auth_token *user,
                              struct slice password);

@@ -72,8 +72,8 @@ struct credential {
     uint64_t cookie_key;
 };
 
-/* Returns true if the digests are equal.  The comparison takes constant time, so its duration tells
- * an attacker nothing about a stored digest. */
+/* Returns true if the digests are equal.  The comparison takes constant time, so its duration
+ * reveals nothing about a stored digest. */
 bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
                       const unsigned char b[AUTH_DIGEST_SIZE]);
 

@@ -737,7 +737,7 @@ struct holdfast_txn {
 
 /* Applies `then_ops` if all comparisons hold, and `else_ops` otherwise.  Comparing and applying are
  * one atomic step.  A comparison that does not hold is not an error: `succeeded` in the result
- * tells which branch was applied. */
+ * shows which branch was applied. */
 struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_txn *txn,
                                      const struct holdfast_call *call);
 

@@ -136,8 +136,8 @@ struct command_result {
      * the key is absent. */
     uint64_t failed_revision;
     /* The time until the key expires, if a KV_ADD failed because the sum was out of bounds
-     * (ERR_OUT_OF_RANGE).  It tells a client that uses the key as a rate-limit counter when to try
-     * again.  Only an expiry set with kv_op.ttl_ms is reported.  For other keys the field is 0. */
+     * (ERR_OUT_OF_RANGE).  If the key is a rate-limit counter, the client can try again after this
+     * time.  Only an expiry set with kv_op.ttl_ms is reported.  For other keys the field is 0. */
     uint64_t failed_left_ms;
     /* True if `failed_count` is valid: the error is ERR_NOT_READY, and comes from a comparison
      * (KV_GUARD) on the number of keys in a range.  Neither field is part of the encoded result. */

@@ -194,12 +194,12 @@ enum {
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,
     /* A snapshot is sent in pieces of at most this size, one in each message. */
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,
-    /* A node that cannot provide a snapshot at the moment tells the follower to wait this long.
+    /* A node that cannot provide a snapshot at the moment asks the follower to wait this long.
      *
-     * The follower also compares each wait that it is told with this value.  If the wait is not
+     * The follower also compares each requested wait with this value.  If the wait is not
      * shorter, the follower sends its next request to another node, if there is one. */
     SNAPSHOT_RETRY_MS = 500,
-    /* A node that is still creating the requested snapshot tells the follower to wait this long.
+    /* A node that is still creating the requested snapshot asks the follower to wait this long.
      * This must be less than SNAPSHOT_RETRY_MS, so that the follower asks the same node again. */
     SNAPSHOT_CREATING_MS = 400,
 };

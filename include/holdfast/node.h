@@ -157,8 +157,8 @@ void node_free(struct node *node);
 /* Returns the callbacks through which the network reaches this node, for transport_start. */
 struct network_events node_network_events(struct node *node);
 
-/* Tells the node that reading the state has returned `err`.  If `err` is ERR_CORRUPT or ERR_IO, the
- * node calls the callback `damaged` of its node_host.  Any other value is ignored. */
+/* Call when reading the state has returned `err`.  If `err` is ERR_CORRUPT or ERR_IO, the node
+ * calls the callback `damaged` of its node_host.  Any other value is ignored. */
 void node_damaged(struct node *node, enum err err);
 
 /* Takes new values for the settings that may change while the node runs: degraded_after_ms,
@@ -512,8 +512,8 @@ struct node_cluster {
 };
 /* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);
-/* Tells this node that the member `id` seems to have moved to `raft_addr`.  A wrong address does no
- * harm, because the transport checks the member's identity when it connects. */
+/* Call when the member `id` seems to have moved to `raft_addr`.  A wrong address does no harm,
+ * because the transport checks the member's identity when it connects. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
 /* Connects to the member `id` at `raft_addr`, unless this node already knows that member.  Call
  * this for each member that another node lists.  A member that joined while this node was down may

@@ -75,7 +75,7 @@ enum op_type {
     /* Waits for changes to a range of keys, using op->watch.  If the deadline passes first, the
      * request ends with OK and no changes. */
     OP_WATCH,
-    /* Tells the node that some watches have had their `cancelled` flag set.  The node then finds
+    /* Notifies the node that some watches have had their `cancelled` flag set.  The node then finds
      * and ends those watches within milliseconds.  This request itself completes immediately. */
     OP_SCAN_WATCHES,
     /* Does no work, and completes immediately.  Like any request, it fills in the structs that
@@ -423,7 +423,7 @@ struct watch_cursor {
      * the caller may rewind `next` in order to receive changes again.
      *
      * A new watch fails with ERR_COMPACTED if `next` has been compacted.  But compacted changes
-     * stay on disk for a while, and a running watch may go on reading them.  It gets ERR_COMPACTED
+     * stay on disk for a while, and a running watch may keep reading them.  It gets ERR_COMPACTED
      * once the node may have deleted them. */
     struct kv_position next;
     bool previous;  /* If true, each change includes the key's previous value and metadata. */
@@ -551,7 +551,7 @@ struct entries_op {
     /* The submitter sets the following fields. */
 
     /* True if `after` is set: the result then has the entries that follow that index.  If false,
-     * the result has no entries, and tells only where the applied log ends. */
+     * the result has no entries, and reports only where the applied log ends. */
     bool has_after;
     raft_index after;
     /* Set by a client that makes a continuous backup, if it has stored everything up to `after`.

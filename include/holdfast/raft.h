@@ -190,9 +190,9 @@ enum raft_msg_type {
     RAFT_HEARTBEAT_REPLY, /* Confirms the leader, but says nothing about the follower's log. */
     /* Asks the receiver to start an election now, to transfer leadership (thesis 3.10). */
     RAFT_TIMEOUT_NOW,
-    /* Tells a follower that the entries it needs are compacted, so it must fetch a snapshot (paper
-     * §7).  The message contains no snapshot data.  The follower sends an append reply once it has
-     * caught up. */
+    /* Notifies a follower that the entries it needs are compacted, so it must fetch a snapshot
+     * (paper §7).  The message contains no snapshot data.  The follower sends an append reply once
+     * it has caught up. */
     RAFT_SNAPSHOT,
     /* The leader sends this instead of RAFT_APPEND to a witness, a voter that stores no log.  The
      * witness saves only the index and term of the given entry, and then sends an append reply as
@@ -712,9 +712,9 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
  * result is valid until the next raft_step. */
 raft_msec raft_lease(const struct raft *r);
 
-/* Tells how fresh this server's commit index is.  Returns a time T, and sets `*commit` to an index
- * that covers every entry that the cluster committed before T.  Returns 0 if the server knows no
- * such time.
+/* Reports how fresh this server's commit index is.  Returns a time T, and sets `*commit` to an
+ * index that covers every entry that the cluster committed before T.  Returns 0 if the server knows
+ * no such time.
  *
  * T comes from an exchange of heartbeat messages.  It is based on when this server sent its
  * message, not on when it read the peer's next one.  So a pause of the process cannot make T too

@@ -1,7 +1,7 @@
 /* statemachine_members.h - the cluster's members, as of the applied index.
  *
- * Each RAFT_MEMBERS entry replaces the configuration, which says who the members are.  In addition,
- * each member *announces* its name and addresses with a COMMAND_ANNOUNCE.
+ * Each RAFT_MEMBERS entry replaces the configuration, which lists the members.  In addition, each
+ * member *announces* its name and addresses with a COMMAND_ANNOUNCE.
  *
  * An announcement is refused with ERR_BAD_REQUEST if the member is not in the stored configuration,
  * and with ERR_TOO_LARGE if MEMBERS_MAX other members have already announced themselves.

@@ -149,7 +149,7 @@ struct tls_input tls_read(struct bufferevent *bev, void *buffer);
 void tls_write_now(struct bufferevent *bev);
 /* Returns the total number of encrypted bytes that the connection has written to its socket. */
 uint64_t tls_written(struct bufferevent *bev);
-/* Sends TLS's close_notify alert, which tells the other side that no more data follows.  Does
+/* Sends TLS's close_notify alert, which signals to the other side that no more data follows.  Does
  * nothing for a plain connection or an unfinished handshake. */
 void tls_close_notify(struct bufferevent *bev);
 

@@ -254,8 +254,8 @@ bool admission_login_expired(const struct admission *admission, const struct cre
     return wall_ms > used_ms && wall_ms - used_ms >= admission->login_ttl_ms;
 }
 
-/* Extends the life of a login token, unless the token has already expired.  A long request, such as
- * a watch, may still call this function after the expiry, and must not make the token valid
+/* Extends the lifetime of a login token, unless the token has already expired.  A long request,
+ * such as a watch, may still call this function after the expiry, and must not make the token valid
  * again. */
 void admission_renew_login(struct admission *admission, const struct credential *credential,
                            uint64_t wall_ms)

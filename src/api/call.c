@@ -331,7 +331,7 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
 /* Submits the writes in the list api->copying.ready.
  *
  * A "copying" write copies stored values: it is a revert, or a put that keeps the key's value.
- * Only its result tells how many bytes to count against the client's rate limit.  So each client's
+ * Only its result shows how many bytes to count against the client's rate limit.  So each client's
  * copying writes run one at a time, and the list has those whose turn has come. */
 static void submit_ready_copying_writes(struct api *api)
 {
@@ -349,7 +349,7 @@ static void submit_ready_copying_writes(struct api *api)
         bool is_within_rate_limit = wait_ms == 0;
         if (is_within_rate_limit && now_ms < call->op.deadline_ms && !api->detached) {
             /* Replace the call's timeout with the maximum, to make a timeout unlikely.  Only the
-             * result tells how many stored bytes this write has copied.  After a timeout there is
+             * result shows how many stored bytes this write has copied.  After a timeout there is
              * no result, but the write may still be applied, and would escape the rate limit. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);

@@ -1,9 +1,9 @@
 /* idempotency.c - reads a write's Idempotency-Key header, and computes the request's fingerprint.
  *
  * The state machine stores a write's result under its idempotency key, and returns that result to a
- * retry.  The fingerprint lets it tell a retry from a different request that reuses the key.  It is
- * a checksum of the HTTP request and not of the encoded command, because the command may contain
- * random ids that differ in each attempt. */
+ * retry.  The fingerprint lets it distinguish a retry from a different request that reuses the key.
+ * It is a checksum of the HTTP request and not of the encoded command, because the command may
+ * contain random ids that differ in each attempt. */
 #include "idempotency.h"
 
 #include "call.h"

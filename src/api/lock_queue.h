@@ -136,7 +136,7 @@ void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct 
  * the lock's queue, in the background.
  *
  * If the client has retried the request, all attempts write the same key.  Another attempt may have
- * told the client that it has the lock, which deleting the key would release.  So a key that
+ * reported to the client that it has the lock, which deleting the key would release.  So a key that
  * several attempts have written is deleted only if the client is provably still waiting. */
 void lock_queue_abandon(struct call *call);
 /* Submits a write that cleans up after a call, for example by ending the lease that was created for

@@ -266,7 +266,7 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
     for (size_t i = 0; i < n_more; i++)
         add_header(&headers, more[i].name, more[i].value);
     if (size == HTTP_STREAM_LIVE)
-        /* Tell a proxy such as nginx to pass on each part at once, instead of buffering the
+        /* Ask a proxy such as nginx to pass on each part at once, instead of buffering the
          * stream. */
         add_header(&headers, "X-Accel-Buffering", "no");
     call_record_response(call, 200, size);

@@ -77,7 +77,7 @@ struct failure {
 /* Sends the error response, and ends the call.  All call_fail* functions below also end the
  * call. */
 void call_fail_with(struct call *call, const struct failure *failure);
-/* Sends `problem` as an error that tells the client that nothing was applied. */
+/* Sends `problem` as an error that states that nothing was applied. */
 void call_fail(struct call *call, const struct problem *problem);
 /* Like call_fail, but builds the problem from an error code, a hint and a printf-style message. */
 void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)

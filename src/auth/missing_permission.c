@@ -1,5 +1,5 @@
 /* missing_permission.c - describes the permission that a refused request lacks, such as `write on
- * key "app/a"`, so that the error message tells the operator what to grant. */
+ * key "app/a"`, so that the error message shows the operator what to grant. */
 #include <holdfast/missing_permission.h>
 
 #include <holdfast/limits.h>

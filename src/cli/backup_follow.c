@@ -293,7 +293,7 @@ static void on_download_ended(struct backup_loop *loop)
     memcpy(newest.name, loop->next.name, sizeof newest.name);
     path_of(loop, newest.name, path);
     /* The child process creates `path` only after it has downloaded and verified the backup.  So
-     * the file, not the child's exit status, tells us whether the download succeeded. */
+     * the file, not the child's exit status, shows whether the download succeeded. */
     if (!backup_file_read_position(path, &newest.position) ||
         !belongs_to_next_chain(loop, &newest.position)) {
         discard_next_chain(loop);

@@ -216,8 +216,8 @@ static int run_command_after_flags(int argc, char **argv)
             return run(argc - 1, argv + 1);
         }
         /* This word is neither a flag nor a flag's value, so it is an unknown command.  Stop here,
-         * because a later word could happen to be a command.  If we went on, `holdfast alarm list`
-         * would run the command `list` with the argument "alarm". */
+         * because a later word could happen to be a command.  If we continued, `holdfast alarm
+         * list` would run the command `list` with the argument "alarm". */
         if (word[0] != '-' && !may_take_value(argv[i - 1]))
             return unknown_command(word, argv[i + 1]);
     }

@@ -1,6 +1,6 @@
 /* member_commands.c - the commands `member` and `leader`, which list, add, remove, promote and
  * replace members, and transfer leadership.  The cluster checks and makes each change.  This file
- * sends the request and tells the operator what to do next. */
+ * sends the request and shows the operator what to do next. */
 #include "member_commands.h"
 
 #include "commands.h"
@@ -123,7 +123,7 @@ static cJSON *new_request_body(const char *name, const char *value, bool learner
 }
 
 /* Writes to `out` the command line with which the operator starts the new member.  If this client
- * uses TLS or a token, the text also tells the operator to give the new member the same security
+ * uses TLS or a token, the text also reminds the operator to give the new member the same security
  * settings as the other members.  Without those settings, the new node would serve all data to
  * anyone. */
 static void format_start_command(struct session *session, const char *raft_addr, char *out,

@@ -106,7 +106,7 @@ static void in_child(void)
         }
         db->n_idle = 0;
         /* Empty the child's list of the idempotency keys of finished requests.  The parent has the
-         * same list, and will tell the cluster that it can forget those keys, so the child need
+         * same list, and will notify the cluster that it can forget those keys, so the child need
          * not. */
         db->n_done = 0;
     }

@@ -23,7 +23,7 @@ void fork_allow(void);
  * network.  `cancel` may be NULL. */
 CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel);
 /* Returns a counter that increases in the child at each fork.  An object stores the value when it
- * is created, and fork_is_inherited later tells whether the object comes from the parent. */
+ * is created, and fork_is_inherited later checks whether the object comes from the parent. */
 unsigned fork_generation(void);
 
 static inline bool fork_is_inherited(unsigned generation)

@@ -3,7 +3,7 @@
  * The cluster stores the result of a write under the write's idempotency key, and answers a
  * repeated write with that result.
  *
- * Stored results take space.  So the library tells the cluster which of the keys that it has
+ * Stored results take space.  So the library reports to the cluster which of the keys that it has
  * generated are no longer needed, in the Idempotency-Done header of a later write.  It lists a key
  * there only after every attempt with that key was answered.  Otherwise an attempt that is still in
  * flight would find no stored result, and would be applied a second time. */

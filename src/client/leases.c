@@ -129,7 +129,7 @@ static bool sleep_unless_stopped(struct holdfast_lease *lease, uint64_t ms)
     return open;
 }
 
-/* Tells the lease's two background threads to end, without waiting for them.  Returns true if the
+/* Signals the lease's two background threads to end, without waiting for them.  Returns true if the
  * cluster has reported that the lease or its lock no longer exists. */
 static bool stop_threads(struct holdfast_lease *lease)
 {

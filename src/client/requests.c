@@ -654,8 +654,8 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
     struct request request = { .method = "GET",
                                .wants_raw_response = wants_raw_response,
                                .works_without_leader = !prefers_node_with_leader };
-    /* For these paths the server reads replicated data, and may have to wait for a leader.  So tell
-     * the server how long this call will wait. */
+    /* For these paths the server reads replicated data, and may have to wait for a leader.  So send
+     * this call's timeout to the server. */
     request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0 ||
                             strcmp(path, "/health") == 0;
     buffer_text(&target, path);

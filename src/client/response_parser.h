@@ -30,7 +30,7 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
  * Returns false if they are malformed, or if memory ran out. */
 bool response_read_events(struct result *result, const struct cJSON *json,
                           struct holdfast_change *change);
-/* Tells response_fill which JSON members to expect.  RESPONSE_DOCUMENT leaves the body unparsed. */
+/* Which JSON members response_fill expects.  RESPONSE_DOCUMENT leaves the body unparsed. */
 enum response_kind {
     RESPONSE_DOCUMENT,
     RESPONSE_GET,

@@ -114,7 +114,7 @@ static void extend_deadline_by_lookup(struct call *call, uint64_t lookup_ms)
 /* Updates `call->db->nodes` after a request to `node`: whether that node responded, and which node
  * is the leader.  If the response is a redirect, stores its target in `call->next`.
  *
- * Set `shows_readiness` if the HTTP status tells whether the node can serve requests: for
+ * Set `shows_readiness` if the HTTP status shows whether the node can serve requests: for
  * GET /readyz, or if the response shows that the node knows a leader.  Any status but 503 then
  * marks the node as ready, and the client skips GET /readyz for that node for a while. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,

@@ -207,7 +207,7 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ TCP_DEFAULT_MSS_BYTES }, sizeof(int));
     if (fd < 0 || (connect(fd, remote, attempt->remote.size) != 0 && errno != EINPROGRESS)) {
         /* Keep the error of an earlier attempt if there is one.  An immediate failure is typically
-         * a missing IPv6 route, which tells the operator less than, say, "Connection refused" from
+         * a missing IPv6 route, which helps the operator less than, say, "Connection refused" from
          * another address. */
         if (dial->result.failure != HTTP_CLIENT_CONNECT)
             note_failure(dial, HTTP_CLIENT_CONNECT, strerror(errno));

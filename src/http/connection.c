@@ -1,4 +1,4 @@
-/* connection.c - the life of a connection: passes an accepted socket to evhttp, reads the socket,
+/* connection.c - a connection's lifecycle: passes an accepted socket to evhttp, reads the socket,
  * counts the connection's buffered bytes, and closes the connection.
  *
  * We keep the bufferevent's own reading disabled, and read each socket ourselves when the event
@@ -316,7 +316,7 @@ void connection_set_client(struct connection *connection, uint64_t client)
 
 /* ---- closing */
 
-/* Tells a client that sent plain HTTP to a TLS port to use https://.  The response is fixed, and
+/* Advises a client that sent plain HTTP to a TLS port to use https://.  The response is fixed, and
  * the request is not parsed. */
 static void reply_to_plain_http(int fd)
 {
@@ -382,7 +382,7 @@ static void on_evhttp_close(struct evhttp_connection *evcon, void *arg)
         if (request->answered) {
             request->ev = NULL;
         } else {
-            /* The handler may go on reading the unanswered request, so keep evhttp from freeing
+            /* The handler may still read the unanswered request, so keep evhttp from freeing
              * it. */
             evhttp_request_own(request->ev);
         }

@@ -1,4 +1,4 @@
-/* connection.h - the life of a connection of the HTTP server, from accept to close. */
+/* connection.h - the lifecycle of a connection of the HTTP server, from accept to close. */
 #ifndef HTTP_CONNECTION_H
 #define HTTP_CONNECTION_H
 

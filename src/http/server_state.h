@@ -225,8 +225,8 @@ struct http_server {
 
 struct http_request {
     bool answered;
-    /* True if the handler wants to be told at once when the client disconnects.  By default, the
-     * server starts to check for a disconnect only when the handler has had the request for
+    /* True if the handler wants to be notified at once when the client disconnects.  By default,
+     * the server starts to check for a disconnect only when the handler has had the request for
      * config.evict_after_ms. */
     bool notices_hang_up;
     bool secure;                /* True if the request arrived through TLS. */

@@ -49,8 +49,8 @@ struct peer {
      * "replaced". */
     uint64_t refusal_rechecked_ms;
 
-    /* True if the peer has told this node directly that the peer has a new address.  From then on,
-     * addresses in the replicated state no longer overwrite `raft_addr`. */
+    /* True if the peer has notified this node directly that the peer has a new address.  From then
+     * on, addresses in the replicated state no longer overwrite `raft_addr`. */
     bool moved;
     /* For detecting duplicate requests (peers_is_duplicate).  The upper 32 bits of a request id
      * identify one run of the peer, and change when the peer restarts.  The lower 32 bits count up.

@@ -239,9 +239,9 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             at->witness || (peer != NULL ? peer->report.witness : node_is_witness(node));
         member->can_lead = at->voter && !member->witness && health_of(node, at->id) <= HEALTH_FULL;
         member->priority = peer != NULL ? peer->report.priority : node->config.leader_priority;
-        /* If the member has told this node directly that it has moved, report that address instead
-         * of the one from the log.  The log may be out of date: the member may be unable to commit
-         * its new address as long as the others look for it at the old one. */
+        /* If the member has notified this node directly that it has moved, report that address
+         * instead of the one from the log.  The log may be out of date: the member may be unable to
+         * commit its new address as long as the others look for it at the old one. */
         if (peer != NULL && peer->moved)
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }

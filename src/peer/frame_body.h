@@ -40,7 +40,7 @@
 #define CLAIM_HEADER "Holdfast-Claim"
 #define RIVAL_HEADER "Holdfast-Rival"
 
-/* The error code of a 503 response that tells a connecting node to wait, because another process
+/* The error code of a 503 response that asks a connecting node to wait, because another process
  * with the same member id may still be connected (incumbent.h). */
 #define CONTESTED_CODE "contested"
 
@@ -65,7 +65,7 @@ enum answer {
      * on this connection uses such blocks to test whether large messages get through
      * (path_check.h). */
     ANSWER_PADDING = ANSWER_CALL + LANES,
-    /* Tells the node that sends messages on this connection that a second process uses its member
+    /* Warns the node that sends messages on this connection that a second process uses its member
      * id.  This byte is followed by a `struct claim` that identifies the second process.  The node
      * must reply with a signed claim of its own, framed like a batch of messages. */
     ANSWER_CHALLENGE,

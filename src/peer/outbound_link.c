@@ -150,8 +150,8 @@ static void note_unreachable(struct address *peer, const char *step, const char 
 
 /* ---- Handling a failed connection */
 
-/* Empties the queue, and tells the node that each frame was never sent.  The node's callback may
- * queue new frames, so the loop handles only as many as were queued at the start. */
+/* Empties the queue, and reports to the node that each frame was never sent.  The node's callback
+ * may queue new frames, so the loop handles only as many as were queued at the start. */
 static void report_unsent(struct link *link)
 {
     const struct network_events *events = &link->endpoint->events;

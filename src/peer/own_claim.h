@@ -18,7 +18,7 @@ struct own_claim {
     bool may_send;
     /* The random id of another process that runs on a copy of this data directory, or 0.  Set only
      * once claim_outranks has decided that the other process must stop, and not this one.  This
-     * process then asks its peers to tell the other process to stop. */
+     * process then asks its peers to order the other process to stop. */
     uint64_t rival;
 };
 

@@ -84,9 +84,9 @@ raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
 /* Implements rule 2 of AppendEntries in the paper's Figure 2: "Reply false if log doesn't contain
  * an entry at prevLogIndex whose term matches prevLogTerm".
  *
- * The reply tells the leader where to retry (§5.3).  That hint is this server's last entry whose
- * index is at most `prev` and whose term is at most `prev_term`.  The two logs cannot agree beyond
- * that entry. */
+ * The reply has a hint on where the leader should retry (§5.3).  That hint is this server's last
+ * entry whose index is at most `prev` and whose term is at most `prev_term`.  The two logs cannot
+ * agree beyond that entry. */
 void append_refuse(struct raft *r, const struct raft_msg *msg)
 {
     raft_index conflict = terms_find(&r->log, msg->append.prev, msg->append.prev_term);

@@ -14,7 +14,7 @@ raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
  * its election timer, and renews its promise not to vote for another server. */
 void follow_leader(struct raft *r, raft_id leader);
 
-/* Refuses the append `msg`.  The reply includes a hint that tells the leader from which index to
+/* Refuses the append `msg`.  The reply includes a hint that shows the leader from which index to
  * retry. */
 void append_refuse(struct raft *r, const struct raft_msg *msg);
 

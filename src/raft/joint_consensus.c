@@ -209,7 +209,7 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
 /* Steps down after this leader has committed the configuration that removes it (paper §6). */
 static void step_down_removed(struct raft *r)
 {
-    /* The last heartbeats tell the members that the configuration is committed. */
+    /* The last heartbeats notify the members that the configuration is committed. */
     heartbeat_all(r, true);
     /* Ask the most up-to-date voter to campaign at once, which saves the cluster an election
      * timeout (thesis 3.10). */

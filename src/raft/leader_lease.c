@@ -52,8 +52,8 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
         p->timed_round = r->round;
         p->timed_sent_at = r->now;
     }
-    /* Tell the follower that the heartbeat's commit index was up to date at the time `confirmed`,
-     * when a majority last confirmed this server as leader.
+    /* Report to the follower that the heartbeat's commit index was up to date at the time
+     * `confirmed`, when a majority last confirmed this server as leader.
      *
      * The servers share no clock, so send an offset: `confirmed` was `behind` ms before the
      * follower's reply number `p->ping` arrived.  The follower subtracts `behind` from the time at

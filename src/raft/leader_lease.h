@@ -12,7 +12,7 @@
 raft_msec lease_confirmed_at(const struct raft *r, raft_msec now);
 
 /* Call on the leader for each heartbeat to the follower in `slot`.  Records the send time, from
- * which the leader's lease is counted.  Also fills in the heartbeat's timing fields, which tell the
+ * which the leader's lease is counted.  Also fills in the heartbeat's timing fields, which show the
  * follower how stale the heartbeat's commit index may be.  `confirmed` is the result of
  * lease_confirmed_at. */
 void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,

@@ -198,7 +198,7 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
         bool is_removed = slot == r->n_slots;
-        /* The leader keeps a slot for a removed server and goes on sending it the log, so that the
+        /* The leader keeps a slot for a removed server and keeps sending it the log, so that the
          * server learns of its removal.  A removed witness (a voter without a log) loses its slot
          * at once, because it must never be sent entries.  If it kept the slot, it would get
          * entries, because slot_is_witness recognizes only current members. */

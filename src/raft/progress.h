@@ -32,7 +32,7 @@ struct progress {
     /* The paper's nextIndex: the next entry to send.  It is always above `match`. */
     raft_index next;
     enum progress_state state;
-    /* True while the leader waits for the reply to a probing append, or to a message that tells the
+    /* True while the leader waits for the reply to a probing append, or to a message that asks the
      * member to fetch a snapshot.  Meanwhile the leader sends no further message of either kind. */
     bool probe_sent;
     /* True if the last probing append had no entries.  Normally only a reply that raises `match`

@@ -1,5 +1,5 @@
 /* raft.c - implements raft_init and raft_step.  raft_step takes one event, and returns an update
- * that tells the caller what to store and send.
+ * that lists what the caller must store and send.
  *
  * raft_step passes the event to a handler in another file, and then does the work that all events
  * share.  If anything must be stored, raft_step requests one disk write, identified by a sequence

@@ -8,7 +8,7 @@
 struct progress;
 
 /* Sends a follower as many entries as its replication state and the limit on unacknowledged appends
- * allow.  Often that is none.  If the follower needs a snapshot, it is offered one instead. */
+ * allow.  Often they allow none.  If the follower needs a snapshot, it is offered one instead. */
 void replicate_to(struct raft *r, uint32_t slot);
 void replicate_to_all(struct raft *r);
 

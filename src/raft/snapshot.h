@@ -26,7 +26,7 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg);
 void snapshot_if_needed(struct raft *r, uint32_t slot);
 void snapshot_if_needed_all(struct raft *r);
 
-/* Tells a follower that it must fetch a snapshot. */
+/* Notifies a follower that it must fetch a snapshot. */
 void snapshot_offer(struct raft *r, uint32_t slot);
 
 #endif

@@ -1,4 +1,4 @@
-/* cluster_log.c - tells the operator how the cluster is doing.
+/* cluster_log.c - reports the cluster's condition to the operator.
  *
  * A timer polls the node's status five times a second, and logs what has changed: a new leader, a
  * lost majority, the progress of a learner.  If the node seems stuck, the log line includes a
@@ -100,7 +100,7 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         log->node_events.on_unsent(log->node_events.arg, peer, frame);
 }
 
-/* Tells the operator how to join this node to a cluster that was formed without it.  Does nothing
+/* Logs advice on how to join this node to a cluster that was formed without it.  Does nothing
  * unless this node is still bootstrapping, and `peer` already has a cluster.  `why` is the message
  * with which `peer` has refused this node. */
 static void advise_on_late_start(struct cluster_log *log, raft_id peer, const char *why)
@@ -291,7 +291,7 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
      * it.  Now B has the lowest address, but naming B too would create two clusters.
      *
      * So change the advice only for an address lower than A's.  All nodes thus end up naming the
-     * same node, and the message tells the operator to use the most recently logged command. */
+     * same node, and the message advises the operator to use the most recently logged command. */
     bool has_advised = log->advised_addr[0] != '\0';
     if (has_advised && strcmp(count.lowest_addr, log->advised_addr) >= 0)
         return;
@@ -374,9 +374,9 @@ static bool awaits_first_members(const struct cluster_log *log, const struct nod
     return count.seen < count.needed;
 }
 
-/* Tells systemd what the node is doing, and whether it is ready.  A rolling restart moves on to the
- * next member as soon as we send READY=1.  So we send it only when this node can serve clients or,
- * if it is a witness, can vote.
+/* Reports to systemd what the node is doing, and whether it is ready.  A rolling restart moves on
+ * to the next member as soon as we send READY=1.  So we send it only when this node can serve
+ * clients or, if it is a witness, can vote.
  *
  * A node that waits for the other initial members of a new cluster also counts as ready.  Otherwise
  * a script that starts the members one after the other would wait forever for the first one. */

@@ -1,4 +1,4 @@
-/* etcd_settings.c - tells a user who passes one of etcd's common server settings what to use in
+/* etcd_settings.c - shows a user who passes one of etcd's common server settings what to use in
  * Holdfast instead.
  *
  * etcd also reads its settings from ETCD_ environment variables.  We warn only about those that
@@ -16,8 +16,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* What to tell a user who passes one of etcd's flags.  `names` lists the flags that share one piece
- * of advice, separated by spaces.  Keep this table in sync with its copy in
+/* The advice for a user who passes one of etcd's flags.  `names` lists the flags that share one
+ * piece of advice, separated by spaces.  Keep this table in sync with its copy in
  * docs/reference/etcd-settings.md. */
 static const struct {
     const char *names, *advice;

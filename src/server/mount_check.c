@@ -47,8 +47,8 @@ static bool is_within(const char *path, const char *folder)
     return strncmp(path, folder, size) == 0 && (path[size] == '/' || path[size] == '\0');
 }
 
-/* Returns true if the kernel says that nothing is mounted on `folder`.  Kernels before 5.8 cannot
- * tell, and then the result is false. */
+/* Returns true if the kernel says that nothing is mounted on `folder`.  Kernels before 5.8 do not
+ * report this, and then the result is false. */
 static bool is_unmounted(const char *folder)
 {
     struct statx found;

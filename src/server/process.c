@@ -468,9 +468,9 @@ static void on_removed(void *arg, const char *why)
         bool is_starting = status.witness ? never_heard_leader : status.catching_up;
         /* The node cannot know when it was removed, so this is a guess. */
         bool removed_while_down = is_starting && !joined_in_this_run;
-        /* Rejoin only if the node was removed while it was down: whoever has started it again wants
-         * it back.  A node that was removed while running stays out, or it would undo a deliberate
-         * removal. */
+        /* Rejoin only if the node was removed while it was down: the operator who restarted it
+         * wants it back.  A node that was removed while running stays out, or it would undo a
+         * deliberate removal. */
         process->after_stop = removed_while_down ? AFTER_STOP_REJOIN : AFTER_STOP_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);
         begin_stop(process, REMOVED_STOP_MS);

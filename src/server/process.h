@@ -110,7 +110,7 @@ struct process {
     /* A random number with which this process identifies itself while it has no data. */
     uint64_t nonce;
     /* Nonzero if this process has polled the nodes at startup, and all of them had lost their data.
-     * The value is the sum of their nonces, and so tells this loss from others (discovery_loss_id).
+     * The value is the sum of their nonces, and so identifies this loss (discovery_loss_id).
      *
      * A joining node sends its value to the donor, the node that offers a restored backup
      * (--donor).  The donor refuses a value that differs from its own, because its backup may have

@@ -5,9 +5,9 @@
  *
  * The *charge limit* protects the disks.  A write's "charge" is the most bytes that it can add to
  * the state's file.  The limit applies to the total of all charges ever made.  That total never
- * falls: freeing space raises the limit instead.  Each member tells the leader how far the total
- * may grow before its own disk is full.  The charge limit is the highest total that the leader and
- * enough followers for a majority can store.
+ * falls: freeing space raises the limit instead.  Each member reports to the leader how far the
+ * total may grow before its own disk is full.  The charge limit is the highest total that the
+ * leader and enough followers for a majority can store.
  *
  * All these numbers are replicated, so every node refuses the same writes.  A transaction is
  * checked at each put, and is rolled back if the put does not fit.  Other commands cannot be rolled

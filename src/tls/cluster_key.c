@@ -4,7 +4,7 @@
  * The key is used as an external pre-shared key of TLS 1.3.  OpenSSL accepts a pre-shared key only
  * in the form of a session.  So for each handshake, we build a session whose secret is the key.
  *
- * The client tells the server which key it uses by sending the key's name in plain text.  The name
+ * The client identifies its key to the server by sending the key's name in plain text.  The name
  * is derived from a SHA-256 digest of the key, so it does not reveal the key. */
 #include "cluster_key.h"
 

@@ -67,12 +67,11 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
 {
     SSL *ssl = new_connection(tls, true);
     SSL_set_accept_state(ssl);
-    /* Make SSL_read return after each TLS record that has no application data.  By default it goes
-     * on to the next record.  A client could then hold up the event loop with a flood of KeyUpdate
-     * records, each of which costs as much as a request. */
+    /* Make SSL_read return after each TLS record that has no application data.  By default it
+     * continues with the next record.  A client could then hold up the event loop with a flood of
+     * KeyUpdate records, each of which costs as much as a request. */
     SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
-    /* Tell libevent that the connection is already open, so that libevent leaves the handshake to
-     * tls_read. */
+    /* Declare the connection as already open, so that libevent leaves the handshake to tls_read. */
     return new_bufferevent(base, ssl, 0, BUFFEREVENT_SSL_OPEN);
 }
 

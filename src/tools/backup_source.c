@@ -392,8 +392,8 @@ static bool is_newest_of_timeline(const struct search *search, size_t i)
 }
 
 /* Warns if the folder also has backups from another history of revisions (another `timeline`).
- * Suppose that a cluster loses all its disks and starts again empty, while the backups go on.  The
- * newest backup then lacks the lost data, and the operator probably wants an older one.  So for
+ * Suppose that a cluster loses all its disks and starts again empty, while the backups continue.
+ * The newest backup then lacks the lost data, and the operator probably wants an older one.  So for
  * each other timeline that has any writes, print the --at value that restores its last state. */
 static void warn_of_other_timelines(const struct search *search)
 {

@@ -48,8 +48,8 @@ static void end_txn(struct read_txn *txn)
         txn->walk->after_txn(txn->walk->arg);
 }
 
-/* Counts one visited item of size `bytes`, and returns true if the scan may go on in the same read
- * transaction.  `wanted` is false if the caller's callback wants no more items. */
+/* Counts one visited item of size `bytes`, and returns true if the scan may continue in the same
+ * read transaction.  `wanted` is false if the caller's callback wants no more items. */
 static bool txn_continues(struct read_txn *txn, bool wanted, size_t bytes)
 {
     txn->ended = !wanted;

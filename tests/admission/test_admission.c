@@ -318,7 +318,7 @@ TEST(an_unknown_token_is_rate_limited_by_client_address)
     uint64_t own = admission_client_key(admission, &verified, address);
     ck_assert(own != address);
     ck_assert(own == admission_client_key(admission, &verified, sender_at(admission, "10.0.0.2")));
-    for (int i = 0; i < 50000; i++) { /* and pushes nobody out */
+    for (int i = 0; i < 50000; i++) { /* and evicts no other client */
         token_make(&invented, text);
         ck_assert(credential_is_token(slice_text(text), &unknown));
         admission_set_verified(admission, &unknown, false);

@@ -68,7 +68,7 @@ const char *rest_header(const struct rest_response *response, const char *name);
 
 /* Fail with the whole response shown. */
 void rest_expect(const struct rest_response *response, int status);
-/* The body is exactly this, byte for byte; JSON ends in a line feed besides. */
+/* The body is exactly this, byte for byte; JSON also ends in a line feed. */
 void rest_expect_body(const struct rest_response *response, int status, const char *body);
 /* An error object with the five members in order; message and hint contain these words (NULL:
  * anything, but not nothing). */

@@ -1,7 +1,7 @@
 """A state that is larger than memory: three nodes, each in a memory cgroup of its own.  Needs root.
 
 Each system is filled, once with values of 256 bytes and once with 4 KiB.  Then come 64 clients that get warm keys, 64 that get
-random keys, 64 that put them, and the chores, during which four clients write.  Beside each, one client gets a few warm keys.
+random keys, 64 that put them, and the chores, during which four clients write.  During each, one client gets a few warm keys.
 `loop waits` is the share of the time in which the leader's event loop waited for pages, and `CPU` how busy the machine was.
 `the disk alone` is 64 readers of random pages.  At last the leader is frozen."""
 import argparse

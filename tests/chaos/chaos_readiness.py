@@ -1,7 +1,7 @@
 """Checks that a node which says that it is ready serves a read, once the faults have been unchanged for a while.
 
 A node needs time to notice a fault.  So the faults stay until /readyz and a read agree on every node, several times in a row.
-Only a node that goes on claiming to be ready while its reads fail is a problem."""
+Only a node that keeps claiming to be ready while its reads fail is a problem."""
 import http.client
 import time
 

@@ -311,7 +311,7 @@ void fake_stop(struct fake *fake)
         return;
     shutdown(fake->listener, SHUT_RDWR);
     pthread_join(fake->acceptor, NULL);
-    /* The listener stays bound, so that nobody else gets the port; it refuses from now on. */
+    /* The listener stays bound, so that no other socket gets the port; it refuses from now on. */
     for (unsigned i = 0; i < fake->n_connections; i++)
         shutdown(fake->connections[i].fd, SHUT_RDWR);
     for (unsigned i = 0; i < fake->n_connections; i++) {

@@ -222,7 +222,7 @@ static void forget(int file)
 
 /* ---- writes */
 
-/* -2: go on and write; else what the call returns. */
+/* Returns -2 if the write should proceed, and otherwise the result for the intercepted call. */
 static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, off_t offset)
 {
     size_t size = 0;

@@ -45,7 +45,7 @@ struct link {
 struct segment {
     struct segment *next;
     size_t begin, end;
-    uint64_t due_ms; /* when they may go on */
+    uint64_t due_ms; /* when the bytes may be forwarded */
     unsigned char bytes[];
 };
 

@@ -1,7 +1,7 @@
 """Hostile HTTP clients must barely affect a well-behaved one.
 
 HOLDFAST_HOSTILE_CONNECTIONS: slow and idle connections at a time (2,000).
-HOLDFAST_HOSTILE_SECONDS: the length of those attacks that could go on for ever (1)."""
+HOLDFAST_HOSTILE_SECONDS: the length of those attacks that could run for ever (1)."""
 import random
 import socket
 import subprocess

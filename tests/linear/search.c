@@ -172,7 +172,7 @@ static bool apply_step(const struct step *step, bool open, struct key_state *key
     return true;
 }
 
-/* The comparisons of a transaction: does it go on with `else`? */
+/* Returns true if the transaction's comparisons select its `else` branch. */
 static bool takes_else_branch(const struct operation *op, const struct key_state *state)
 {
     for (uint32_t i = 0; i < op->n_if; i++)

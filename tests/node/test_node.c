@@ -320,7 +320,7 @@ TEST(a_wiped_disk_is_refused_under_its_old_id) /* B37 */
     cluster_run(cluster, 2000);
     ck_assert_msg(cluster_refused(cluster, victim) != NULL, "the wiped node is refused");
     ck_assert_ptr_nonnull(strstr(cluster_refused(cluster, victim), "another data directory"));
-    must_put(cluster, leader, "a", "2"); /* the rest goes on */
+    must_put(cluster, leader, "a", "2"); /* the other nodes keep working */
     cluster_free(cluster);
 }
 

@@ -7,8 +7,7 @@
 struct event_base;
 struct delay;
 
-/* What comes to its port goes on to `port` of this machine `ms` later, and what comes back as well.
- */
+/* The proxy forwards data to `port` of this machine, with a delay of `ms` in each direction. */
 struct delay *delay_new(struct event_base *base, uint16_t port, uint32_t ms);
 uint16_t delay_port(const struct delay *delay);
 void delay_free(struct delay *delay);

@@ -1,7 +1,7 @@
 /* test_duplicate_member.c - two processes with one member's id and data directory, over real
  * sockets.
  *
- * A member accepts only one of them at a time, and exactly one of them is told to stop. */
+ * A member accepts only one of them at a time, and exactly one of them is ordered to stop. */
 #include "peer_fixture.h"
 
 #include "src/peer/transport.h"

@@ -308,7 +308,7 @@ TEST(a_term_far_ahead_is_adopted_in_bounded_increments)
     fixture_fini(&f);
 }
 
-/* Only the term of base is known of what was compacted; an append must go on from it. */
+/* Only the term of base is known of what was compacted; an append must continue from it. */
 TEST(an_append_does_not_lower_the_term_of_the_last_compacted_entry)
 {
     fixture_init(&f, 3, 0);

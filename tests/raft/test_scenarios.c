@@ -4,7 +4,7 @@
  *
  *   cluster voters=3 learners=0 spares=0 inflight=4 batch=4 prevote=1 checkquorum=1 split=0
  *   log N term=T vote=V terms...      node N starts with this log
- *   timeout N      it is time for N's next tick         wait MS      time passes, nobody ticks
+ *   timeout N      it is time for N's next tick         wait MS      time passes, no node ticks
  *   propose N K    read N    transfer N TO    unreachable N PEER    stall N    recover N
  *   disk N slow|fast                  slow: writes wait for the command `write N`
  *   write N        the oldest write of N is durable; `write N all`

@@ -214,7 +214,7 @@ LOOP_TEST(a_batch_sets_and_deletes, 0, KINDS)
     harness_fini(&h);
 }
 
-/* The log's writer takes 64 MiB at a time; nobody submits anything to wake it for the rest. */
+/* The log's writer takes 64 MiB at a time; no further job is submitted to wake it for the rest. */
 LOOP_TEST(writes_that_exceed_one_transaction_go_into_the_next, 0, KINDS)
 {
     enum { JOBS = 5, ENTRIES = 10, SIZE = 2000000 };

@@ -476,7 +476,7 @@ static void run_full(void *arg)
     crash_require(access(path, F_OK) != 0, "nothing is left of it");
     begin.info.space = UINT64_MAX / 4;
     crash_require(snapshot_do(&h, &begin) == ERR_NO_SPACE, "more than any disk has");
-    put_state(&h, OLD + 1); /* the others go on */
+    put_state(&h, OLD + 1); /* the state store still works */
     set_aside_without_space(&h);
     harness_close(&h);
 }

@@ -577,7 +577,7 @@ TEST(dead_lmdb_readers_are_cleared_at_the_start)
     }
     ck_assert_int_eq(kill(dead, SIGKILL), 0);
     ck_assert_int_eq(waitpid(dead, NULL, 0), dead);
-    ck_assert_int_eq(readers_in(path), 2); /* nobody noticed: its pages would stay pinned */
+    ck_assert_int_eq(readers_in(path), 2); /* not noticed yet: its pages would stay pinned */
     must_open();
     ck_assert_int_eq(readers_in(path), 1);
     ck_assert_int_eq(kill(alive, SIGKILL), 0);

@@ -88,7 +88,7 @@ class Readers(unittest.TestCase):
                 self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"))
                 self.assertIn(f"process {reader.pid} ", response.json()["error"]["message"])
                 wait_for("the log names it", lambda: f"pid={reader.pid}" in self.node.log())
-                for i in range(50): # it goes on refusing, and serving
+                for i in range(50): # the node keeps refusing, and serving
                     self.assertIn(self.node.put("small", b"%d" % i).status, (200, 503))
                 self.assertEqual(self.node.status()["pinned_by"], reader.pid)
                 self.assertEqual(self.node.request("GET", "/kv/key1").status, 200)

@@ -40,7 +40,7 @@ LOOP_TEST(compaction_removes_entries_and_keeps_the_last_compacted_term, 0, KINDS
         expect_meta(&h, "base_term", "2");
         harness_reopen(&h);
     }
-    submit(&h, job_entries(4, 9, 3, 3, 50)); /* conflicts and goes on as before */
+    submit(&h, job_entries(4, 9, 3, 3, 50)); /* conflicts and continues as before */
     wait_log(&h, 4);
     expect_log(&h, 7, "2*2 3*3");
     harness_fini(&h);

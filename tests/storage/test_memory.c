@@ -85,7 +85,7 @@ TEST(a_crash_keeps_completed_writes_and_the_given_number_of_pending_ones)
         expect_meta(&h, "term", kept == 0 ? "0" : "2");
         expect_meta(&h, "vote", kept == 0 ? "0000000000000000" : "000000000000000b");
         ck_assert_uint_eq(memory_disk_unwritten(h.disk, false), 0);
-        submit(&h, job_entries(4, 1, 1, 4, 10)); /* and goes on */
+        submit(&h, job_entries(4, 1, 1, 4, 10)); /* and continues */
         wait_log(&h, 1);
         expect_log(&h, 1, "4*1");
         harness_fini(&h);

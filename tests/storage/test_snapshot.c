@@ -187,7 +187,7 @@ LOOP_TEST(an_installed_snapshot_replaces_the_state, 0, KINDS)
         expect_value(&b, TABLE_META, "incarnation", incarnation);
         harness_reopen(&b); /* which compares the two */
     }
-    fill(&b, 27, 300, 10); /* and goes on */
+    fill(&b, 27, 300, 10); /* and continues */
     submit(&b, job_entries(3, 27, 2, 4, 10));
     wait_log(&b, 3);
     harness_reopen(&b);

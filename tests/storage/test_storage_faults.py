@@ -375,7 +375,7 @@ class Directories(unittest.TestCase):
                 output = old.log().strip().split("\n")[-1]
                 self.assertIn("was acknowledged here", output)
                 self.assertIn("this is an old copy of the data directory", output)
-            # The others go on, and what the directory really held is still good.
+            # The others keep working, and what the directory really held is still good.
             leader = cluster.wait_ready()
             for node in cluster.running():
                 for i in range(50):

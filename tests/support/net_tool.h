@@ -16,7 +16,7 @@ bool tool_wait(struct event_base *base, tool_condition *condition, void *arg, ui
 void tool_turn(struct event_base *base, uint64_t ms); /* runs the loop for this long */
 
 int tool_connect(uint16_t port); /* to 127.0.0.1, non-blocking */
-int tool_listen(uint16_t *port); /* a socket that nobody accepts from */
+int tool_listen(uint16_t *port); /* a socket that never accepts a connection */
 /* Sends all of it, turning the loop while the socket is full; false if it hung up. */
 bool tool_send(struct event_base *base, int fd, const void *data, size_t size);
 bool tool_send_text(struct event_base *base, int fd, const char *text);

@@ -132,7 +132,7 @@ class ContinuousBackup(unittest.TestCase):
         self.assertGreater(put(node, "restored"), newest)
         self.assertEqual(len(self.cluster.digests()), 1)
 
-        # The same process goes on with the restored cluster.
+        # The same process continues with the restored cluster.
         follower.prints("holdfast: the cluster was restored, recovered or replaced.*")
         follower.wait_saved(put(node, "restored"))
         self.assertEqual(set(saved(self.folder)), {b"before", b"leased", b"month", b"restored"})

@@ -121,7 +121,7 @@ static void make_invalid(struct configuration *c, int how)
         break;
     case 4:
         c->members.at[0].voter = c->members.at[2].voter = false;
-        break; /* nobody votes */
+        break; /* no member is a voter */
     case 5:
         c->members.at[1].voter = true;
         break; /* leaves and votes */

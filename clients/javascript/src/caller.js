@@ -207,7 +207,7 @@ export class Caller {
   }
 
   /**
-   * True if the cluster has no room for another idempotency key, and the write can safely do without.
+   * True if the cluster cannot store another idempotency key, and the write is safe without one.
    * @param {Call} call
    * @param {HoldfastError} error
    */

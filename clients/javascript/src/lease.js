@@ -76,7 +76,7 @@ class Lease {
   }
 
   get held() {
-    // Timers are late in a process that was paused or busy, so only the clock can tell.
+    // Timers are late in a process that was paused or busy, so only the clock is reliable.
     if (this.#leftMs() <= 0) this.#expire();
     return !this.signal.aborted;
   }

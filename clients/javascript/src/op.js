@@ -4,7 +4,7 @@ import { isData, member, optionalMember, toBase64 } from "./bytes.js";
 
 const RELATIONS = ["eq", "ne", "lt", "lte", "gt", "gte"];
 
-// `checkOperation` recognizes this object by its identity, and so tells it from a prefix that is empty by mistake.
+// `checkOperation` recognizes this object by its identity, and so distinguishes it from a prefix that is empty by mistake.
 const DELETE_ALL = Object.freeze({ type: "delete_prefix", prefix: "" });
 
 /**

@@ -7,7 +7,7 @@ const DELAY_MAX_MS = 2 ** 31 - 1;
 export const now = () => performance.now();
 
 /**
- * Returns a function that tells how many milliseconds have passed since this call, and never too few.
+ * Returns a function that reports how many milliseconds have passed since this call, and never too few.
  * The monotonic clock may stand still while a laptop sleeps, and the wall clock may be set back, so
  * the function takes the larger of both.
  */

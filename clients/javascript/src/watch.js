@@ -72,7 +72,7 @@ export class Watch {
   /** @param {import("../index.js").Duration} timeout */
   async poll(timeout) {
     const deadline = now() + milliseconds(timeout);
-    // If several readers wait, the first takes the change, and the others go on waiting.
+    // If several readers wait, the first takes the change, and the others keep waiting.
     do await this.#advanceUntil(() => this.#ready !== undefined, deadline);
     while (!this.#ready && !this.#closing.signal.aborted && now() < deadline);
     const change = this.#ready;

@@ -26,7 +26,7 @@ class Endpoint(NamedTuple):
 
     @property
     def is_private(self) -> bool:
-        """Nobody on the network can read what is sent to it."""
+        """True if requests to this node cannot be read on the network."""
         if self.scheme == "https" or self.host == "localhost":
             return True
         try:

@@ -38,7 +38,7 @@ async function readPage({ prefix, from, before }, signal) {
   };
 }
 
-let selected; // the key that is shown beside the list
+let selected; // the key that is shown next to the list
 const isSelected = key => key === selected;
 
 function row(entry, place, changedAfter) {

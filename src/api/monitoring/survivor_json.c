@@ -3,7 +3,7 @@
  * members.
  *
  * The survivor sends this JSON to the new cluster, which then lists the survivor in /status.
- * `holdfast doctor` reads that list, and tells the operator how to save the old data. */
+ * `holdfast doctor` reads that list, and shows the operator how to save the old data. */
 #include <holdfast/api.h>
 #include <holdfast/json.h>
 #include <holdfast/json_tree.h>

@@ -99,9 +99,9 @@ static void on_revision_examined(struct call *call)
 
 /* Sends the error for a revert that names a compacted or a future revision.
  *
- * The error should tell the client which revisions are available, but the node reports those only
- * for a failed read, and a revert is a write.  So this function tries to read at the same revision,
- * which fails too, and sends the read's error. */
+ * The error should state which revisions are available, but the node reports those only for a
+ * failed read, and a revert is a write.  So this function tries to read at the same revision, which
+ * fails too, and sends the read's error. */
 static void fail_revision(struct call *call)
 {
     const struct reverting *reverting = call->ctx;
@@ -114,7 +114,7 @@ static void fail_revision(struct call *call)
     call_resolve(call, when, on_revision_examined);
 }
 
-/* Reports ERR_NO_SPACE, and tells the client not to retry automatically.  Retries would be
+/* Reports ERR_NO_SPACE, and asks the client not to retry automatically.  Retries would be
  * expensive, because each attempt reads all the values to restore before it finds that they do
  * not fit. */
 static void fail_no_space(struct call *call)

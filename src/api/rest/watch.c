@@ -322,11 +322,11 @@ static bool open_stream(struct call *call, const char *type)
     return true;
 }
 
-/* Makes the next output begin with a heartbeat: a line without changes, which tells the client that
+/* Makes the next output begin with a heartbeat: a line without changes, which confirms that
  * everything up to `revision` has been sent. */
 static void force_heartbeat(struct watching *watching, uint64_t revision)
 {
-    /* Pretend that the client was told to expect more changes of `revision`.  watch_format_changes
+    /* Pretend that the previous line announced more changes of `revision`.  watch_format_changes
      * will find none, and will send a heartbeat to say that the revision is complete. */
     watching->partial_revision = revision;
 }

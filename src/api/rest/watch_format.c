@@ -135,7 +135,7 @@ struct blob *watch_format_changes(const struct watch_format *format, const struc
     json_init(&out);
     /* If `*partial` is not 0, the previous JSON line stopped where a read ended, possibly inside
      * revision `*partial`, and said "more": true.  If that revision turns out to have no further
-     * changes, send a heartbeat to tell the client that the revision is complete. */
+     * changes, send a heartbeat to confirm that the revision is complete. */
     bool client_expects_more = *partial != 0;
     if (client_expects_more && watch_revision_at(changes, 0) != *partial)
         write_heartbeat(&out, format, *partial, false);

@@ -44,12 +44,12 @@ struct blob *watch_format_changes(const struct watch_format *format, const struc
  * `revision`.  Returns NULL if the page is empty. */
 struct blob *watch_format_initial(const struct watch_format *format, const struct kv_page *page,
                                   uint64_t revision);
-/* Returns a line without changes, which tells the client that everything up to `revision` has been
- * sent.  With `synced`, the line also says that the listing for ?initial is complete. */
+/* Returns a line without changes, which confirms that everything up to `revision` has been sent.
+ * With `synced`, the line also says that the listing for ?initial is complete. */
 struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t revision,
                                     bool synced);
 /* Returns the last line of a watch stream that has failed.  The line's content is `error_json`.  If
- * `server_sent` is true, the line is a server-sent event that tells the browser to reconnect after
+ * `server_sent` is true, the line is a server-sent event that makes the browser reconnect after
  * `retry_after_s` seconds (at least 1).  After ERR_COMPACTED, the event's id is
  * WATCH_ID_LIST_AGAIN.  The browser reconnects with that id, and so gets all current keys again. */
 struct blob *watch_format_end(bool server_sent, struct slice error_json, enum err err,

@@ -2,8 +2,8 @@
  *
  * A thread listens on the Raft address of each node, and relays connections to the port on which
  * the node really listens.  A connection between nodes begins with HTTP-style headers, and the
- * Raft-Addr header among them tells the relay which node is calling.  The nodes are ordinary
- * servers, and know nothing of the relay. */
+ * Raft-Addr header among them identifies the calling node.  The nodes are ordinary servers, and
+ * know nothing of the relay. */
 #include <holdfast/blob.h>
 #include <holdfast/thread.h>
 

@@ -211,7 +211,7 @@ static bool fill_output(struct h2 *h2, struct evbuffer *out)
         ssize_t size = nghttp2_session_mem_send(h2->session, &bytes);
         /* A size of 0 has two meanings.  Either nghttp2 has no more frames, or our callback
          * send_data has filled `out` with DATA frames and has paused nghttp2.  The length of `out`
-         * tells which. */
+         * shows which. */
         if (size == 0)
             return evbuffer_get_length(out) >= output_max(h2);
         require_memory(size > 0 && evbuffer_add(out, bytes, (size_t)size) == 0);

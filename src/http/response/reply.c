@@ -103,8 +103,8 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
         return;
     bool client_may_send_more = !connection->head.is_last_request;
     /* Closing a socket while the client is sending causes a TCP reset, and the client might lose
-     * the response.  evhttp closes the socket as soon as we tell it that the response has ended.
-     * So do not tell evhttp, and close the connection gracefully ourselves. */
+     * the response.  evhttp closes the socket as soon as we notify it that the response has ended.
+     * So do not notify evhttp, and close the connection gracefully ourselves. */
     if (connection->head.close && client_may_send_more) {
         /* evhttp keeps the request's headers until the connection is freed.  Count them against the
          * memory limit, unless they are small. */

@@ -21,7 +21,7 @@ void reply_start(struct http_request *request, const struct response *response,
                  bufferevent_data_cb on_written);
 /* Sends what evhttp has just added to the connection's output.  If not all of it can be written at
  * once, the event loop calls `on_written` later.  `before` is the length that the output had before
- * evhttp added to it, and tells this function which bytes are new.
+ * evhttp added to it, and so shows which bytes are new.
  *
  * Call this after each evhttp function that writes.  Those functions replace our bufferevent
  * callbacks with evhttp's, and this function restores ours. */

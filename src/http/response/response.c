@@ -98,7 +98,7 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     if (is_reading_headers)
         unparsed = slice_of(evbuffer_pullup(in, -1), evbuffer_get_length(in));
     /* The response to a HEAD request must have no body.  Testing for HEAD only while reading
-     * headers misses nothing, because the server never goes on to read such a request's body. */
+     * headers misses nothing, because the server never reads such a request's body. */
     bool is_head_request = is_reading_headers && slice_has_prefix(unparsed, slice_text("HEAD "));
     refusal_build_response(connection, refusal, &error);
     if (!refusal_omits_response(refusal, unparsed)) {

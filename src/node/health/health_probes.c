@@ -313,7 +313,7 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
     return us > 0 ? us : UINT32_MAX;
 }
 
-/* Tells other nodes about this node's disk space, if the space or the leader has changed. */
+/* Reports this node's disk space to other nodes, if the space or the leader has changed. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;

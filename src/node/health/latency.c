@@ -47,10 +47,10 @@ enum {
      * That leaves time for an election, for the writes queued before the request, and for the
      * request's own commit. */
     REQUEST_TIMEOUT_FACTOR = 8,
-    /* A node tells its peers how long a disk read might block its event loop (its *pause*).  The
-     * estimate is this factor times the sum of the loop's recent waits for the disk: 3 ms of waits
-     * give a pause of 300 ms.  The factor is large because a stalling disk can be that much slower
-     * than usual. */
+    /* A node reports to its peers how long a disk read might block its event loop (its *pause*).
+     * The estimate is this factor times the sum of the loop's recent waits for the disk: 3 ms of
+     * waits give a pause of 300 ms.  The factor is large because a stalling disk can be that much
+     * slower than usual. */
     PAUSE_ESTIMATE_FACTOR = 100,
     /* The cap on the estimate of how long a disk read might block the event loop.  A node whose
      * state does not fit into memory always uses the cap as its estimate, because any read may

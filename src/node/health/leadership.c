@@ -90,7 +90,7 @@ struct leadership {
     } last;
     struct backoff backoff[sizeof REASONS / sizeof REASONS[0]];
     struct backoff step_down;
-    bool is_unfit; /* True if the Raft core was last told that this node must not lead. */
+    bool is_unfit; /* True if the last report to the Raft core was that this node must not lead. */
 };
 
 void leadership_start(struct node *node)
@@ -221,7 +221,7 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
     uint64_t majority_health = raft_majority_bound(node->raft, health);
     /* A majority can vote only if the health of each of its members is better than HEALTH_HUNG. */
     bool can_vote = majority_health < HEALTH_HUNG;
-    /* If too few voters are responsive for an election, choose nobody: the successor would lose.
+    /* If too few voters are responsive for an election, choose no successor, because it would lose.
      * The attempt could also do harm.  The successor must write a new term to disk, and stops
      * answering if that write stalls.  Without the successor, this leader might no longer have a
      * majority. */

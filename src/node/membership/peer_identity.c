@@ -27,8 +27,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A *refusal* is the text that tells a peer why its message was rejected.  These prefixes mark the
- * kinds of refusal. */
+/* A *refusal* is the text that explains to a peer why its message was rejected.  These prefixes
+ * mark the kinds of refusal. */
 static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
                   RECOVERED[] = "recovered", STILL_LISTED[] = REFUSAL_STILL_LISTED;
 
@@ -90,7 +90,7 @@ static bool is_logged_address_of_other_voter(const struct node *node, const char
  *
  * Also greets the peer with an empty message.  This node may have lost its data directory, and with
  * it the list of members, without noticing.  In that case the peer refuses the greeting, because
- * the directory's random id has changed.  The refusal tells this node of the loss. */
+ * the directory's random id has changed.  This node detects the loss from that refusal. */
 static struct peer *add_unknown_peer(struct node *node, const struct envelope *envelope)
 {
     struct peer *peer = NULL;
@@ -168,7 +168,7 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
         return false;
     /* The sender has a removed member's id, but may not be that member.  Suppose that voter B took
      * over the address of removed member A, and then lost its disk.  B has forgotten its own id,
-     * and derives one from the address, which can yield A's id.  So tell a sender at a current
+     * and derives one from the address, which can yield A's id.  So reply to a sender at a current
      * voter's address that its data directory is the wrong one (REPLACED), not that it was
      * REMOVED. */
     bool may_be_wiped_voter = is_logged_address_of_other_voter(node, envelope->raft_addr);

@@ -11,7 +11,7 @@
  *
  * An example of the last case: A is the founder of a cluster that B has joined.  A loses its disk
  * and restarts with its old flags, so it founds a second cluster and accepts a write.  B refuses A.
- * A must not stop on B's word alone, but must not go on serving a second cluster either.
+ * A must not stop on B's word alone, but must not keep serving a second cluster either.
  *
  * A disputed node contacts the refusing peer every second.  It serves again once the refusals end,
  * for example because the operator has shut down B. */

@@ -1,5 +1,5 @@
-/* roster.h - tells a witness (a voter without a log) who the members are.  Other nodes learn that
- * from their log.
+/* roster.h - sends the list of members to a witness (a voter without a log).  Other nodes read that
+ * list from their log.
  *
  * The *roster* is the encoded list of members.  Each status report that a witness sends to the
  * leader carries the checksum of the witness's roster.  If the leader's roster differs, the leader

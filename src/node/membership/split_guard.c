@@ -277,7 +277,7 @@ static void review_fence(struct node *node)
 }
 
 /* Runs periodically.  If this node has found a newer cluster (one recovered or restored from our
- * cluster's data), decides whether the node may go on serving, or must set `modes.fenced` and
+ * cluster's data), decides whether the node may keep serving, or must set `modes.fenced` and
  * refuse clients.  split_guard.h has the rules. */
 void split_run(struct node *node)
 {

@@ -46,7 +46,7 @@ void split_run(struct node *node);
  *
  * If `holdfast recover` or `holdfast restore` created our cluster, appends two facts to `why`: when
  * our cluster was created, and the id of the cluster that our data first came from.  The peer can
- * then tell whether our cluster replaces the peer's. */
+ * then determine whether our cluster replaces the peer's. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why);
 /* Call when the peer `by` has refused a message of this node.  `why` is the text of the refusal.
  *

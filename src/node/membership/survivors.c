@@ -64,14 +64,14 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
 }
 
 /* `occupant` is the node that answers at the address of one of our voters.  Returns true if it
- * belongs to a second cluster that the operator should be told about. */
+ * belongs to a second cluster that should be reported to the operator. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
     bool is_restored_or_recovered = occupant->has_lineage;
     /* A cluster that is still forming is reported only if it was restored or recovered.  Such a
-     * cluster may be waiting for this node to join, and the report tells the operator that this
+     * cluster may be waiting for this node to join, and the report shows the operator that this
      * node's old data must be removed first. */
     if (occupant->bootstrapping)
         return is_restored_or_recovered;

@@ -24,7 +24,7 @@ enum {
     /* A sweep (the deletion of old key versions) pauses at this threshold if a flush is running.
      * That leaves the rest of the write buffer for clients' writes. */
     SWEEP_DURING_FLUSH_EIGHTHS = 3,
-    /* The node starts a flush here, early enough that it can go on applying entries meanwhile. */
+    /* The node starts a flush here, early enough that it can keep applying entries meanwhile. */
     FLUSH_DUE_EIGHTHS = 5,
     /* The node stops applying entries at this threshold. */
     STOP_APPLYING_EIGHTHS = 6,

@@ -29,8 +29,8 @@
 struct core {
     struct raft_update update; /* The update that the last step has returned. */
     bool stepping;
-    /* The last term in which this node, as the new leader, told the Raft core which peers are
-     * unreachable (report_silent_peers).  That is done once per term. */
+    /* The last term in which this node, as the new leader, reported to the Raft core which peers
+     * are unreachable (report_silent_peers).  That is done once per term. */
     raft_term silent_reported_term;
     raft_term appended_term; /* The last term in which this node has added entries to its log. */
     /* The time stamp on a leader's log entries is the monotonic clock plus `offset_ms`.  The offset
@@ -407,9 +407,9 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
-/* Call when this node has become the leader.  Tells the Raft core which peers are presumed down.
- * If the cluster has a witness (a voter without data), the core can then commit with the witness's
- * help at once, instead of waiting for those peers to time out. */
+/* Call when this node has become the leader.  Reports to the Raft core which peers are presumed
+ * down.  If the cluster has a witness (a voter without data), the core can then commit with the
+ * witness's help at once, instead of waiting for those peers to time out. */
 static void report_silent_peers(struct node *node)
 {
     node->core->silent_reported_term = node->term;

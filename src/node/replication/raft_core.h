@@ -38,14 +38,14 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
 
 /* Passes one event to the Raft core, starts the log write that the core asks for, and sends the
  * core's messages.  Sets event->now from the clock, because node->now_ms may be stale if the event
- * loop is slow.  `source` may be NULL.  Calls must not nest; core_is_stepping tells whether one is
- * in progress. */
+ * loop is slow.  `source` may be NULL.  Calls must not nest; core_is_stepping returns whether one
+ * is in progress. */
 enum raft_status core_step(struct node *node, struct raft_event *event,
                            const struct source *source);
 bool core_is_stepping(const struct node *node);
 /* Fires the Raft core's timer if it is due, and delivers the messages that this node has sent to
- * itself.  Also tells the core which followers are unreachable, and which append messages outbox.c
- * has cut short (because of congestion, for example). */
+ * itself.  Also reports to the core which followers are unreachable, and which append messages
+ * outbox.c has cut short (because of congestion, for example). */
 void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
 /* Returns the time stamp that a new entry would get now, in milliseconds since the epoch. */

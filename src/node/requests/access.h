@@ -27,7 +27,7 @@ enum access {
  * write, also adds the client's identity to the write's command.
  *
  * Call this before the request starts to wait for an event, such as a change to a key.  Otherwise
- * the timing of the refusal would tell an unauthorized client when the key changed. */
+ * the timing of the refusal would reveal to an unauthorized client when the key changed. */
 enum access access_submit(struct node *node, struct op *op);
 /* Checks a request's permissions for the final time, after access_submit has postponed the decision
  * (ACCESS_LATER or ACCESS_RECHECK).  If the request is refused, returns false and sets

@@ -13,7 +13,7 @@
  *   put x, then pop from jobs/                   jobs/ has at least 1 key
  *
  * A true condition does not guarantee success, because it ignores the write's own deletes.  "Delete
- * jobs/1, then pop from jobs/" must go on waiting if jobs/1 is the only key. */
+ * jobs/1, then pop from jobs/" must keep waiting if jobs/1 is the only key. */
 #ifndef NODE_REQUESTS_WAIT_CONDITION_H
 #define NODE_REQUESTS_WAIT_CONDITION_H
 

@@ -86,8 +86,8 @@ void wait_monitor_watch(struct wait_monitor *monitor);
  * job from a queue. */
 void wait_monitor_forget(struct wait_monitor *monitor);
 /* Enters MONITOR_NOT_READY.  Call when a write that waited for `monitor->condition` was submitted,
- * but failed with ERR_NOT_READY.  The write's `result` tells the monitor which part of the
- * condition was false, and at which revision. */
+ * but failed with ERR_NOT_READY.  The write's `result` shows which part of the condition was false,
+ * and at which revision. */
 void wait_monitor_set_not_ready(struct wait_monitor *monitor, const struct command_result *result);
 /* Ends the watches, and frees what the monitor owns.  Call in any state except MONITOR_TESTING. */
 void wait_monitor_fini(struct wait_monitor *monitor);

@@ -2,7 +2,7 @@
  *
  * Writes with the same condition share a *wait queue*.  When the condition holds, the first write
  * is submitted.  Each submission is called an *attempt*, because the condition may be false again
- * when the write is applied.  The write then goes on waiting.
+ * when the write is applied.  The write then continues to wait.
  *
  * While the condition keeps holding, the writes are submitted in *rounds*: first 1 write, then 2,
  * then 4, and so on.  A round begins when the previous one has ended.  If only one write can

@@ -7,7 +7,7 @@
  * submitted like any write, but has no effect unless the condition still holds when it is applied.
  *
  * Example: A, B and C each wait to take one key from the empty prefix jobs/.  A client puts one key
- * there, and A's attempt takes it.  The condition is then false again, so B and C go on waiting.
+ * there, and A's attempt takes it.  The condition is then false again, so B and C keep waiting.
  *
  * docs/internals/REQUESTS.md has the rules, under "Requests that wait". */
 #ifndef NODE_REQUESTS_WAITERS_H

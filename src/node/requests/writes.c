@@ -817,7 +817,7 @@ static bool is_outdated(const struct node *node, const struct op *op)
     /* If a write has an idempotency key, a follower resends it to the new leader, so drop this
      * copy.  If this copy were kept, the write could be executed twice:
      *   1. The resent copy is executed, and the client gets its answer.
-     *   2. The client tells the cluster to forget the idempotency key.
+     *   2. The client asks the cluster to forget the idempotency key.
      *   3. This copy is proposed, and is no longer recognized as a duplicate. */
     return may_be_from_follower && command_has_idempotency_key(blob_slice(op->write.command));
 }

@@ -63,7 +63,7 @@ enum {
     /* Replaces NO_PROGRESS_TIMEOUTS if the snapshot's sender is no longer the leader.  The fetch
      * then restarts sooner, in order to ask the new leader. */
     OLD_LEADER_TIMEOUTS = 4,
-    /* The node assumes that it no longer needs a snapshot if the leader has not told it to fetch
+    /* The node assumes that it no longer needs a snapshot if the leader has not asked it to fetch
      * one for this many election timeouts. */
     UNWANTED_TIMEOUTS = 10,
     /* The exponential backoff after a failure grows to at most this many election timeouts. */
@@ -111,8 +111,8 @@ struct fetch {
     bool has_configuration;
     struct configuration configuration;
     uint64_t stored; /* How many bytes of the snapshot the store has written so far. */
-    /* True if the last snapshot did not fit on the disk. The next request then tells the sender how
-     * large a snapshot may be. */
+    /* True if the last snapshot did not fit on the disk. The next request then states how large a
+     * snapshot may be. */
     bool lacks_space;
     enum shortage shortage; /* If `lacks_space` is true, this says which resource ran out. */
     /* chunks[0] is the chunk at the offset `stored`, and the other elements are the chunks after
@@ -454,8 +454,8 @@ static bool core_accepts(struct node *node)
     bool must_keep_old_state = source.set_aside.what == SET_ASIDE_STATE;
     /* If the sender's committed entries conflict with this node's, this node's state may have data
      * that the snapshot lacks.  The snapshot store must then keep that state in a separate folder.
-     * But the store is told so only when the fetch begins (`sets_state_aside`).  If the conflict
-     * has appeared only since then, reject the snapshot. */
+     * But the store receives that instruction only when the fetch begins (`sets_state_aside`).  If
+     * the conflict has appeared only since then, reject the snapshot. */
     bool would_lose_data = must_keep_old_state && !fetch->sets_state_aside;
     /* This node may have caught up through the log during the fetch. */
     bool is_newer = fetch->info.index > statemachine_applied(node->sm) &&

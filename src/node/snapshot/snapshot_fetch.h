@@ -27,7 +27,7 @@ void fetch_done(struct node *node, struct snapshot_job *job);
 void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *frame);
 void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame);
 
-/* Returns true if a fetched snapshot is now safe to install.  The caller must then tell the state
+/* Returns true if a fetched snapshot is now safe to install.  The caller must then ask the state
  * store to install it, because this function returns true only once for each snapshot. */
 bool fetch_begins_install(struct node *node);
 /* Call when the state store has installed the snapshot. Replaces node->sm by a new state machine on

@@ -129,7 +129,7 @@ struct receiver {
     /* True if the follower's log already reached the snapshot's index when the transfer began.
      * Normally a transfer is cancelled if log replication brings the follower up to that index.
      * But this follower wants the snapshot for another reason, such as a damaged state, so its
-     * transfer must go on. */
+     * transfer must continue. */
     bool had_entries_at_start;
     bool complete; /* True once the last chunk has been sent to the follower. */
     uint64_t read; /* How many bytes were sent in this transfer. */
@@ -300,7 +300,7 @@ static bool has_caught_up_from_log(const struct node *node, const struct receive
     return !receiver->had_entries_at_start && has_entries(node, receiver);
 }
 
-/* Tells the follower or the backup's client that its snapshot is ready to be read. */
+/* Notifies the follower or the backup's client that its snapshot is ready to be read. */
 static void open_snapshot(struct node *node, struct receiver *receiver)
 {
     receiver->opening = false;
@@ -470,8 +470,8 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        /* A new snapshot is needed.  To make space, start deleting the snapshots that nobody is
-         * reading.  The deletion runs in the background, so only a later call can use their
+        /* A new snapshot is needed.  To make space, start deleting the snapshots that have no
+         * reader.  The deletion runs in the background, so only a later call can use their
          * slots. */
         sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
@@ -500,8 +500,8 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
     if (node->snapshots == NULL || serving_refusal(node, GATE_DATA) != OK)
         return;
     struct receiver *receiver = find_follower(s, from);
-    /* If the follower repeats its request while its snapshot is still being created, tell it to ask
-     * again later. */
+    /* If the follower repeats its request while its snapshot is still being created, reply that it
+     * must ask again later. */
     if (receiver != NULL && receiver->opening) {
         receiver->request = frame->request;
         reply_retry_later(node, from, frame->request, SNAPSHOT_CREATING_MS);

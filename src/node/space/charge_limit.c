@@ -235,9 +235,9 @@ void charge_limit_on_report(struct node *node, raft_id from, const struct frame 
 {
     node->charge_limit->valid_until_ms = 0;
     if (from == node->leader) {
-        /* The leader's report tells this node how much disk space to preallocate.  Cap that amount
-         * at what a real write could need.  Files never shrink, so an absurd amount from a faulty
-         * leader would waste the space for good. */
+        /* The leader's report states how much disk space this node should preallocate.  Cap that
+         * amount at what a real write could need.  Files never shrink, so an absurd amount from a
+         * faulty leader would waste the space for good. */
         uint64_t plausible = space_budget_largest_charge(stored_bytes(node));
         space_want(node, min_u64(frame->report.space.wanted_bytes, plausible));
     }

@@ -27,9 +27,9 @@ void charge_limit_on_report(struct node *node, raft_id from, const struct frame 
  * are admitted. */
 void charge_limit_run(struct node *node);
 
-/* Returns a command (COMMAND_LIMITS) that tells all nodes how much data may be written, according
- * to the disk space and the quota.  Returns NULL if the last such command needs no update.  The
- * caller owns the command, and should propose it. */
+/* Returns a command (COMMAND_LIMITS) that announces to all nodes how much data may be written,
+ * according to the disk space and the quota.  Returns NULL if the last such command needs no
+ * update.  The caller owns the command, and should propose it. */
 struct blob *charge_limit_next_command(const struct node *node);
 
 /* Returns true if a majority of the voters has allocated enough disk space for the write `op`.

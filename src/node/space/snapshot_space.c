@@ -61,7 +61,7 @@ void snapshot_space_run(struct node *node, struct snapshot_space *space)
     struct snapshot_facts facts = snapshot_facts(node, space);
     /* Keep `space->file_bytes` up to date: it is the size of the state file that the outgoing
      * snapshot has open.  If that file is replaced, for example by a defragmentation, the size
-     * tells how much space aborting the transfer would free.  Stop updating it then, because the
+     * shows how much space aborting the transfer would free.  Stop updating it then, because the
      * node's measurements describe the new file. */
     if (!facts.is_file_replaced) {
         uint64_t allocated_bytes = space_last_sample(node)->state.space.allocated_bytes;

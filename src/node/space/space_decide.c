@@ -1,5 +1,5 @@
 /* space_decide.c - decides what to do when disk space is short.  The main function,
- * space_decide_write, tells the leader whether to propose a write, delay it or refuse it.
+ * space_decide_write, decides whether the leader should propose a write, delay it or refuse it.
  *
  * Each write has a *charge*, the most bytes that it can add to the state's file.  The state machine
  * refuses a write that would take the total charge over a limit (src/statemachine/charges.c).  So a

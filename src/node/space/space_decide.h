@@ -86,7 +86,7 @@ struct write_decision {
 struct write_decision space_decide_write(const struct leader_facts *leader,
                                          const struct write_facts *write);
 
-/* Returns true if the leader should append a log entry that tells all nodes its two current limits
+/* Returns true if the leader should append a log entry that sends all nodes its two current limits
  * on space: its --quota, and the most data that fits on the disks of a majority.  `has_waiter` is
  * true if a write is waiting for space.  Even a small rise of the second limit is then worth an
  * entry. */

@@ -14,7 +14,7 @@
 struct space_sample {
     uint64_t at_ms;
     struct space_report report; /* The figures that this node sends to the other members. */
-    /* Incremented whenever `report` changes so much that the other members must be told at once. */
+    /* Incremented whenever `report` changes enough to be sent to the other members at once. */
     uint32_t changes;
 
     struct log_stats log;

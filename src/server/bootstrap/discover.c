@@ -356,9 +356,9 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
         enum discovery_verdict verdict = ask_and_decide(discoverer, why);
         if (verdict != DISCOVERY_WAIT)
             return verdict;
-        /* Tell systemd that this node is ready, although it is still waiting for the other members.
-         * A script that starts the nodes one after another might otherwise never start those
-         * members. */
+        /* Notify systemd that this node is ready, although it is still waiting for the other
+         * members.  A script that starts the nodes one after another might otherwise never start
+         * those members. */
         if (awaits_first_members(discoverer))
             systemd_ready();
         bool is_new_reason = log_reason(discoverer, why);

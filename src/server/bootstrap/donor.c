@@ -85,12 +85,12 @@ static bool is_for_other_loss(const struct donor_offer *offer)
     return offer->joiner_loss_id != 0 && offer->joiner_loss_id != offer->loss_id;
 }
 
-/* Returns the reason why this node must stop serving its restored backup, or NULL to go on. */
+/* Returns the reason why this node must stop serving its restored backup, or NULL to continue. */
 const char *donor_judge_offer(const struct donor_offer *offer)
 {
-    /* Once a second node is a voter, the restored backup has become the cluster's live data, so go
-     * on serving it.  Even if the other nodes lose their disks again, this node cannot rebuild the
-     * cluster from outdated data: adding a member needs a majority, and this node alone is no
+    /* Once a second node is a voter, the restored backup has become the cluster's live data, so
+     * keep serving it.  Even if the other nodes lose their disks again, this node cannot rebuild
+     * the cluster from outdated data: adding a member needs a majority, and this node alone is no
      * longer one. */
     if (offer->other_voters > 0)
         return NULL;
@@ -309,8 +309,8 @@ const char *donor_find_outdated(const struct process *process)
 }
 
 /* Returns the "loss_id" in the body of a join request, or 0 if there is none.  A joining node sends
- * this id if it has found that all nodes have lost their data.  The id tells one such loss from
- * another (discovery_loss_id). */
+ * this id if it has found that all nodes have lost their data.  The id distinguishes one such loss
+ * from another (discovery_loss_id). */
 static uint64_t read_loss_id(struct http_request *request)
 {
     uint64_t id;

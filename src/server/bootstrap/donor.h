@@ -100,7 +100,7 @@ bool donor_discard_unused_copy(const struct process *process, char *why);
 bool donor_stand_by(struct process *process, char *why);
 
 /* Returns the reason why this donor must shut down and stop offering its restored backup to the
- * other nodes, or NULL to go on.  One such reason is that no node has joined within an hour.
+ * other nodes, or NULL to continue.  One such reason is that no node has joined within an hour.
  * Returns NULL if the node runs without --donor.  Call about once a second. */
 const char *donor_find_outdated(const struct process *process);
 

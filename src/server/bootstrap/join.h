@@ -12,8 +12,8 @@ struct process;
 /* Asks the members in --join, in turn, to admit this node.  There are three outcomes:
  *   - The node is admitted.  Stores the cluster's id, its initial members and this node's id in
  *     process->config, clears process->must_join, and returns true.
- *   - With --discover, nobody admits the node within some seconds.  Leaves process->must_join set,
- *     and returns true.  The caller must discover the members again.
+ *   - With --discover, no member admits the node within some seconds.  Leaves process->must_join
+ *     set, and returns true.  The caller must discover the members again.
  *   - The node is refused for good.  Returns false with a message in `why` (WHY_MAX bytes). */
 bool server_join(struct process *process, char *why);
 

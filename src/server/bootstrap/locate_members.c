@@ -1,6 +1,6 @@
 /* locate_members.c - finds members that have moved to other addresses.
  *
- * A member that moves tells the others its new address when it connects to them.  But if all
+ * A member that moves sends the others its new address when it connects to them.  But if all
  * members have moved, none can reach another, and without a leader the log cannot spread the new
  * addresses.  So while some member has not been heard from for SILENT_MS, this node sends GET
  * /raft/whois once a second to every address that it knows.  Those are the members' addresses, and
@@ -222,7 +222,7 @@ static void relay_request(struct locate_request *slot, struct bufferevent *conne
 /* Returns true if a *rival*, a newly formed cluster, has taken over the address of one of our
  * voters.  `whois` is the identity that the node at that address has reported.
  *
- * Also tells a rival that our cluster's data still exists, so that the rival can alert the
+ * Also notifies a rival that our cluster's data still exists, so that the rival can alert the
  * operator. */
 static bool notify_if_rival(struct locate_request *request, struct bufferevent *connection,
                             const cJSON *whois)

@@ -59,7 +59,7 @@ void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join);
 void question_fini(struct question *question);
 /* Sends the request to the member at `address`, and blocks until the attempt has ended.
- * out->failure tells whether it failed.  The caller releases out->body, which is never NULL.  `key`
+ * out->failure shows whether it failed.  The caller releases out->body, which is never NULL.  `key`
  * selects one of the TLS secrets in --cluster-key-file, by an index that wraps around.
  *
  * After a failure, this node listens on its raft port until question_fini, so that a member can

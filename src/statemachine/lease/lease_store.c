@@ -297,8 +297,8 @@ static void save_own_binding(struct statemachine *sm, uint64_t id, struct slice 
     struct write_buffer *open = &sm->mvcc.tables.open;
     bool wrote_adjacent_keys = open->writes_adjacent_keys;
     /* Rows are sorted by lease id.  If `id` is close to the id of the previously written lease, the
-     * rows of both leases probably share an LMDB page.  Tell the write buffer, which estimates how
-     * many pages its flush will rewrite. */
+     * rows of both leases probably share an LMDB page.  Pass that hint to the write buffer, which
+     * estimates how many pages its flush will rewrite. */
     open->writes_adjacent_keys = own_leases_is_near_last(&sm->leases->own, id);
     save_binding(sm, id, key, change);
     open->writes_adjacent_keys = wrote_adjacent_keys;

@@ -48,7 +48,7 @@ void leases_grant(struct statemachine *sm, const struct command *command,
  * the lease does not exist.
  *   - For a lease that implements one key's time to live (own_leases.h), restarts the countdown.
  *   - For any other lease, records the current Raft term in the lease.  The leader answers further
- *     keepalives in this term without logging them.  The recorded term tells a later leader that
+ *     keepalives in this term without logging them.  The recorded term shows a later leader that
  *     the time of the last keepalive is unknown, so that the countdown must restart. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
 /* Applies a COMMAND_EXPIRE, which deletes expired keys.  The caller must then commit the deletes

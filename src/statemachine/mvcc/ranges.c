@@ -360,7 +360,7 @@ static enum err count_many(struct listing *listing)
  * With the delimiter "/", all keys "a/..." are listed as one item, the folder "a/".  Once visit()
  * finds one such key that existed at that revision, the listing skips the rest of the folder.  So
  * if the iterators `deleted` and `live` are in the same folder, try the live key first, even if it
- * sorts later.  If that key did not exist then, the caller goes on with the deleted key. */
+ * sorts later.  If that key did not exist then, the caller continues with the deleted key. */
 static enum err try_live_key_first(struct listing *listing)
 {
     /* A filter must see each key once and in order, which this shortcut does not guarantee. */

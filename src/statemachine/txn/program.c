@@ -234,7 +234,7 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     return OK;
 }
 
-/* Hides all keys of a large delete from readers at once, while the actual deleting goes on in
+/* Hides all keys of a large delete from readers at once, while the actual deleting continues in
  * steps.  Applies only if that delete, of a range or of a lease's keys, is the command's last
  * remaining work.  A linearizable read must see this log entry, and could otherwise wait seconds
  * while a million keys are deleted.

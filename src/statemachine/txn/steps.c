@@ -791,7 +791,7 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     struct version version;
     *is_free = false;
     if (claim.size == 0)
-        return OK; /* The marker's name would be too long, so nobody can claim this item. */
+        return OK; /* The marker's name would be too long, so this item cannot be claimed. */
     enum err err = count_read(step, WORK_LOOKUP + key_extra_work(claim));
     if (err == OK)
         err = mvcc_find(&step->sm->mvcc, current_view(step->run), claim, &version, step->work);
@@ -801,7 +801,7 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     return OK;
 }
 
-/* Counts one available job of a queue, for a KV_POP with `dry_run`.  Tells mvcc_list to stop once
+/* Counts one available job of a queue, for a KV_POP with `dry_run`.  Makes mvcc_list stop once
  * the count reaches op->number, the number of jobs that the client wants. */
 static void count_available_job(const struct step *step, enum list_choice *choice)
 {

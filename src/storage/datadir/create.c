@@ -281,7 +281,7 @@ enum err create_environments(const char *path, const struct creation *creation, 
     }
     files_sync(&code, path, CREATING_DIRECTORY);
     /* Make the folder `creating` durable before moving `state` and `log` out of it.  After a crash,
-     * that folder tells the next start that the creation is unfinished. */
+     * the next start sees from that folder that the creation is unfinished. */
     files_sync(&code, path, ".");
     files_move(&code, path, CREATING_DIRECTORY "/state", "state");
     files_sync(&code, path, ".");

@@ -152,7 +152,7 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
     return S_ISLNK(file->st_mode) || (file->st_mode & S_IRWXO) == 0 || close_to_others(path, file);
 }
 
-/* ---- Checking who owns the components of the path */
+/* ---- Checking the owners of the path's components */
 
 struct path_owners {
     /* The stat of the file whose owner a process started as root will run as.  Normally that file

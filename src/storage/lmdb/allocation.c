@@ -1,7 +1,7 @@
 /* allocation.c - chooses how a store reserves disk blocks, and passes each call on to the chosen
  * module: in_place.c for ordinary file systems, or copy_on_write.c for copy-on-write ones.
  *
- * The file system's type does not tell which is needed.  For example, XFS behaves as a
+ * The file system's type does not show which is needed.  For example, XFS behaves as a
  * copy-on-write file system once someone makes a reflink copy of the file.  So a store starts with
  * in_place.c, and switches to copy_on_write.c at any of these signs:
  *

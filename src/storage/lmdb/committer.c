@@ -301,8 +301,8 @@ static size_t pages_to_list(const struct committer *committer)
 }
 
 /* A committer_build_fn for a transaction that changes no data.  `committer->unlisted` holds pages
- * that are free, but not yet on LMDB's free list.  This function tells LMDB that the transaction
- * has freed some of those pages, so that the commit adds them to the list. */
+ * that are free, but not yet on LMDB's free list.  This function records in LMDB that the
+ * transaction has freed some of those pages, so that the commit adds them to the list. */
 static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     const struct committer *committer = arg;

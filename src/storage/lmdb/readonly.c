@@ -1,6 +1,6 @@
 /* readonly.c - opens a node's log store or state store read-only, for `holdfast inspect` and
  * `doctor`.  It reads through LMDB, but expects damage.  A scan checks that keys ascend.  If a row
- * has a bad checksum, the scan tells its caller and continues. */
+ * has a bad checksum, the scan reports the row to its caller and continues. */
 #include <holdfast/readonly.h>
 
 #include "../format_version.h"

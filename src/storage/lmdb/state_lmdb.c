@@ -166,7 +166,7 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     uint64_t lmdb_own_bytes = lmdb_txn_used_bytes(txn, NULL, 0);
     flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) - lmdb_own_bytes;
-    /* LMDB frees the old copy of each page that it rewrites.  So the number of freed pages tells
+    /* LMDB frees the old copy of each page that it rewrites.  So the number of freed pages shows
      * roughly how many pages were rewritten. */
     uint64_t rewritten = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     bool is_large_commit = flush->used + rewritten >= flush->used_before + LARGE_FLUSH_BYTES;

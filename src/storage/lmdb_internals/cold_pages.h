@@ -1,4 +1,4 @@
-/* cold_pages.h - tells which leaf page an LMDB lookup will read, and whether that page is cold,
+/* cold_pages.h - finds which leaf page an LMDB lookup will read, and whether that page is cold,
  * without touching the page.  A page is cold if it is not in the page cache, so that reading it
  * would wait for the disk.
  *

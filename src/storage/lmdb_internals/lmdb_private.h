@@ -27,10 +27,10 @@ void lmdb_private_add_freed(MDB_txn *txn, size_t page);
  * between the file's current last page and the end of the map.  Returns the previous limit. */
 size_t lmdb_private_limit_pages(MDB_env *env, size_t pages);
 
-/* LMDB reports a partial write to a full disk as EIO, like a real I/O error.  The two can be told
- * apart, because only a real I/O error also sets errno to EIO.  Returns ENOSPC for such a partial
- * write, and otherwise `code`.  Call this right after the LMDB call that returned `code`, before
- * errno changes. */
+/* LMDB reports a partial write to a full disk as EIO, like a real I/O error.  The two can be
+ * distinguished, because only a real I/O error also sets errno to EIO.  Returns ENOSPC for such a
+ * partial write, and otherwise `code`.  Call this right after the LMDB call that returned `code`,
+ * before errno changes. */
 int lmdb_private_correct_error(int code);
 
 #endif

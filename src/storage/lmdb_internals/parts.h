@@ -18,7 +18,7 @@
 struct readahead;
 
 /* A key's row holds either the key's value, or the id of a record in the database `parts`.  The
- * size tells which: an id has 7 bytes, and a value has at least the 8 bytes of its checksum. */
+ * size shows which: an id has 7 bytes, and a value has at least the 8 bytes of its checksum. */
 enum { PARTS_ID_SIZE = 7 };
 
 static inline bool parts_is_id(struct slice value)

@@ -139,7 +139,7 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
         return false;
     /* Rename the file, and leave its deletion to the next startup.  Deleting it now would free
      * nothing, because this process has it open.  A rename is atomic and needs no disk space.  The
-     * new name tells the next startup that the state was discarded rather than damaged. */
+     * next startup sees from the new name that the state was discarded rather than damaged. */
     return needed <= allocation_max_snapshot(path, map, files_unshared_bytes(file)) &&
            rename(file, discarded) == 0;
 }

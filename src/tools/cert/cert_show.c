@@ -1,5 +1,5 @@
 /* cert_show.c - `holdfast cert show` prints the certificates in a file, or those that a server
- * presents.  It checks their dates, but does not verify who has signed them. */
+ * presents.  It checks their dates, but does not verify their signatures. */
 #include "cert_show.h"
 #include "cert_issue.h"
 #include "cert_names.h"

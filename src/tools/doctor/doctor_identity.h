@@ -15,7 +15,7 @@ const struct observed_node *doctor_node_of(const struct observed_cluster *cluste
  * replaced.  The cluster's log records which directory each member has.
  *
  * The result can be true for a member that still responds, because a rejected member runs until a
- * peer tells it of the rejection. */
+ * peer notifies it of the rejection. */
 bool doctor_directory_was_replaced(const struct observed_cluster *cluster, const char *id);
 
 #endif

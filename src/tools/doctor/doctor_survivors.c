@@ -1,5 +1,5 @@
 /* doctor_survivors.c - diagnoses the case that a new cluster has formed, or is forming, on the
- * addresses of an earlier cluster, and tells the operator which nodes have the data.
+ * addresses of an earlier cluster, and reports which nodes have the data.
  *
  * For example, a cluster has the members A to E.  A, B and C lose their disks, restart with their
  * old flags, and form a new, empty cluster, called the *rival*.  D and E are the *survivors*: they
@@ -256,7 +256,7 @@ static bool check_partial_restore(struct report *report, const struct observed_c
                                   const struct situation *situation)
 {
     if (is_talking_to_data_survivor(cluster))
-        return false; /* doctor_diagnose then goes on to check the leader and each member. */
+        return false; /* doctor_diagnose then checks the leader and each member. */
     for (uint32_t i = 0; i < cluster->n_survivors; i++)
         report_leftover(report, &cluster->survivors[i]);
     return are_all_survivors_witnesses(situation);

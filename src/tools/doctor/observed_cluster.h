@@ -103,8 +103,8 @@ struct observed_node {
     uint32_t n_narrow;
     struct narrow_link narrow[MEMBERS_MAX];
     /* How often the node has refused a client for overload, indexed by the limit that was reached
-     * (connections, memory, ...).  An element is 0 if its limit has refused nobody in the last ten
-     * minutes.  Otherwise it is the total since the node started. */
+     * (connections, memory, ...).  An element is 0 if its limit has refused no client in the last
+     * ten minutes.  Otherwise it is the total since the node started. */
     uint64_t turned_away[OVERLOAD_COUNT];
     /* The size of the node's files, and the part of that size that consists of free pages. */
     uint64_t file_bytes, unused_bytes;

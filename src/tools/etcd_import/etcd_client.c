@@ -248,7 +248,7 @@ static void probe_anonymously(struct etcd *etcd, const char *url, const char *ce
         .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
     };
     /* The login has no password and is meant to fail: we need only its error.  The failure shows up
-     * in the server's log, so choose a user name that tells the operator who tried. */
+     * in the server's log, so choose a user name that identifies this program to the operator. */
     char name[] = "holdfast etcd-import probe";
     if (etcd_open(&anonymous, url) || fail_invalid(&anonymous)) {
         anonymous.config.timeout_s = PROBE_TIMEOUT_S;

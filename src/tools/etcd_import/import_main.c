@@ -124,10 +124,10 @@ static int copy(struct import *import)
     move->to = import->back ? &import->etcd : cluster;
     int status =
         import->back ? import_back(move) : import_run(move, &import->target, import->follow);
-    /* Passwords cannot be copied, so tell the operator to set a new one for each added user that
-     * had a password.  Finding out who had one can take a slow trial login per user.  Clients are
-     * stopped during the last phase of the import, so do this afterwards, to keep that downtime
-     * short. */
+    /* Passwords cannot be copied, so advise the operator to set a new one for each added user that
+     * had a password.  Finding out which users had one can take a slow trial login per user.
+     * Clients are stopped during the last phase of the import, so do this afterwards, to keep that
+     * downtime short. */
     if (move->has_added_users)
         import_advise_passwords(move);
     accounts_clear(&move->source);

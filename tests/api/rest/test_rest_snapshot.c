@@ -92,7 +92,7 @@ TEST(a_snapshot_arrives_complete_with_its_headers)
         ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "");
         rest_until(&rest, dropped, &turn);
         ck_assert_uint_eq(node->n_parts, 5 * turn);
-        rest_expect(rest_get(&rest, "/livez"), 200); /* the connection goes on */
+        rest_expect(rest_get(&rest, "/livez"), 200); /* the connection stays usable */
     }
 }
 

@@ -278,7 +278,7 @@ TEST(a_removal_can_be_repeated_at_any_moment)
     }
 }
 
-/* Its clients may go on to the next node at once, with the same write. */
+/* Its clients may try the next node at once, with the same write. */
 TEST(a_removed_node_refuses_writes_as_safe_to_retry)
 {
     for (uint64_t seed = 1; seed <= 40; seed++) {

@@ -66,7 +66,7 @@ class Compaction(unittest.TestCase):
                       f"state {samples[-1][1] / 2**20:6.1f} MiB")
             for part, name in enumerate(("log", "state")):
                 early = max(sample[part] for sample in samples[STEPS // 4:STEPS // 2])
-                # The writers go on: a leak would stay, the backlog of one slow flush does not.
+                # The writers keep running: a leak would stay, the backlog of one slow flush does not.
                 wait_for(f"the {name} has levelled off",
                          lambda part=part, early=early: pages(cluster)[part] <= 1.25 * early + SLACK)
             for writer in writers:

@@ -195,7 +195,7 @@ TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
         node_status(cluster_node(cluster, away), &status);
         ck_assert_uint_lt(cluster_now(cluster) - began, 3000);
     } while (status.fetch_bytes == 0);
-    cluster_hold_disk(cluster, away, true); /* and goes on doing so */
+    cluster_hold_disk(cluster, away, true); /* and the fetch stays unfinished */
     must_put(cluster, leader, "k");
     for (int i = 0; i < 10; i++)
         ck_assert_uint_le(must_put(cluster, leader, "k"), LINGER_MS / 2);

@@ -83,7 +83,7 @@ class PausedLeader(unittest.TestCase):
         stop = suspended if i % 2 else None
         stop.pause(leader) if stop else leader.pause()
         try:
-            # All of these reads arrive in the process after it goes on, hence after the write.
+            # All of these reads arrive in the process after it resumes, hence after the write.
             readings = [Reading(leader, key, consistency, new) for consistency in CONSISTENCIES]
             time.sleep(rng.uniform(0, 0.3))
             self.write_elsewhere(cluster, leader, key, new)

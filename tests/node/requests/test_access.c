@@ -374,7 +374,7 @@ TEST(a_new_token_works_immediately_at_every_node)
     cluster_free(cluster);
 }
 
-/* Though nobody writes, and the clocks of the followers do not matter. */
+/* The token expires although no client writes.  The clocks of the followers do not matter. */
 TEST(a_token_expires_on_an_idle_cluster)
 {
     struct cluster *cluster = guarded(7);

@@ -1,4 +1,4 @@
-"""Very many keys are deleted and reverted byte for byte: beside other clients, and across a crash.
+"""Very many keys are deleted and reverted byte for byte: while other clients run, and across a crash.
 
 HOLDFAST_REVERT_KEYS: how many, of 2,000 bytes each (6,000; in check-long 100,000, and the default election timeout)."""
 import contextlib

@@ -107,7 +107,7 @@ TEST(compaction_keeps_only_the_configured_trailing_entries)
     cluster_free(cluster);
 }
 
-/* B53, B58: the log of all is empty but for its base; one leads, and goes on. */
+/* B53, B58: every log is empty except for its base.  One node becomes leader and continues. */
 TEST(a_cluster_whose_logs_are_compacted_starts_again)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {

@@ -4,7 +4,7 @@ The writes come in bursts from hundreds of connections, while another program ta
 snapshots of the file systems come and go, and nodes are killed.  No node may exit unless its file system fails a flush, the
 digests must agree, a refused write must leave nothing behind, and the space must be usable again.
 
-HOLDFAST_FILL_SECONDS: how long to go on after the first two rounds (0).
+HOLDFAST_FILL_SECONDS: how long to continue after the first two rounds (0).
 HOLDFAST_FILL_DISKS: the file systems to draw from, as far as they can be mounted (tmpfs,ext4,xfs,btrfs)."""
 import base64
 import collections
@@ -239,7 +239,7 @@ class Fill(unittest.TestCase):
 
     def empty(self):
         """Afterwards all nodes have caught up, and agree.  The history, which holds the deleted values, is not shortened
-        for a minority.  So if a node goes on saying that the snapshot does not fit, this compacts, as doctor advises."""
+        for a minority.  So if a node keeps reporting that the snapshot does not fit, this compacts, as doctor advises."""
         self.assertEqual(self.must("DELETE", "/kv?prefix=fill/").status, 200)
         for node in self.cluster.nodes:
             self.free_disk(node)

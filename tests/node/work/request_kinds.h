@@ -24,7 +24,7 @@ struct request_kind {
     void (*build)(struct draw *draw, struct request *request);
     /* The rest is optional. */
     void (*prepare)(struct draw *draw); /* runs before the measurement */
-    /* For work that goes on after the requests are answered: the measurement lasts until true. */
+    /* For work that continues after the requests are answered: the measurement lasts until true. */
     bool (*is_finished)(const struct draw *draw);
     bool changes_dataset; /* so the dataset is written again afterwards */
     bool needs_admin;     /* so it is not sent with the restricted identity */

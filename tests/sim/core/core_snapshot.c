@@ -45,7 +45,7 @@ static bool is_installing(const struct core_node *n)
     return false;
 }
 
-/* The state is made durable first; the log's head goes with a write of its own, which nobody waits
+/* The state is made durable first; the log's head goes with a write of its own, which nothing waits
  * for and a crash may lose. */
 static void compact(struct core_world *w, uint32_t node)
 {

@@ -393,7 +393,7 @@ static void ask(struct real_world *w, struct real_op *op)
     static const char *const names[] = { "set",    "get",   "lease-get", "stale-get", "delete",
                                          "set-if", "batch", "add",       "txn" };
     uint32_t node = pick_node(w), client = op->client;
-    if (!real_is_up(w, node)) { /* nobody listens: certainly not applied */
+    if (!real_is_up(w, node)) { /* the node is down: certainly not applied */
         op_free(op);
         next_soon(w, client);
         return;

@@ -307,7 +307,7 @@ void real_disk_done(struct real_world *w, uint32_t i, uint32_t queue)
     real_check_stored(w, i);
     real_turn(w, i);
     if (real_is_up(w, i))
-        disk_start(w, i); /* also of one that is paused: its disk goes on */
+        disk_start(w, i); /* also of one that is paused: its disk keeps working */
 }
 
 /* ---- start and crash */

@@ -18,7 +18,7 @@ struct query {
     raft_index wanted;
     raft_term term;
     bool found;
-    bool first; /* nobody has committed it before */
+    bool first; /* no node has committed it before */
 };
 
 static bool on_entry(void *arg, raft_index index, struct slice bytes)

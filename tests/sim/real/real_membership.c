@@ -26,7 +26,7 @@ void real_members_options(struct real_world *w)
     }
 }
 
-/* The members as the leader has them; NULL: nobody leads. */
+/* The members as the leader has them; NULL if there is no leader. */
 static const struct configuration *leaders(const struct real_world *w)
 {
     int leader = real_leader(w);

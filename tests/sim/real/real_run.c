@@ -811,7 +811,7 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         real_clients_read_all(w);
         if (seed % 4 == 1)
             real_split_play(w, must_write);
-    } else { /* a change or a witness needs the lost disk: nobody leads, and no old state is served
+    } else { /* a change or a witness needs the lost disk: no node leads, and no old state is served
               */
         for (uint64_t end = w->now_us + 5 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms;
              w->now_us < end && w->heap.n > 0;) /* all members may be lost */

@@ -236,7 +236,7 @@ static void check_file(struct real_world *w, uint32_t i)
 }
 
 /* Beyond its own charge limit a real node takes the disk's reserve, or its flush waits until the
- * other program has made room. */
+ * other program has freed space. */
 static void grow_file(struct memory_disk *disk, uint64_t *taken)
 {
     uint64_t growth = saturating_sub(disk->state_bytes, disk->state_file.allocated_bytes);

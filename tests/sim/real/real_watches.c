@@ -1,4 +1,4 @@
-/* real_watches.c - clients that watch, and go on at another node now and then, or when theirs
+/* real_watches.c - clients that watch, and resume at another node now and then, or when theirs
  * fails.
  *
  * Some watch all keys.  Each revision changes something, so each must come, once and in order

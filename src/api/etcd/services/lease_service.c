@@ -95,8 +95,7 @@ struct renewal {
     int64_t id;
 };
 
-/* Sends the response to one keepalive.  A `ttl_ms` of 0 tells the client that the lease no longer
- * exists. */
+/* Sends the response to one keepalive.  A `ttl_ms` of 0 means that the lease no longer exists. */
 static void send_renewal(struct call *call, int64_t id, uint64_t ttl_ms)
 {
     Etcd__Header header = monotonic_header(call);

@@ -288,8 +288,8 @@ void etcd_leader(struct call *call)
 }
 
 /* Called when the watch on an election's candidate keys completes.  Takes the revision of the first
- * change, and schedules a read of who was leader at that revision.  The Observe RPC steps through
- * the changes one revision at a time, so that it reports even a short-lived leader. */
+ * change, and schedules a read of the election's leader at that revision.  The Observe RPC steps
+ * through the changes one revision at a time, so that it reports even a short-lived leader. */
 static void on_candidates_changed(struct call *call)
 {
     struct observer *observer = call->rpc->state;

@@ -112,7 +112,8 @@ struct watching {
     bool busy;
     uint64_t sent_revision; /* The highest revision in the header of any response so far. */
     /* The revision that the pending progress response will report, or 0 if none is pending.  A
-     * progress response tells the client that all events up to that revision have been sent. */
+     * progress response confirms to the client that all events up to that revision have been
+     * sent. */
     uint64_t progress_revision;
     /* The number of watchers that have not yet sent all events up to `progress_revision`.  The
      * pending progress response is sent when this number reaches 0. */

@@ -36,7 +36,7 @@ async function playStep() {
   drawGuide();
   try {
     const story = await steps[scene.done](scene);
-    await scene.until("the nodes", () => true); // so the rest of the page shows what the story tells
+    await scene.until("the nodes", () => true); // so the rest of the page matches the story
     scene.story = story;
     scene.faults = faults();
     scene.done++;
