@@ -2,6 +2,7 @@
 Needs root."""
 import contextlib
 import os
+import re
 import shutil
 import subprocess
 import unittest
@@ -55,6 +56,13 @@ class Disk:
     def free_bytes(self):
         self.update_figures()
         return shutil.disk_usage(self.path).free
+
+    def bytes_outside_files(self):
+        """The data blocks that btrfs has in use, but that no file refers to."""
+        self.update_figures()
+        in_use = re.search(r"^Data.* used=(\d+)", subprocess.check_output(["btrfs", "filesystem", "df", "-b", self.path], text=True))
+        in_files = subprocess.check_output(["du", "-s", "-B1", self.path], text=True).split()[0]
+        return int(in_use[1]) - int(in_files)
 
     def take_space(self, name="other-program", leave_bytes=0):
         """In ever smaller pieces, because the file system needs some of the free blocks for itself."""

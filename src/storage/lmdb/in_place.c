@@ -17,7 +17,7 @@
 /* Allocates disk blocks for a range of the file.  Returns an errno if the file system lacks the
  * space, and otherwise 0.  Other errors are ignored, because some file systems have no fallocate.
  * If the disk is really broken, the next write will report it. */
-static int allocate(int fd, uint64_t from, uint64_t to)
+static int allocate_piece(int fd, uint64_t from, uint64_t to)
 {
     if (fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from)) == 0)
         return 0;
@@ -26,6 +26,17 @@ static int allocate(int fd, uint64_t from, uint64_t to)
     if (errno == EINTR)
         return ENOSPC;
     return lmdb_is_disk_full(errno) ? errno : 0;
+}
+
+/* Like allocate_piece, but with one fallocate call for each DATA_FILE_STEP_BYTES.  Every store
+ * begins with this module, also on btrfs, which frees the blocks of one call only as a whole. After
+ * a single large call, one page in use would keep all of those blocks from the rest of the disk. */
+static int allocate(int fd, uint64_t from, uint64_t to)
+{
+    int code = 0;
+    for (uint64_t at = from; code == 0 && at < to; at += DATA_FILE_STEP_BYTES)
+        code = allocate_piece(fd, at, MIN(at + DATA_FILE_STEP_BYTES, to));
+    return code;
 }
 
 void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
@@ -84,11 +95,5 @@ int in_place_prepare(int fd, uint64_t bytes)
         return errno;
     if (saturating_sub(end, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
         return ENOSPC;
-    /* Call fallocate once for each `step` bytes.  btrfs cannot free just a part of what one call
-     * has allocated.  After a single large call, the store could not give back the unused end of
-     * the file. */
-    int code = 0;
-    for (uint64_t at = 0; code == 0 && at < end; at += step)
-        code = allocate(fd, at, at + step);
-    return code;
+    return allocate(fd, 0, end);
 }

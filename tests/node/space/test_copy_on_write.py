@@ -59,6 +59,17 @@ class CopyOnWrite(unittest.TestCase):
             self.delete("first")
             self.expect_refill(first)
 
+    def test_btrfs_keeps_few_blocks_that_belong_to_no_file(self):
+        """btrfs frees the blocks of one fallocate call only together.  The store allocates 1 MiB at a time, so each of the
+        two data files can keep at most that much."""
+        with self.node_on("btrfs"):
+            for number in range(3):
+                self.assertEqual(self.node.put(f"key{number}", "value").status, 200)
+                self.wait_flushed()
+            self.assertEqual(self.node.stop(), 0)
+            self.assertTrue(os.path.exists(self.node.data + "/state/ballast"))
+            self.assertLess(self.disk.bytes_outside_files(), 2 * MIB)
+
     def test_a_quota_of_btrfs_counts_as_the_size_of_the_disk(self):
         with self.node_on("btrfs", "visible"):
             self.assertLess(self.free_bytes(), 64 * MIB)
