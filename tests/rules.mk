@@ -3,7 +3,7 @@
 
 # ---- The files
 
-SOURCE_ENDINGS = c h py sh bash mk txt script go js mjs lua xz
+SOURCE_ENDINGS = c h py sh bash mk txt script go js mjs lua xz backup
 TEST_SOURCES := $(sort $(filter $(addprefix %.,$(SOURCE_ENDINGS)),$(shell cd $(srcdir) && \
     find tests \( -name planted -o -name npm -o -name corpus \) -prune -o -type f -print)))
 FUZZ_TARGETS := $(filter tests/fuzz/fuzz_%.c,$(TEST_SOURCES))
@@ -43,6 +43,8 @@ STATIC_RUN = $(STATIC_TESTS) $(filter-out $(NOT_IN_STATIC),$(filter $(CLUSTER_TE
 ARM64_RUN = $(ARM64_TESTS) $(filter $(ALSO_IN_ARM64),$(filter %.c,$(QUICK_AND_MEDIUM_TESTS)))
 CONFORMANCE_RUN = $(call tests_in,$(CONFORMANCE_TESTS)) $(call tests_in,$(ALSO_IN_CONFORMANCE))
 LONG_RUN = $(call in_start_order,$(call tests_in,$(LONG_ONLY_TESTS) $(ALSO_IN_LONG)))
+
+TESTS = $(DEFAULT_TESTS)
 
 check-quick: all
 	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(QUICK_TESTS)'
