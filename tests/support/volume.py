@@ -58,7 +58,9 @@ class Disk:
         return shutil.disk_usage(self.path).free
 
     def bytes_outside_files(self):
-        """The data blocks that btrfs has in use, but that no file refers to."""
+        """The data blocks that btrfs has in use, but that no file refers to.  The other file systems have none."""
+        if self.kind != "btrfs":
+            return 0
         self.update_figures()
         in_use = re.search(r"^Data.* used=(\d+)", subprocess.check_output(["btrfs", "filesystem", "df", "-b", self.path], text=True))
         in_files = subprocess.check_output(["du", "-s", "-B1", self.path], text=True).split()[0]

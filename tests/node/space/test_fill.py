@@ -258,7 +258,8 @@ class Fill(unittest.TestCase):
         self.pinned.clear()
 
     def capacity(self):
-        """The bytes of values that fit."""
+        """The bytes of values that fit, plus the bytes that btrfs loses on the disk that limits the cluster.  btrfs frees the
+        pages of one flush only together, so it loses about 40 KiB for each flush.  A slow machine flushes more often."""
         value, stored, refused_since = b"v" * 100_000, 0, None
         while refused_since is None or time.monotonic() < refused_since + 2: # stored results and leases have expired
             self.expect_running()
@@ -269,8 +270,18 @@ class Fill(unittest.TestCase):
                 elif response.code() == "no_space":
                     refused_since = refused_since or time.monotonic()
                     time.sleep(0.1)
+        lost_bytes = self.disks[self.limiting_node()].bytes_outside_files()
         self.empty()
-        return stored * len(value)
+        return stored * len(value) + lost_bytes
+
+    def limiting_node(self):
+        """A write needs space on two of the three nodes, so the one with the median free space decides."""
+        def all_statuses():
+            self.expect_running()
+            statuses = {node: node.status() for node in self.cluster.nodes}
+            return all(statuses.values()) and statuses
+        statuses = wait_for("all nodes answer", all_statuses)
+        return sorted(statuses, key=lambda node: statuses[node]["space"]["free_bytes"])[1]
 
     def run_cluster(self, end):
         self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", f"--timeout={5 * PATIENCE:.0f}s",
