@@ -12,7 +12,7 @@ import unittest
 from support import ram_disk
 from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Connection, ask, main
 from support.commands import backup, output_of, restore, run
-from support.peer_protocol import FORMAT_VERSION, Body, checksum, envelope, xxhash
+from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION, Body, checksum, envelope, xxhash
 
 setUpModule = ram_disk.use_in_module
 
@@ -132,15 +132,17 @@ class Peers(unittest.TestCase):
             self.assertIn("damaged", send(ours, 200, later[:-1] + b"?"))
             self.assertIn("damaged", send(ours, ours, later), "that sender has no such frame")
 
-    def test_a_joining_node_needs_a_common_frame_version_and_may_say_more(self):
+    def test_a_joining_node_needs_compatible_versions_and_may_say_more(self):
         with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             request = {"raft_addr": f"127.0.0.1:{cluster.ports.take()}", "learner": True, "from_a_later_release": [1]}
-            for stated in {}, {"format_version": 200}, {"format_version": FORMAT_VERSION - 1}:
+            frames, features = {"format_version": FORMAT_VERSION}, {"cluster_version": CLUSTER_VERSION}
+            for stated in ({}, frames, features, frames | {"cluster_version": CLUSTER_VERSION - 1},
+                           features | {"format_version": 200}, features | {"format_version": FORMAT_VERSION - 1}):
                 response = post(node, "/cluster/members", json.dumps(request | stated), "application/json")
-                self.assertEqual(response.status, 400)
+                self.assertEqual(response.status, 400, stated)
                 self.assertIn(b"install the version that the other nodes run", response.body)
-            request["format_version"] = FORMAT_VERSION
+            request |= frames | features
             self.assertIn(b"unknown member", ask(node, "POST", "/cluster/members", request).body, "an operator's mistake")
             response = post(node, "/cluster/members", json.dumps(request), "application/json")
             self.assertNotEqual(response.status, 400, response.body)

@@ -9,7 +9,7 @@ import time
 import unittest
 
 from support.cluster import PATIENCE, PATIENT, PROGRAM, TOP, Cluster, Node, main, wait_for
-from support.peer_protocol import FORMAT_VERSION, envelope, handshake
+from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION, envelope, handshake
 
 SECRET = "the-secret-value"
 COLUMNS = ["client port", "forwarded write", "backup", "raft port", "join", "discover", "snapshot"]
@@ -146,7 +146,7 @@ class Table(unittest.TestCase):
 
     def join_by_hand(self, cert):
         body = json.dumps({"raft_addr": f"127.0.0.1:{self.cluster.ports.take()}",
-                           "format_version": FORMAT_VERSION}).encode()
+                           "format_version": FORMAT_VERSION, "cluster_version": CLUSTER_VERSION}).encode()
         text = http_request("POST", "/cluster/members", body, Content_Type="application/json")
         return self.cell(*self.ask(self.cluster.nodes[0].raft_port, text, cert))
 

@@ -16,7 +16,7 @@ import urllib.request
 from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, TOP, Cluster, Node, ask, main, wait_for
 from support.dns import Dns
-from support.peer_protocol import FORMAT_VERSION
+from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION
 
 MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
@@ -269,7 +269,7 @@ class Kubernetes(unittest.TestCase):
         wait_for("the donor leads", lambda: voters(donor), 60)
         self.assertNotEqual(keeps_its_copy("text/plain"), 503, "a web page can send this request")
         joiner = {"id": "0000000000000007", "incarnation": "0000000000000007", "raft_addr": node.raft_addr}
-        self.assertEqual(post({**joiner, "format_version": FORMAT_VERSION}), 200)
+        self.assertEqual(post({**joiner, "format_version": FORMAT_VERSION, "cluster_version": CLUSTER_VERSION}), 200)
         self.assertEqual(keeps_its_copy(), 503)
         donor.kill()
         start(donor, *stand_by)

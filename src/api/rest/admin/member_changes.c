@@ -355,7 +355,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
 
 /* Returns false, with the error in `problem`, if the new member's software version is incompatible
  * with this cluster.  A request from a joining node must state `format_version`, the version of the
- * network frames that the node uses.  A request from an operator may omit it. */
+ * network frames that the node uses, and `cluster_version`, the highest cluster version that the
+ * node supports.  A request from an operator may omit both. */
 static bool is_compatible(const struct call *call, const struct json_value *values,
                           struct problem *problem)
 {
@@ -366,6 +367,9 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
                            "format_version must be a frame version from %d to %d",
                            FRAME_VERSION_OLDEST, FRAME_VERSION_NEWEST);
+    if (call->from_node && !supported->present)
+        return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
+                           "a joining node must state the cluster_version that it supports");
     if (supported->present && supported->count < call->node_status.cluster_version)
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
                            "the cluster version is %u, and the new member supports only %u",
