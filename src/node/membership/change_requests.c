@@ -203,8 +203,6 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         refuse(node, op, err, plan.why);
         return;
     }
-    if (is_unchecked(op) && has_inherited_backlog(node))
-        return;
     if (plan_transfer_if_leaving(node, &plan)) {
         await_transfer(node, op, now_ms);
         return;
@@ -217,6 +215,21 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     /* Any other status leaves the request pending, and the next iteration of the event loop
      * proposes the change again.  For example, the Raft core is busy during a leadership transfer.
      * It is also busy until the leader has committed an entry of its own term. */
+}
+
+/* Starts or continues a request on the leader.  Every kind of request passes through here, so that
+ * a request without a checked credential has no effect until the leader knows that authentication
+ * is off. */
+static void begin_request(struct node *node, struct op *op, uint64_t now_ms)
+{
+    if (is_unchecked(op) && node->auth_enabled)
+        refuse(node, op, ERR_UNAUTHENTICATED, "");
+    else if (is_unchecked(op) && has_inherited_backlog(node))
+        return; /* The request stays pending, and change_run tries it again. */
+    else if (op->change.request->type == MEMBER_TRANSFER_LEADER)
+        begin_transfer(node, op, now_ms);
+    else
+        begin_change(node, op, now_ms);
 }
 
 static void check_proposed(struct node *node, struct op *op)
@@ -340,14 +353,8 @@ void change_run(struct node *node)
             check_proposed(node, op);
         else if (op->change.stage == CHANGE_WAITING && node->role != RAFT_LEADER)
             forward(node, op, now_ms);
-        else if (node->role != RAFT_LEADER || op->change.stage == CHANGE_FORWARDED)
-            continue;
-        else if (is_unchecked(op) && node->auth_enabled)
-            refuse(node, op, ERR_UNAUTHENTICATED, "");
-        else if (op->change.request->type == MEMBER_TRANSFER_LEADER)
-            begin_transfer(node, op, now_ms);
-        else
-            begin_change(node, op, now_ms);
+        else if (node->role == RAFT_LEADER && op->change.stage != CHANGE_FORWARDED)
+            begin_request(node, op, now_ms);
     }
 }
 

@@ -301,16 +301,21 @@ TEST(the_leader_refuses_a_change_from_a_node_that_missed_the_enabling_of_auth)
     const struct member_change changes[] = {
         { .type = MEMBER_REMOVE, .id = cluster_id(cluster, (leader + 2) % 3) },
         { .type = MEMBER_TRANSFER_LEADER },
+        { .type = MEMBER_ADD, .raft_addr = "intruder:9001" },
+        { .type = MEMBER_REPLACE, .id = cluster_id(cluster, leader), .raft_addr = "intruder:9001" },
+        { .type = MEMBER_PROMOTE, .id = cluster_id(cluster, lagging) },
+        { .type = MEMBER_FINALIZE },
     };
-    static struct client_op ops[2];
+    enum { N_CHANGES = sizeof changes / sizeof changes[0] };
+    static struct client_op ops[N_CHANGES];
     cluster_run(cluster, 1000);
     cluster_isolate(cluster, lagging, true);
     ck_assert_int_eq(submit_command(cluster, leader, root, command_encode_token(&made)), OK);
     ck_assert_int_eq(submit_command(cluster, leader, root, command_encode_edit(&enable)), OK);
-    for (int i = 0; i < 2; i++)
+    for (int i = 0; i < N_CHANGES; i++)
         client_change(cluster, lagging, &ops[i], &changes[i], 5000);
     cluster_isolate(cluster, lagging, false);
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < N_CHANGES; i++) {
         client_wait(&ops[i]);
         ck_assert_int_eq(ops[i].err, ERR_UNAUTHENTICATED);
     }
@@ -318,6 +323,63 @@ TEST(the_leader_refuses_a_change_from_a_node_that_missed_the_enabling_of_auth)
     as_root.op.change.request = &changes[1];
     ck_assert_int_eq(submit(&as_root), OK);
     cluster_free(cluster);
+}
+
+static bool has_become_leader(struct cluster *cluster, void *node)
+{
+    return cluster_leader(cluster) == (int)*(uint32_t *)node;
+}
+
+/* Sends `change` without a credential to a new leader that has not applied the last write of its
+ * predecessor, and returns the result.  If `enables_auth`, that write turns authentication on.
+ * `change.id` is filled in with the id of the new leader or of its follower. */
+static enum err change_at_new_leader(struct member_change change, bool names_leader,
+                                     bool enables_auth)
+{
+    struct cluster *cluster = cluster_new(
+        &(struct cluster_options){ .n = 3, .seed = 1, .delay_min_ms = 2, .delay_max_ms = 2 });
+    uint32_t old = (uint32_t)cluster_await_leader(cluster);
+    uint32_t successor = (old + 1) % 3, lagging = (old + 2) % 3;
+    const struct auth_token made = token_of(ADMIN, "root", "root");
+    const struct auth_edit enable = { .kind = EDIT_ENABLE };
+    static struct client_op op;
+    cluster_run(cluster, 1000);
+    cluster_isolate(cluster, lagging, true);
+    ck_assert_int_eq(submit_command(cluster, old, root, command_encode_token(&made)), OK);
+    if (enables_auth)
+        ck_assert_int_eq(submit_command(cluster, old, root, command_encode_edit(&enable)), OK);
+    /* The successor has stored the last write, but never learns that it is committed. */
+    cluster_isolate(cluster, old, true);
+    cluster_link(cluster, lagging, successor, true);
+    cluster_link(cluster, successor, lagging, true);
+    ck_assert(cluster_run_until(cluster, has_become_leader, &successor, 10000));
+    /* Without its only follower's disk, the new leader can commit nothing. */
+    cluster_hold_disk(cluster, lagging, true);
+    change.id = cluster_id(cluster, names_leader ? successor : lagging);
+    client_change(cluster, lagging, &op, &change, 5000);
+    cluster_run(cluster, 50);
+    ck_assert(!node_auth_enabled(cluster_node(cluster, successor)));
+    ck_assert_msg(!op.done, "the leader has answered before it applied the inherited entries");
+    cluster_hold_disk(cluster, lagging, false);
+    client_wait(&op);
+    if (op.err != OK) {
+        cluster_run(cluster, 1000);
+        ck_assert_int_eq(cluster_leader(cluster), successor);
+    }
+    cluster_free(cluster);
+    return op.err;
+}
+
+TEST(a_new_leader_applies_inherited_entries_before_it_trusts_that_auth_is_off)
+{
+    const struct member_change transfer = { .type = MEMBER_TRANSFER_LEADER };
+    const struct member_change promote = { .type = MEMBER_PROMOTE };
+    for (int enables_auth = 1; enables_auth >= 0; enables_auth--) {
+        enum err expected = enables_auth ? ERR_UNAUTHENTICATED : OK;
+        ck_assert_int_eq(change_at_new_leader(transfer, false, enables_auth), expected);
+        ck_assert_int_eq(change_at_new_leader(transfer, true, enables_auth), expected);
+        ck_assert_int_eq(change_at_new_leader(promote, false, enables_auth), expected);
+    }
 }
 
 TEST(admin_operations_need_their_permission)
