@@ -122,8 +122,8 @@ TEST(a_donor_gives_up_a_served_copy_that_may_be_outdated)
         { .loss_id = 7, .age_ms = DONOR_COPY_LIFETIME_MS - 1 },
         { .loss_id = 7, .joiner_loss_id = 7 },
         { .other_members = 1, .age_ms = DONOR_COPY_LIFETIME_MS },
-        { .loss_id = 7, .joiner_loss_id = 8, .has_just_admitted = true },
-        { .other_members = 1, .loss_id = 0, .joiner_loss_id = 8, .has_just_admitted = true },
+        { .loss_id = 7, .joiner_loss_id = 8, .may_have_admitted = true },
+        { .other_members = 1, .loss_id = 0, .joiner_loss_id = 8, .may_have_admitted = true },
         { .other_members = 1, .other_voters = 1, .loss_id = 7, .joiner_loss_id = 8 },
     };
     static const struct donor_offer outdated[] = {
@@ -137,4 +137,28 @@ TEST(a_donor_gives_up_a_served_copy_that_may_be_outdated)
         ck_assert_msg(donor_judge_offer(&kept[i]) == NULL, "kept[%zu]", i);
     for (size_t i = 0; i < sizeof outdated / sizeof outdated[0]; i++)
         ck_assert_msg(donor_judge_offer(&outdated[i]) != NULL, "outdated[%zu]", i);
+}
+
+TEST(for_a_minute_after_an_admission_a_donor_refuses_another_loss_id_but_keeps_its_copy)
+{
+    struct donor_offer offer = { .other_members = 1,
+                                 .loss_id = 7,
+                                 .joiner_loss_id = 8,
+                                 .may_have_admitted = true,
+                                 .admission_age_ms = 59999 };
+    ck_assert(donor_must_refuse(&offer));
+    ck_assert_ptr_null(donor_judge_offer(&offer));
+    offer.admission_age_ms++;
+    ck_assert(donor_must_refuse(&offer));
+    ck_assert_ptr_nonnull(donor_judge_offer(&offer));
+    offer.other_voters = 1; /* The copy has become the cluster's live data. */
+    ck_assert(!donor_must_refuse(&offer));
+}
+
+TEST(a_donor_admits_the_first_node_only_within_an_hour)
+{
+    struct donor_offer offer = { .loss_id = 7, .joiner_loss_id = 7, .age_ms = 3600 * 1000 - 1 };
+    ck_assert(!donor_must_refuse(&offer));
+    offer.age_ms++;
+    ck_assert(donor_must_refuse(&offer));
 }

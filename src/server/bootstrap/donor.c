@@ -94,7 +94,9 @@ const char *donor_judge_offer(const struct donor_offer *offer)
      * longer one. */
     if (offer->other_voters > 0)
         return NULL;
-    if (is_for_other_loss(offer) && !offer->has_just_admitted)
+    bool has_just_admitted =
+        offer->may_have_admitted && offer->admission_age_ms < DONOR_LOSS_AGE_MAX_MS;
+    if (is_for_other_loss(offer) && !has_just_admitted)
         return "the donor or a node has restarted since the copy was chosen";
     /* A learner may still be receiving the copy. */
     if (offer->other_members > 0)
@@ -102,6 +104,12 @@ const char *donor_judge_offer(const struct donor_offer *offer)
     if (offer->loss_id == 0)
         return "the donor has restarted before any node joined it";
     return offer->age_ms >= DONOR_COPY_LIFETIME_MS ? "no node has joined within an hour" : NULL;
+}
+
+bool donor_must_refuse(const struct donor_offer *offer)
+{
+    return donor_judge_offer(offer) != NULL ||
+           (is_for_other_loss(offer) && offer->other_voters == 0);
 }
 
 /* ---- the copy */
@@ -290,11 +298,12 @@ static bool serves_copy(const struct process *process)
 
 static struct donor_offer read_offer(const struct process *process)
 {
-    uint64_t now_ms = clock_monotonic_ms(), admitted_ms = process->donor_admitted_ms;
+    uint64_t now_ms = clock_monotonic_ms();
     struct donor_offer offer = {
         .loss_id = process->loss_id,
         .age_ms = now_ms - process->donor_started_ms,
-        .has_just_admitted = admitted_ms != 0 && now_ms - admitted_ms < DONOR_LOSS_AGE_MAX_MS,
+        .may_have_admitted = process->donor_admitted_ms != 0,
+        .admission_age_ms = now_ms - process->donor_admitted_ms,
     };
     count_others(process, &offer);
     return offer;
@@ -340,8 +349,7 @@ bool donor_refuse_request(struct process *process, struct http_request *request,
     struct donor_offer offer = read_offer(process);
     offer.joiner_loss_id = is_join ? read_loss_id(request) : 0;
     *outdated = donor_judge_offer(&offer);
-    if (*outdated != NULL || process->after_stop == AFTER_STOP_WITHDRAW ||
-        (is_for_other_loss(&offer) && offer.other_voters == 0)) {
+    if (donor_must_refuse(&offer) || process->after_stop == AFTER_STOP_WITHDRAW) {
         http_reply(request, 503, "application/json", NULL, 0, slice_text(refusal));
         return true;
     }

@@ -75,14 +75,18 @@ struct donor_offer {
     uint64_t age_ms; /* For how long this process has served the copy. */
     /* The loss id in the join request that has just arrived, or 0. */
     uint64_t joiner_loss_id;
-    /* True if this node may have admitted a new member within the last DONOR_LOSS_AGE_MAX_MS.  It
-     * has either passed a join request on to the normal handler in that time, or it has restarted
-     * in that time and so cannot know. */
-    bool has_just_admitted;
+    /* True if this node may have admitted a new member, `admission_age_ms` ago.  At that time, this
+     * node either passed a join request on to the normal handler, or restarted and so forgot its
+     * earlier admissions. */
+    bool may_have_admitted;
+    uint64_t admission_age_ms;
 };
 
 /* Returns the reason why the donor must give up the copy that it serves, or NULL. */
 const char *donor_judge_offer(const struct donor_offer *offer);
+/* Returns true if the donor must refuse the request that has just arrived.  The donor may refuse a
+ * request and still keep its copy, for another node that it has just admitted. */
+bool donor_must_refuse(const struct donor_offer *offer);
 
 /* Deletes the data directory if it holds a restored backup that no node has ever run on.  Left in
  * place, that backup could bring back outdated data in a later disaster.  Call this before the
