@@ -346,6 +346,14 @@ TEST(a_member_counts_as_down_only_if_the_same_leader_still_says_so_in_the_next_s
     }
 }
 
+TEST(nodes_that_disagree_on_the_term_are_sampled_three_times)
+{
+    struct doctor_sampling sampling = { 0 };
+    cluster.nodes[1].term++;
+    for (unsigned samples = 1; samples <= 3; samples++)
+        ck_assert_int_eq(doctor_needs_another_sample(&cluster, &sampling), samples < 3);
+}
+
 TEST(a_broken_link_is_confirmed_in_further_samples)
 {
     cluster.has_broken_link = true;
