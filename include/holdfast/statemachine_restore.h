@@ -43,8 +43,9 @@ struct restore_point {
      * longer known, so the key gets this time to live instead.  0 means LEASE_TTL_UNKNOWN_MS. */
     uint64_t unknown_ttl_ms;
     /* Times to live for individual ended leases, which override `unknown_ttl_ms`.  Sorted by lease
-     * id, in ascending order. */
-    const struct restored_ttl *ttls;
+     * id, in ascending order.  The caller owns the array, and statemachine_restore only reads it.
+     */
+    struct restored_ttl *ttls;
     size_t n_ttls;
 };
 /* Prepares a restored state, before any node runs on it.  Rolls back all revisions after

@@ -57,8 +57,7 @@ struct restore {
     struct restore_point point;
     uint64_t keys;         /* The number of keys at the restored revision. */
     uint64_t unknown_ttls; /* How many of those keys had a time to live that is no longer known. */
-    struct restored_ttl *ttls; /* The array behind `point.ttls`. */
-    size_t ttls_capacity;
+    size_t ttls_capacity;  /* The number of elements allocated for `point.ttls`. */
     /* The state machine that applies the backup's log entries, or NULL. */
     struct statemachine *replay_sm;
     /* The state machine that then undoes the revisions after `point`, or NULL. */
@@ -149,11 +148,11 @@ static void note_ended_lease(void *arg, const struct kv_item *kv, const struct k
         restore->unknown_ttls++;
     if (point->n_ttls == restore->ttls_capacity) {
         restore->ttls_capacity = 2 * restore->ttls_capacity + 1;
-        restore->ttls = reallocarray(restore->ttls, restore->ttls_capacity, sizeof *restore->ttls);
-        require_memory(restore->ttls != NULL);
+        point->ttls = reallocarray(point->ttls, restore->ttls_capacity, sizeof *point->ttls);
+        require_memory(point->ttls != NULL);
     }
     bool is_chosen = lease->has_ended && point->unknown_ttl_ms != 0;
-    restore->ttls[point->n_ttls++] =
+    point->ttls[point->n_ttls++] =
         (struct restored_ttl){ kv->lease, is_chosen ? point->unknown_ttl_ms : lease->ttl_ms };
 }
 
@@ -183,12 +182,11 @@ static enum err choose_ttls(struct restore *restore)
                                     &(struct key_visitor){ note_ended_lease, NULL, restore });
     if (err != OK || point->n_ttls == 0)
         return err;
-    qsort(restore->ttls, point->n_ttls, sizeof *restore->ttls, compare_ttls);
+    qsort(point->ttls, point->n_ttls, sizeof *point->ttls, compare_ttls);
     size_t n_leases = 1;
     for (size_t i = 1; i < point->n_ttls; i++)
-        if (restore->ttls[i].lease != restore->ttls[n_leases - 1].lease)
-            restore->ttls[n_leases++] = restore->ttls[i];
-    point->ttls = restore->ttls;
+        if (point->ttls[i].lease != point->ttls[n_leases - 1].lease)
+            point->ttls[n_leases++] = point->ttls[i];
     point->n_ttls = n_leases;
     return OK;
 }
@@ -310,7 +308,7 @@ static int create_directory(const char *path, const struct options *options,
      * the database. */
     statemachine_free(restore->replay_sm);
     statemachine_free(restore->rollback_sm);
-    free(restore->ttls);
+    free(restore->point.ttls);
     bool has_replay_failed = source->file.message[0] != '\0';
     return err == OK ? EXIT_STATUS_OK
                      : refuse_directory(err, has_replay_failed ? source->file.message : message);
