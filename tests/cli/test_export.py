@@ -186,6 +186,12 @@ class Commands(SharedCluster):
         self.assertEqual(self.command("import", file, "--partial").returncode, 0)
         self.assertEqual([item.text for item in self.db.list("hand/")], ["4998", "4999"])
 
+    def test_the_first_line_of_a_lease_sets_its_time_to_live(self):
+        items = [{"key": f"guessed/{hours}", "value": "", "ttl_ms": hours * 3600_000, "lease": "2" * 16} for hours in (2, 1, 3)]
+        self.assertEqual(self.command("import", self.write("guessed", lines_of(*items))).returncode, 0)
+        self.assertEqual([ask(self.node, "GET", f"/kv/{item['key']}").json()["lease_ttl_ms"] for item in items], [2 * 3600_000] * 3)
+        self.db.batch([holdfast.op.delete_prefix("guessed/")])
+
     def test_keys_expire_even_if_their_lease_ends_during_the_import(self):
         leased = lambda key: {"key": key, "value": "", "ttl_ms": 1000, "lease": "1" * 16}
         # Descending, so one batch is sent at a time; the node's pause outlasts the lease.

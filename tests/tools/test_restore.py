@@ -1,5 +1,6 @@
 """After `restore` and `recover` no revision is issued again, and `restore --at` brings back any moment of a backup."""
 import contextlib
+import json
 import os
 import random
 import re
@@ -339,7 +340,9 @@ class Moments(unittest.TestCase):
             ask(node, "DELETE", f"/leases/{shared}")
             file = save(node, "backup")
             exported = output_of("export", f"--backup={file}", at)
-            self.assertIn('"ttl_ms":3600000', exported)
+            # An export guesses for each key separately.  A restore gives the keys of one lease the longest guess.
+            self.assertEqual([(line["key"], line.get("ttl_ms"), line.get("lease")) for line in map(json.loads, exported.splitlines()[:-1])],
+                             [("moved", 900_000, None), ("ready", None, None), ("revoked", 60_000, shared), ("session", 3600_000, None)])
             self.assertEqual(exported, output_of("export", at, f"--endpoints={node.url}", "--timeout=60s"))
             wipe(cluster)
             self.assertIn("lacks the time to live of 1 key ", run("restore", file, at, *node.flags()).stderr)
