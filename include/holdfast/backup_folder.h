@@ -61,7 +61,8 @@ void backup_folder_entries_path(const char *folder, const char *name, char out[S
  * A crash during the download leaves the directory without its backup file.  Without the mark,
  * backup_folder_list would take that for a finished backup whose file has been lost. */
 int backup_folder_create_entries(const char *folder, const char *name);
-/* Removes the "unfinished" mark that backup_folder_create_entries has set. */
+/* Removes the "unfinished" mark.  From then on, backup_folder_list treats a missing backup file
+ * `name` as lost. */
 int backup_folder_confirm_entries(const char *folder, const char *name);
 /* Deletes the log entries of the backup `name`, and their folder. */
 int backup_folder_remove_entries(const char *folder, const char *name);

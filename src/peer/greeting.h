@@ -19,9 +19,9 @@ enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 /* Writes to `out` the header lines of the request that opens a connection to a peer.  `extra` holds
  * additional lines, or is "".
  *
- * `rival` matters only if two processes are running with the peer's member id.  It is one process's
- * signed report of its Raft state (claim.h).  The request passes the report to the other process,
- * which uses it to decide which of the two must stop.  A zeroed `rival` is not sent. */
+ * `rival` matters only if two processes are running with the peer's member id.  This request goes
+ * to one of them, and `rival` is the other one's signed report of its Raft state (claim.h).  The
+ * receiver uses the report to decide which of the two must stop.  A zeroed `rival` is not sent. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 

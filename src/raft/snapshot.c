@@ -130,8 +130,8 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
      * snapshot. */
     if (last_term == 0 || last_term > r->term)
         return false;
-    /* Installing compares `last_term` with the term of this server's own entry at `last`.  Terms
-     * below the index `log.base` are no longer known, so reject a snapshot that ends there. */
+    /* Installing compares `last_term` with the term of this server's own entry at `last`.  If
+     * `last` is below `log.base`, that term is no longer known, so reject the snapshot. */
     if (last < r->log.base)
         return false;
     /* A snapshot that is behind the commit index would undo committed entries (pitfall B51 in

@@ -88,7 +88,6 @@ RB_GENERATE_PRIVATE(results_by_end, saved_result, by_end, compare_ends)
 
 /* ---- the clock by which stored results expire */
 
-/* Returns what the expiry clock reads when `entry` is applied. */
 static uint64_t expiry_clock_at(const struct saved_results *all, const struct record *entry)
 {
     const struct idempotency_clock *clock = &all->clock;

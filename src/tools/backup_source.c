@@ -47,7 +47,8 @@ struct search {
      * all its fields are 0. */
     struct {
         struct moment last_write;
-        uint64_t end_ms; /* The time at which the gap begins, at or after `last_write`. */
+        /* The time up to which the saved log entries reach, at or after `last_write`. */
+        uint64_t end_ms;
         uint64_t timeline;
     } before_gap;
     /* The message and the error code for the first damaged or unreadable backup that the search has

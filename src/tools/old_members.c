@@ -36,9 +36,11 @@ struct old_members {
 
 /* Returns true if `node` counts toward a majority that could elect a leader.
  *
- * A node does not count if `node->alarms` is set, because it may be damaged.  Nor does it count if
- * `node->waits_for` is set.  Such a node has missed a write that only unavailable voters may have,
- * and the cluster's witness refuses to vote for a node without that write. */
+ * A node does not count if `node->alarms` is set, because it may be damaged.
+ *
+ * Nor does it count if `node->waits_for` is set.  Such a node lacks a log entry that the witness (a
+ * voter without data) has acknowledged, so the witness refuses to vote for it.  The node cannot
+ * fetch the entry either, because the voters that may have it are unavailable. */
 static bool can_vote(const struct observed_node *node)
 {
     bool has_data = node->witness || node->last.term != 0;
@@ -140,7 +142,8 @@ struct old_members *old_members_list(const char *path, const char *http_addr)
         old_members_free(members);
         return NULL;
     }
-    /* Ask the node itself now, because it is paused afterwards. */
+    /* Get the status of the node to be recovered now.  `holdfast recover` pauses that node
+     * (pause_node) before old_members_are_lost asks the other members for their status. */
     for (uint32_t i = 0; i < members->cluster.n_members; i++)
         if (strcmp(members->cluster.members[i].id, members->own_id) == 0)
             ask_status(members, &members->cluster.members[i]);

@@ -61,8 +61,8 @@ static struct kv_op test_for_pop(const struct kv_op *ops, uint32_t index, bool *
                  (may_overlap(earlier, pop->key) || overlaps_claims_of(earlier, pop)))
             *depends_on_write = true;
     }
-    /* The read-only test returned below passes if the queue has at least `min_jobs` keys.  Use 0 if
-     * an earlier operation may add a key: "put jobs/1, then pop from jobs/" succeeds even on an
+    /* The read-only test returned below passes if the queue has at least `min_jobs` jobs.  Use 0 if
+     * an earlier operation may supply a job: "put jobs/1, then pop from jobs/" succeeds even on an
      * empty queue. */
     uint64_t min_jobs = batch_may_supply_job ? 0 : n_jobs;
     return (struct kv_op){ .type = KV_POP,
@@ -205,10 +205,14 @@ static uint32_t ranges_of_pop(const struct kv_op *pops, const struct kv_op *pop,
     /* `pop` skips the queue's key "mail/1" while a key such as "taken/mail/1" (a claim) marks it as
      * taken.  Deleting the claim makes "mail/1" available again, so watch the claims too. */
     struct slice job_prefix = out[0].lower;
-    /* Watch the claims of all queues if an earlier operation of the request may free a job.  For
-     * example, the request first pops from "taken/", which holds "taken/fax/1" and "taken/mail/1".
-     * If another client deletes "taken/fax/1", that first pop will remove "taken/mail/1", and so
-     * free the job "mail/1". */
+    /* Watch the claims of all queues if an earlier operation of the request may free a job.  A
+     * change to another queue's claim can then decide whether `pop` gets a job.
+     *
+     * For example, a request pops from "taken/", which removes the first claim, and then from
+     * "mail/".  The claims are "taken/fax/1" and "taken/mail/1".  The first pop would remove
+     * "taken/fax/1", so the second pop finds no free job, and the request waits.  Once another
+     * client deletes "taken/fax/1", the first pop removes "taken/mail/1" instead, which frees the
+     * job "mail/1". */
     if (earlier_op_may_supply_job(pop))
         job_prefix = slice_of(NULL, 0);
     out[1] = range_of_claims(claim_prefix, job_prefix);

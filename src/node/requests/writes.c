@@ -387,9 +387,9 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         /* Put the batch back at the front of its queue, for a later iteration. */
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
-        /* If the log had no space for the batch, check whether the disks still have space for its
-         * first write alone.  If not, retrying the batch would not help, so move that write to the
-         * queue of writes that wait for space. */
+        /* If this node's log had no space for the batch, check whether a majority of the voters
+         * still has disk space for the batch's first write alone.  If not, retrying the batch would
+         * not help, so move that write to the queue of writes that wait for space. */
         if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0))
             wait_for_space(node, op_list_pop(from), 0, ERR_NO_SPACE);
         return;

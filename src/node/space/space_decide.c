@@ -184,9 +184,9 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     uint64_t data_bytes = leader->logged.data_bytes;
 
     /* When the leader refuses a write, it may raise the target, `need.free_bytes`, to make space
-     * for a retry.  The write may never fit, and the leader must not keep discarding new history
-     * for it.  So once all revisions up to the refusal are compacted, cap the target at the usual
-     * margin of free space, headroom(). */
+     * for a retry.  But the disks may never have that much free space, and the leader would then
+     * keep discarding new history in vain.  So once all revisions up to the refusal are compacted,
+     * cap the target at the usual margin of free space, headroom(). */
     bool is_compacted_up_to_refusal = compacted >= need.refused_revision;
     if (is_compacted_up_to_refusal)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));

@@ -139,14 +139,17 @@ void leases_applied(struct statemachine *sm, uint64_t *work);
 /* Returns true if leases_remove_unused has work left: a lease that was created for one key has lost
  * that key. */
 bool leases_have_unused(const struct statemachine *sm);
-/* Call after a restore.  A restore creates a *placeholder*, a lease in memory with a guessed time
- * to live, in two cases:
+/* Finishes the placeholders that a restore has created.  Each call does part of the work, so repeat
+ * until *done is set.
+ *
+ * A *placeholder* is a lease in memory with a guessed time to live.  A restore creates one in two
+ * cases:
  *   - Going back to an earlier revision brings back a key whose lease has since ended.
  *   - A backup in an old format contains a key with a time to live.
  *
- * This function replaces the guesses with any times to live that the caller gives in `point->ttls`.
- * It also converts each placeholder with exactly one key into a lease that is stored only on disk
- * (own_leases.h).  Each call does part of the work, so repeat until *done is set. */
+ * If `point->ttls` has a time to live for a placeholder, that time replaces the guess.  If a
+ * placeholder has exactly one key, it becomes a lease that is stored only on disk
+ * (own_leases.h). */
 MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm,
                                                 const struct restore_point *point, uint64_t *work,
                                                 bool *done);

@@ -440,12 +440,14 @@ static enum err delete_if_in_range(const struct step *step, struct slice key)
 }
 
 /* Simulates a range delete in a trial run, which only tests whether the transaction would fail.
- * The range's keys stay stored.  The delete joins the list `run->hidden`, and later scans skip the
- * keys that a listed delete covers (is_hidden).
+ * The keys in the range are treated in two ways:
+ *   - Keys that the transaction looks up directly, or has written, are really deleted.  The
+ *     rollback at the end of the trial restores them.
+ *   - All other keys stay stored, and are only hidden.  The delete joins the list `run->hidden`,
+ *     and later scans skip the keys that a listed delete covers (is_hidden).
  *
- * That skipping applies only to scans, and only to keys that predate the transaction.  So keys that
- * the transaction looks up directly, or has written, are really deleted.  The rollback at the end
- * of the trial restores them. */
+ * Hiding is not enough for the first group, because it affects only scans, and only keys that
+ * predate the transaction. */
 static enum err simulate_range_delete(const struct step *step)
 {
     struct program_run *run = step->run;

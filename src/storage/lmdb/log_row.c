@@ -219,7 +219,6 @@ void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const 
     const struct log_entry *entries = job->entries;
     uint32_t i = 0;
     while (i < job->n && txn->code == 0) {
-        /* The row takes entries[i], and as many of the following entries as fit. */
         size_t size = HEADER_SIZE + FIELD_SIZE + entries[i].record.size;
         uint32_t end = i + 1;
         while (end < job->n && size + FIELD_SIZE + entries[end].record.size <= LOG_ROW_SIZE_MAX) {

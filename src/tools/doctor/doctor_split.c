@@ -2,9 +2,10 @@
  * `holdfast recover` was run although the old majority was still alive.  Neither terms nor
  * revisions say which cluster has the writes that matter, so the operator has to choose.
  *
- * This file also reports fenced nodes, which neither vote nor serve.  A node becomes fenced if its
- * cluster has no stable leader, and it has reached a node of a newer cluster that `holdfast
- * recover` or `holdfast restore` made from its cluster's data. */
+ * This file also reports fenced nodes, which neither vote nor serve.  `holdfast recover` and
+ * `holdfast restore` make a new cluster from an old cluster's data.  A node of the old cluster
+ * becomes fenced if it has reached a node of the new one, and the old cluster has no stable
+ * leader. */
 #include "doctor_split.h"
 
 #include <holdfast/client.h>
