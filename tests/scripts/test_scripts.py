@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What the scripts do before they build: ask, refuse services, and cope with the user's tree."""
 import fcntl
+import glob
 import os
 import pty
 import shutil
@@ -11,6 +12,7 @@ import unittest
 from support import ram_disk
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+BUILD = os.environ.get("top_builddir", ".")
 NOBODY = 65534
 # Creating a dependency file for each source takes half of configure's time.  Only the test's last build has these files.
 NO_DEPENDENCIES = "--disable-dependency-tracking"
@@ -76,6 +78,20 @@ class Packages(InACopy):
 
 
 class Building(InACopy):
+    def copy_most_objects(self):
+        """Saves most of the compiling, if the tests run in the plain build of scripts/check.  The objects of another
+        build may need a sanitizer's library.  One source in each folder, all generated sources and libholdfast are left
+        for make to compile, so each rule of the Makefile still runs in this awkward path."""
+        if os.path.basename(BUILD) not in ("build", "build-gcc") or not os.path.exists(f"{BUILD}/configured-with"):
+            return
+        for folder in glob.glob("src/**/", root_dir=self.top, recursive=True):
+            # Automake's objects depend on these two files, so make would rebuild an object that is older.
+            self.shell(f"mkdir -p {folder}.deps && touch {folder}.dirstamp {folder}.deps/.dirstamp")
+            for source in sorted(glob.glob(f"{folder}*.c", root_dir=self.top))[1:]:
+                name = source.removesuffix(".c") + ".o"
+                if os.path.exists(f"{BUILD}/{name}"):
+                    shutil.copyfile(f"{BUILD}/{name}", f"{self.top}/{name}")
+
     def test_the_scripts_work_after_a_manual_build(self):
         self.copy("autogen.sh", "configure.ac", "Makefile.am", "include", "scripts", "src", "tests")
         self.shell("./autogen.sh && mkdir other && printf '#define MDB_VERSION_%s\\n' 'MAJOR 1' 'MINOR 0' 'PATCH 0' >other/lmdb.h")
@@ -83,6 +99,7 @@ class Building(InACopy):
         self.assertIn("needs a 64-bit machine",
                       self.shell("./configure CPPFLAGS='-U__SIZEOF_POINTER__ -D__SIZEOF_POINTER__=4'", status=1))
         self.shell(f"./configure --disable-hardening {NO_DEPENDENCIES} CFLAGS=-O0")
+        self.copy_most_objects()
         self.shell("scripts/demo --nodes=0", status=2) # builds the program
         with open(f"{TOP}/scripts/demo", "rb") as script, ram_disk.used():
             fcntl.flock(script, fcntl.LOCK_EX) # test_demo.py needs the same ports
