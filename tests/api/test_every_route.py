@@ -23,7 +23,7 @@ import urllib.parse
 from route_fields import (ACCEPTED, MAX, OPENAPI, REFUSED, etcd_operations, fresh, rest_operations, routes,
                           variations, vary)
 from route_requests import CHANGE_MEMBERS, ETCD, LEARNER, REST, USE_NOTHING_UP
-from support import grpc_client
+from support import grpc_client, ram_disk
 from support.cluster import PATIENT, main, wait_for
 from support.secure_cluster import SecureCluster
 
@@ -34,6 +34,8 @@ ROOT_PASSWORD = "secret"
 GRPC_INVALID, GRPC_OUT_OF_RANGE, GRPC_INTERNAL, GRPC_DATA_LOSS = 3, 11, 13, 15
 # `status` is HTTP's or gRPC's.  `invalid`: refused for its form or size.  `fault`: what is wrong with the response.
 Reply = collections.namedtuple("Reply", "status ok invalid text fault", defaults=(None,))
+
+setUpModule = ram_disk.use_in_module
 
 
 # ---- three ways to send a request

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 """The requests of test_every_route.py, to a cluster without optional features.  Both are long, so they run side by side."""
+from support import ram_disk
 from support.cluster import main
 from test_every_route import Fixture, Walk
+
+setUpModule = ram_disk.use_in_module
 
 
 class NoFeatures(Walk):

@@ -11,6 +11,7 @@ import threading
 import time
 import unittest
 
+from support import ram_disk
 from support.cluster import PATIENT, Cluster, env_int, main, wait_for
 from support.load import read_all
 
@@ -21,6 +22,8 @@ KEEP = 1000
 BATCH = 50  # keys in one write where only the content counts
 VALUE = 500
 WRITERS = 4
+
+setUpModule = ram_disk.use_in_module
 
 
 class Client(threading.Thread):
