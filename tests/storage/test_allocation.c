@@ -2,6 +2,7 @@
  * job that does not fit waits.  The tests with a file system of their own need root. */
 #include "harness.h"
 #include "src/storage/lmdb/committer.h"
+#include "src/storage/lmdb/in_place.h"
 #include "src/storage/lmdb/loop_reader.h"
 #include "src/storage/lmdb_internals/lmdb_private.h"
 #include "src/storage/lmdb_internals/reader_table.h"
@@ -281,13 +282,15 @@ LOOP_TEST(many_pages_can_be_freed_without_adjacent_free_pages, 0, 2)
     readonly_close(readonly);
 }
 
-/* Makes each later ftruncate of this thread fail with ENOSPC.  Returns false without seccomp, as
- * under qemu. */
-static bool refuse_ftruncate(void)
+/* From now on, the system call `number` fails with ENOSPC in this thread, if its third argument is
+ * at least `least_argument`.  Returns false without seccomp, as under qemu. */
+static bool refuse_system_call(uint32_t number, uint32_t least_argument)
 {
     struct sock_filter steps[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_ftruncate, 0, 1),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, 3),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[2])),
+        BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, least_argument, 0, 1),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSPC),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
@@ -315,7 +318,7 @@ TEST(a_commit_that_frees_later_is_refused_if_the_file_cannot_be_lengthened)
     ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, h.message), OK);
     ck_assert_int_eq(loop_reader_attach(env), 0);
     attach(&committer, env);
-    if (refuse_ftruncate()) {
+    if (refuse_system_call(SYS_ftruncate, 0)) {
         ck_assert_msg(apply(&committer, &(struct edit){ 0, 1000, 1, .put = true }),
                       "an ordinary commit lengthens the file by its writes");
         struct edit edit = { 1000, 2000, 1, .put = true };
@@ -323,6 +326,23 @@ TEST(a_commit_that_frees_later_is_refused_if_the_file_cannot_be_lengthened)
         ck_assert_int_eq(edit.attempt, ATTEMPT_FREE_LATER);
     }
     committer_fini(&committer);
+    lmdb_env_close(env);
+}
+
+TEST(the_pieces_before_a_failed_one_count_as_allocated)
+{
+    struct in_place blocks = { 0 };
+    MDB_env *env;
+    harness_close(&h);
+    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, h.message), OK);
+    in_place_start(&blocks, env, MIB);
+    uint64_t before = blocks.allocated_end;
+    /* The third argument of fallocate is the offset. */
+    if (refuse_system_call(SYS_fallocate, (uint32_t)before + 2 * MIB)) {
+        in_place_grow(&blocks, env, MIB, before + 5 * MIB, 0);
+        ck_assert_int_eq(blocks.alloc_errno, ENOSPC);
+        ck_assert_uint_eq(blocks.allocated_end, before + 2 * MIB);
+    }
     lmdb_env_close(env);
 }
 

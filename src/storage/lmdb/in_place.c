@@ -28,15 +28,21 @@ static int allocate_piece(int fd, uint64_t from, uint64_t to)
     return lmdb_is_disk_full(errno) ? errno : 0;
 }
 
-/* Like allocate_piece, but with one fallocate call for each DATA_FILE_STEP_BYTES.  Every store
- * begins with this module, also on btrfs, which frees the blocks of one call only as a whole. After
- * a single large call, one page in use would keep all of those blocks from the rest of the disk. */
-static int allocate(int fd, uint64_t from, uint64_t to)
+/* Like allocate_piece, but with one fallocate call for each DATA_FILE_STEP_BYTES.  Advances `*at`
+ * past each piece that succeeds, also if a later one fails.
+ *
+ * Every store begins with this module, also on btrfs, which frees the blocks of one call only as a
+ * whole.  After a single large call, one page in use would keep all of those blocks allocated. */
+static int allocate(int fd, uint64_t *at, uint64_t to)
 {
-    int code = 0;
-    for (uint64_t at = from; code == 0 && at < to; at += DATA_FILE_STEP_BYTES)
-        code = allocate_piece(fd, at, MIN(at + DATA_FILE_STEP_BYTES, to));
-    return code;
+    while (*at < to) {
+        uint64_t piece_end = MIN(*at + DATA_FILE_STEP_BYTES, to);
+        int code = allocate_piece(fd, *at, piece_end);
+        if (code != 0)
+            return code;
+        *at = piece_end;
+    }
+    return 0;
 }
 
 void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
@@ -48,7 +54,7 @@ void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
     uint64_t allocated = MAX(file.length, file.block_bytes / step_bytes * step_bytes);
     /* If the data file was created by copying, it may be sparse.  This allocation fills the
      * holes. */
-    blocks->alloc_errno = allocate(file.fd, 0, allocated);
+    blocks->alloc_errno = allocate(file.fd, &(uint64_t){ 0 }, allocated);
     /* The error alone does not prove that holes remain: on a full disk, XFS refuses the allocation
      * even for a file without holes. */
     bool has_holes = blocks->alloc_errno != 0 && data_file_of(env).block_bytes < allocated;
@@ -64,14 +70,13 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, u
 {
     struct data_file file = data_file_of(env);
     uint64_t end = roundup(MAX(bytes, file.length), step_bytes);
-    /* Check the free space before calling fallocate.  On ext4, a fallocate that fails keeps the
-     * blocks that it has already allocated, and so leaves the disk full. */
+    /* Check the free space before calling fallocate.  An allocation that fails keeps the blocks
+     * that it has already obtained, and so leaves the disk full. */
     uint64_t new_bytes = saturating_sub(end, file.block_bytes);
     bool fits = new_bytes + disk_left_bytes <= disk_size_of(file.fd).free_bytes;
-    int alloc_errno = fits ? allocate(file.fd, blocks->allocated_end, end) : ENOSPC;
-    blocks->alloc_errno = alloc_errno;
-    if (alloc_errno == 0)
-        blocks->allocated_end = end;
+    uint64_t allocated_end = blocks->allocated_end;
+    blocks->alloc_errno = fits ? allocate(file.fd, &allocated_end, end) : ENOSPC;
+    blocks->allocated_end = allocated_end;
 }
 
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
@@ -95,5 +100,5 @@ int in_place_prepare(int fd, uint64_t bytes)
         return errno;
     if (saturating_sub(end, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
         return ENOSPC;
-    return allocate(fd, 0, end);
+    return allocate(fd, &(uint64_t){ 0 }, end);
 }
