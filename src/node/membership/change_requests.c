@@ -93,19 +93,24 @@ static bool has_inherited_backlog(const struct node *node)
     return next <= raft_last_index(node->raft) && raft_term_at(node->raft, next) < node->term;
 }
 
+/* Records that the leader has begun to work on `op`, unless that is already recorded. */
+static void start_grace_period(struct node *node, struct op *op, uint64_t now_ms)
+{
+    if (op->change.stage == CHANGE_CHECKING_QUORUM)
+        return;
+    op->change.stage = CHANGE_CHECKING_QUORUM;
+    op->change.asked_ms = now_ms;
+    op->change.index = raft_last_index(node->raft) + 1;
+}
+
 /* The leader may refuse a request such as a leadership transfer if it has not heard from the
  * members that the request needs.  But such a member may only just have started, or its answer may
  * be on its way.  So the leader waits a while before it refuses.
  *
- * Returns true once that wait is over for `op`.  The first call starts the wait.  The wait lasts
+ * Returns true once that wait is over for `op`.  The wait begins with start_grace_period.  It lasts
  * twice raft_commit_timeout, but at most half of the request's remaining time. */
-static bool is_grace_period_over(struct node *node, struct op *op, uint64_t now_ms)
+static bool is_grace_period_over(const struct node *node, const struct op *op, uint64_t now_ms)
 {
-    if (op->change.stage != CHANGE_CHECKING_QUORUM) {
-        op->change.stage = CHANGE_CHECKING_QUORUM;
-        op->change.asked_ms = now_ms;
-        op->change.index = raft_last_index(node->raft) + 1;
-    }
     uint64_t until_ms = op->change.asked_ms + 2 * raft_commit_timeout(node->raft);
     uint64_t halfway_ms = op->change.asked_ms / 2 + op->deadline_ms / 2;
     return now_ms >= min_u64(until_ms, halfway_ms);
@@ -222,6 +227,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
  * is off. */
 static void begin_request(struct node *node, struct op *op, uint64_t now_ms)
 {
+    start_grace_period(node, op, now_ms);
     if (is_unchecked(op) && node->auth_enabled)
         refuse(node, op, ERR_UNAUTHENTICATED, "");
     else if (is_unchecked(op) && has_inherited_backlog(node))

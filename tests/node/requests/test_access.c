@@ -330,11 +330,15 @@ static bool has_become_leader(struct cluster *cluster, void *node)
     return cluster_leader(cluster) == (int)*(uint32_t *)node;
 }
 
-/* Sends `change` without a credential to a new leader that has not applied the last write of its
- * predecessor, and returns the result.  If `enables_auth`, that write turns authentication on.
- * `change.id` is filled in with the id of the new leader or of its follower. */
-static enum err change_at_new_leader(struct member_change change, bool names_leader,
-                                     bool enables_auth)
+struct handover {
+    struct cluster *cluster;
+    uint32_t old, successor, lagging;
+};
+
+/* Returns a cluster whose new leader cannot apply the last write of its predecessor.  The old
+ * leader is isolated, and the disk of the lagging node is held.  If `enables_auth`, that write
+ * turns authentication on. */
+static struct handover leave_a_backlog(bool enables_auth)
 {
     struct cluster *cluster = cluster_new(
         &(struct cluster_options){ .n = 3, .seed = 1, .delay_min_ms = 2, .delay_max_ms = 2 });
@@ -342,7 +346,6 @@ static enum err change_at_new_leader(struct member_change change, bool names_lea
     uint32_t successor = (old + 1) % 3, lagging = (old + 2) % 3;
     const struct auth_token made = token_of(ADMIN, "root", "root");
     const struct auth_edit enable = { .kind = EDIT_ENABLE };
-    static struct client_op op;
     cluster_run(cluster, 1000);
     cluster_isolate(cluster, lagging, true);
     ck_assert_int_eq(submit_command(cluster, old, root, command_encode_token(&made)), OK);
@@ -355,6 +358,18 @@ static enum err change_at_new_leader(struct member_change change, bool names_lea
     ck_assert(cluster_run_until(cluster, has_become_leader, &successor, 10000));
     /* Without its only follower's disk, the new leader can commit nothing. */
     cluster_hold_disk(cluster, lagging, true);
+    return (struct handover){ cluster, old, successor, lagging };
+}
+
+/* Sends `change` without a credential to the new leader of leave_a_backlog, and returns the result.
+ * `change.id` is filled in with the id of the new leader or of its follower. */
+static enum err change_at_new_leader(struct member_change change, bool names_leader,
+                                     bool enables_auth)
+{
+    struct handover handover = leave_a_backlog(enables_auth);
+    struct cluster *cluster = handover.cluster;
+    uint32_t successor = handover.successor, lagging = handover.lagging;
+    static struct client_op op;
     change.id = cluster_id(cluster, names_leader ? successor : lagging);
     client_change(cluster, lagging, &op, &change, 5000);
     cluster_run(cluster, 50);
@@ -380,6 +395,29 @@ TEST(a_new_leader_applies_inherited_entries_before_it_trusts_that_auth_is_off)
         ck_assert_int_eq(change_at_new_leader(transfer, true, enables_auth), expected);
         ck_assert_int_eq(change_at_new_leader(promote, false, enables_auth), expected);
     }
+}
+
+TEST(a_leader_that_is_deposed_does_not_pass_on_the_transfer_that_it_held_back)
+{
+    struct handover handover = leave_a_backlog(false);
+    struct cluster *cluster = handover.cluster;
+    static struct client_op op;
+    client_change(cluster, handover.successor, &op,
+                  &(struct member_change){ .type = MEMBER_TRANSFER_LEADER }, 30000);
+    cluster_run(cluster, 50);
+    cluster_isolate(cluster, handover.successor, true);
+    cluster_hold_disk(cluster, handover.lagging, false);
+    cluster_link(cluster, handover.old, handover.lagging, true);
+    cluster_link(cluster, handover.lagging, handover.old, true);
+    cluster_run(cluster, 5000);
+    int elected = cluster_await_leader(cluster);
+    ck_assert_int_ne(elected, handover.successor);
+    cluster_isolate(cluster, handover.successor, false);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    cluster_run(cluster, 1000);
+    ck_assert_int_eq(cluster_leader(cluster), elected);
+    cluster_free(cluster);
 }
 
 TEST(admin_operations_need_their_permission)
