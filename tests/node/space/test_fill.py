@@ -29,6 +29,9 @@ SECONDS = env_int("HOLDFAST_FILL_SECONDS", 0)
 KINDS = os.environ.get("HOLDFAST_FILL_DISKS", ",".join(Disk.KINDS)).split(",")
 ROUNDS_PER_CLUSTER = 6
 CONNECTIONS = 200
+# btrfs frees the pages of one flush only together, so about 40 KiB of each flush stay allocated although no file holds them.
+# A slow machine flushes more often.  The test excuses the loss that it measures, up to that of 128 flushes.
+BTRFS_LOSS_MAX = 128 * (40 << 10)
 KEY_SIZES = (0, 0, 0, 440, 450, 2050, 8100)
 VALUE_SIZES = (0, 10, 300, 1990, 2100, 3000, 4096, 7000, 100_000, 700_000)
 # `probe`: a request that answers 200 if the write was applied, and 404 if not; or None.
@@ -258,8 +261,7 @@ class Fill(unittest.TestCase):
         self.pinned.clear()
 
     def capacity(self):
-        """The bytes of values that fit, plus the bytes that btrfs loses on the disk that limits the cluster.  btrfs frees the
-        pages of one flush only together, so it loses about 40 KiB for each flush.  A slow machine flushes more often."""
+        """The bytes of values that fit, and the bytes that the file system has lost on the disk that limits the cluster."""
         value, stored, refused_since = b"v" * 100_000, 0, None
         while refused_since is None or time.monotonic() < refused_since + 2: # stored results and leases have expired
             self.expect_running()
@@ -272,16 +274,17 @@ class Fill(unittest.TestCase):
                     time.sleep(0.1)
         lost_bytes = self.disks[self.limiting_node()].bytes_outside_files()
         self.empty()
-        return stored * len(value) + lost_bytes
+        return stored * len(value), lost_bytes
 
     def limiting_node(self):
-        """A write needs space on two of the three nodes, so the one with the median free space decides."""
+        """A write needs space on two of the three nodes, so the median decides.  The fullest node may lack some of the data."""
         def all_statuses():
             self.expect_running()
             statuses = {node: node.status() for node in self.cluster.nodes}
             return all(statuses.values()) and statuses
         statuses = wait_for("all nodes answer", all_statuses)
-        return sorted(statuses, key=lambda node: statuses[node]["space"]["free_bytes"])[1]
+        space = {node: status["space"] for node, status in statuses.items()}
+        return sorted(space, key=lambda node: (space[node]["data_bytes"], space[node]["free_bytes"]))[1]
 
     def run_cluster(self, end):
         self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", f"--timeout={5 * PATIENCE:.0f}s",
@@ -291,14 +294,14 @@ class Fill(unittest.TestCase):
             self.mount_disks(stack)
             stack.push(self.describe_failure)
             self.cluster.start().wait_ready()
-            first = self.capacity()
+            first, _ = self.capacity()
             self.assertGreater(first, 16 << 20)
             for number in range(2, ROUNDS_PER_CLUSTER + 1, 2):
                 self.round()
                 self.round()
-                capacity = self.capacity()
-                print(f"round {number}: {capacity / first:.0%} of {first} bytes fit; {dict(self.counts)}", flush=True)
-                self.assertGreaterEqual(capacity, 0.9 * first)
+                capacity, lost = self.capacity()
+                print(f"round {number}: {capacity / first:.0%} of {first} bytes fit, {lost} lost; {dict(self.counts)}", flush=True)
+                self.assertGreaterEqual(capacity + min(lost, BTRFS_LOSS_MAX), 0.9 * first)
                 if time.monotonic() > end:
                     break
 
