@@ -74,6 +74,8 @@ C_PROGRAMS := $(basename $(filter %.c,$(FOUND_TESTS)))
 # `make check TESTS=...` builds only the programs of those tests.
 NEEDED_PROGRAMS = $(filter $(basename $(TESTS)),$(C_PROGRAMS)) \
     $(if $(filter-out tests/lint/%,$(filter %.py %.bash,$(TESTS))),$(TEST_TOOLS))
+# Automake's own rule names these programs too, but before this file has defined them.
+recheck: $(NEEDED_PROGRAMS)
 
 tests/%.o: tests/%.c
 	@$(MKDIR_P) $(@D)
