@@ -238,9 +238,8 @@ static bool log_renewal(struct node *node, struct op *op, uint64_t id)
     /* The deadline of a per-key lease is part of the replicated state, so each keepalive needs a
      * log entry.
      *
-     * For any other lease, only the first keepalive of each term is logged.  That entry shows the
-     * next leader that the lease is in use, so that it grants the lease a full time to live
-     * again. */
+     * For any other lease, only the first keepalive of each term is logged.  From that entry,
+     * the next leader knows that the lease is in use, and grants it a full time to live again. */
     if (!is_per_key && granted->renewal == node->term)
         return false;
     struct logged_keepalive *waiting = memory_new(sizeof *waiting);

@@ -48,8 +48,8 @@ void leases_grant(struct statemachine *sm, const struct command *command,
  * the lease does not exist.
  *   - For a lease that implements one key's time to live (own_leases.h), restarts the countdown.
  *   - For any other lease, records the current Raft term in the lease.  The leader answers further
- *     keepalives in this term without logging them.  The recorded term shows a later leader that
- *     the time of the last keepalive is unknown, so that the countdown must restart. */
+ *     keepalives in this term without logging them.  A later leader that finds the recorded term
+ *     cannot know the time of the last keepalive, and so restarts the countdown. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
 /* Applies a COMMAND_EXPIRE, which deletes expired keys.  The caller must then commit the deletes
  * with mvcc_commit.  Subtracts its cost from the budget `*work`, but runs to the end even if the
