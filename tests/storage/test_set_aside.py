@@ -8,6 +8,7 @@ import unittest
 from support import advice, ram_disk
 from support.cluster import Cluster, ask, main, wait_for
 from support.commands import run
+from support.examples import inline_command
 from support.members import lead
 from support.witness import wait_redundant
 
@@ -46,6 +47,12 @@ def set_aside(node):
 def advised_command(node):
     line, = [line for line in run("doctor", f"--data-dir={node.data}").stdout.splitlines() if " set aside: " in line]
     return advice.quoted(line)[0]
+
+
+def documented_command(node, name):
+    """The manual's example of a subcommand, changed from node1 to this node."""
+    command = inline_command("docs/reference/split-clusters.md", f"holdfast {name} --data-dir=")
+    return command.replace("node1", node.name).replace("--data-dir=data", f"--data-dir={os.path.dirname(node.data)}")
 
 
 class SetAside(unittest.TestCase):
@@ -94,11 +101,13 @@ class SetAside(unittest.TestCase):
         recover = advised_command(a)
         online, = [line for line in run("doctor", f"--endpoints={a.url}").stdout.splitlines() if "set aside 1 former state" in line]
         self.assertIn(recover, advice.paste(advice.quoted(online)[0]).stdout)
+        self.assertIn(recover, advice.paste(documented_command(a, "doctor")).stdout)
+        self.assertEqual(recover.replace("=", " "), documented_command(a, "recover").replace("=", " "))
         self.assertEqual(advice.paste(recover + " --yes").returncode, 0)
         with Cluster(1) as spare:
             rescue = spare.nodes[0]
             rescue.kill()
-            rescue.launch(advice.shell(recover.replace("recover", "server", 1) +
+            rescue.launch(advice.shell(documented_command(a, "server") +
                                        f" --raft-addr={rescue.raft_addr} --http-addr={rescue.http_addr}"))
             spare.wait_leader()
             copied = advice.paste(f"holdfast export --endpoints={rescue.url} --prefix=key | holdfast import --endpoints={a.url} -")
@@ -121,6 +130,7 @@ class SetAside(unittest.TestCase):
         self.assertIn("set aside log entries", a.log())
         self.assertIn("has set aside log entries", run("doctor", f"--endpoints={a.url}").stdout)
         self.assertIn("only copy", advice.paste(advised_command(a)).stdout)
+        self.assertIn("only copy", advice.paste(documented_command(a, "inspect log")).stdout)
 
     def test_an_ordinary_follower_keeps_nothing_although_the_others_have_restarted(self):
         cluster = self.enterContext(Cluster(3, *FLAGS))

@@ -53,13 +53,26 @@ def commands_in(block):
     assert not command, f"this command has no end: {command}"
 
 
-def in_markdown(path):
+def in_markdown(path, start=COMMAND_START):
+    """The commands in the sentences and tables of a page that begin with the pattern `start`."""
     prose = PAGE_PART.sub(lambda part: part[0] if part["heading"] else "\n" * part[0].count("\n"), read(path))
     for code in re.finditer(r"`([^`]+)`", prose):
         # After " -- " comes the command that `kubectl exec` runs.
-        command = re.search(rf"(?:^| -- )({COMMAND_START}.*)", " ".join(code[1].split()))
+        command = re.search(rf"(?:^| -- )({start}.*)", " ".join(code[1].split()))
         if command:
             yield Example(place(path, prose, code.start()), command[1], True)
+
+
+def inline_commands(start, pages="docs/**/*.md"):
+    """The different commands that begin with the pattern `start`, in the sentences and tables of the pages."""
+    return sorted({example.command for path in glob.glob(pages, root_dir=TOP, recursive=True) for example in in_markdown(path, start)})
+
+
+def inline_command(page, start):
+    """The one command in the sentences and tables of the page that begins with the pattern `start`."""
+    commands = inline_commands(start, page)
+    assert len(commands) == 1, f"{page} must have exactly one command that begins with {start!r}, but has {commands}"
+    return commands[0]
 
 
 def in_manual_page(path):
