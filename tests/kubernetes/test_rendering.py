@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """What helm renders from the chart, without a cluster; and the rendered arguments on IPv6-only pods."""
+import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -13,10 +15,12 @@ import yaml
 from support import namespaces
 from support.cluster import PROGRAM, STABLE_LEADER, TOP, Cluster, Node, main, wait_for
 from support.dns import Dns
+from support.examples import inline_command, inline_commands
 from support.namespaces import ip
 
 CHART = f"{TOP}/examples/kubernetes/chart"
 SUPPLIED = "clusterKey.existingSecret=key,tls.existingSecret=tls,auth.existingSecret=token"
+GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
 
 
@@ -78,6 +82,56 @@ class Rendering(unittest.TestCase):
             return [port["port"] for rule in others for port in rule["ports"]]
         self.assertEqual(open_ports(), [8001, 8002])
         self.assertEqual(open_ports("networkPolicy.clients=null"), [8002])
+
+
+class Sentences(unittest.TestCase):
+    """The commands and flags in the sentences of the two guides.  The other tests of this folder run the guides' blocks."""
+
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def paste(self, command, **variables):
+        """KUBECONFIG names a missing file, so that the command cannot reach a cluster of the developer."""
+        ran = subprocess.run(["bash", "-c", command], cwd=self.folder, env={**os.environ, "KUBECONFIG": "missing", **variables},
+                             capture_output=True, text=True, check=False)
+        self.assertEqual(ran.returncode, 0, f"{command}: {ran.stderr}")
+        return ran.stdout
+
+    def install(self, name, flags=""):
+        """Returns the release that helm would create, and its objects by their kind and name."""
+        release = json.loads(self.paste(f"helm install {name} {CHART} --set={SUPPLIED},backup.mode=continuous {flags} "
+                                        "--dry-run=client --output=json"))
+        manifests = "\n---\n".join([release["manifest"], *(hook["manifest"] for hook in release["hooks"])])
+        return release, {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(manifests) if item}
+
+    def test_helm_prints_the_notes_and_rolls_back(self):
+        # With the driver `memory`, helm reads the revisions of a release from a file, and only pretends to change a cluster.
+        release, _ = self.install("holdfast")
+        revisions = [{**release, "version": number, "info": {**release["info"], "status": status}}
+                     for number, status in ((1, "superseded"), (2, "deployed"))]
+        (self.folder / "revisions.json").write_text(json.dumps(revisions), "utf-8")
+        in_memory = {"HELM_DRIVER": "memory", "HELM_MEMORY_DRIVER_DATA": "revisions.json"}
+        self.assertIn("holdfast whoami", self.paste(inline_command(GUIDE, "helm get "), **in_memory))
+        self.assertIn("success", self.paste(inline_command(GUIDE, "helm rollback "), **in_memory))
+
+    def test_the_kubectl_commands_name_objects_of_the_chart(self):
+        kinds, (_, objects) = {"job": "Job", "deploy": "Deployment"}, self.install("holdfast")
+        named = re.findall(r" (\w+)/([\w-]+)", " ".join(inline_commands("kubectl ")))
+        self.assertTrue(named)
+        for kind, name in named:
+            self.assertIn((kinds[kind], name), list(objects))
+
+    def test_another_release_name_and_namespace_give_the_names_in_the_table(self):
+        release, objects = self.install("kv", inline_command(GUIDE, "--namespace .* --create-namespace"))
+        self.assertIn(inline_command(GUIDE, "https://kv-"), release["info"]["notes"])
+        self.assertIn(f"exec {inline_command(GUIDE, 'kv-holdfast-0')} ", release["info"]["notes"])
+        self.assertIn(("Deployment", inline_command(GUIDE, "kv-holdfast-backup")), list(objects))
+        labels = objects["StatefulSet", "kv-holdfast"]["metadata"]["labels"]
+        self.assertEqual(inline_command(GUIDE, "-l app=kv"), f"-l app={labels['app']}")
+
+    def test_the_backup_can_have_another_storage_class(self):
+        _, objects = self.install("holdfast", inline_command(RESTORE, "--set backup.storage"))
+        self.assertEqual(objects["PersistentVolumeClaim", "holdfast-backups"]["spec"]["storageClassName"], "CLASS")
 
 
 class Ipv6(unittest.TestCase):
