@@ -28,7 +28,7 @@ class Browser:
         self.port = self.ports.take()
         self.folder = tempfile.mkdtemp(prefix="holdfast-test-") # chromium leaves files behind
         self.process = subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"],
-                                        env={**os.environ, "TMPDIR": self.folder},
+                                        env={**os.environ, "TMPDIR": self.folder, "XDG_CONFIG_HOME": self.folder},
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.session = ""
         try:
