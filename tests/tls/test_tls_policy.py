@@ -1,5 +1,7 @@
 """Nodes, the command line and the Python client keep to the system's TLS policy in openssl.cnf."""
+import ctypes
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -14,6 +16,13 @@ from support.secure_cluster import SecureCluster
 TLS_1_2, TLS_1_3 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 
 setUpModule = ram_disk.use_in_module
+
+
+def libcurl_obeys_min_protocol():
+    """From version 8.16 on, libcurl always sets its own minimum, TLS 1.2."""
+    curl_version = ctypes.CDLL("libcurl.so.4").curl_version
+    curl_version.restype = ctypes.c_char_p
+    return tuple(map(int, re.match(rb"libcurl/(\d+)\.(\d+)", curl_version()).groups())) < (8, 16)
 
 
 def certificate(node):
@@ -101,7 +110,10 @@ class Policy(unittest.TestCase):
         self.assertEqual(python(lenient, 10 * PATIENCE).stderr, "")
         self.assertEqual(run("cert", "show", address, env=lenient).returncode, 0)
         strict = {**common, **self.policy("MinProtocol = TLSv1.3")}
-        self.assertIn("accepts no version of TLS that this machine allows", run("get", "k", env=strict).stderr)
+        if libcurl_obeys_min_protocol():
+            self.assertIn("accepts no version of TLS that this machine allows", run("get", "k", env=strict).stderr)
+        else: # docs/about/security.md names this exception
+            self.assertEqual(run("get", "k", env=strict).returncode, 0)
         wait_for("Python reports the refusal", lambda: "PROTOCOL_VERSION" in python(strict, 0.5).stderr)
         self.assertIn("protocol version", run("cert", "show", address, env=strict).stderr)
 
