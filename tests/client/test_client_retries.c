@@ -359,7 +359,9 @@ TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
     fake_set_ready(b, 503);
     fake_add(a, (struct fake_step){ .status = 503, .body = NO_LEADER, .forever = true });
     fake_add(b, (struct fake_step){ .status = 503, .body = NO_LEADER, .forever = true });
-    open_a_b(1000);
+    /* The client asks an unready node only in the last quarter of this time.  That quarter must be
+     * longer than the pauses of a busy machine. */
+    open_a_b(4000);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_NO_LEADER, HOLDFAST_NOT_APPLIED);
     ck_assert_str_eq(r->code, "no_leader");
