@@ -368,13 +368,15 @@ class ContinuousBackup(unittest.TestCase):
         follower.wait_saved([put(node, "precious") for _ in range(10)][-1])
         lose_everything(self.cluster)
         shutil.copytree(copy, data)
-        self.cluster.start().wait_ready()
+        node = self.cluster.start().wait_ready()
         outcome = follower.prints("deleted 1 old backup|holdfast: kept 1 backup with a later revision.*")
         self.assertEqual(len(follower.chains()), 2, outcome)
 
         # The revision decides which backup is the newest, but a later name is pointed out.
         follower.stop()
         shutil.copy(follower.chains()[0], self.folder / "holdfast-29990101T000000.000Z.backup")
+        put(node, "later") # The second chain may have begun before any write, at the revision of the first.
+        self.assertEqual(backup(node, str(self.folder / "holdfast-20000101T000000.000Z.backup")).returncode, 0)
         self.assertIn("has a later date but a lower revision", run("export", f"--backup={self.folder}").stderr)
 
     def test_a_deleted_full_backup_is_replaced_and_missing_entries_are_reported(self):
