@@ -487,7 +487,8 @@ enum change_stage {
     CHANGE_WAITING,
     /* The leader is checking that enough members are alive, by waiting for them to store a new log
      * entry.  The wait began at change_op.asked_ms, and change_op.index is the log's last index at
-     * that time, plus 1. */
+     * that time, plus 1.  A request is also in this stage while a new leader holds it back to apply
+     * the entries of earlier terms first. */
     CHANGE_CHECKING_QUORUM,
     /* The leader waits until the configuration in the log entry `index` is applied. */
     CHANGE_PROPOSED,
