@@ -95,9 +95,6 @@ AS_IF([test "x$enable_hardening" != xno && test "x$enable_sanitizer" = xno &&
 AS_IF([test "x$enable_sanitizer" = xaddress],
   [HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -no-pie"
    AC_CHECK_DECL([__clang__], [], [HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -static-libubsan"])])
-# How much more time the tests of whole processes get.
-AS_CASE([$enable_sanitizer$enable_coverage], [no], [TEST_PATIENCE=1], [TEST_PATIENCE=4])
-AC_SUBST([TEST_PATIENCE])
 # musl takes the size of a thread's stack from the program; its default is 128 KiB, glibc's 8 MiB.
 HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -Wl,--as-needed -Wl,-z,stack-size=8388608"
 AC_SUBST([HOLDFAST_CFLAGS])

@@ -40,7 +40,7 @@ check_unstable() {
     sed -n 's/^!//p' "$top/.gitignore" |
         as_root rsync --recursive --links --perms --checksum --delete --exclude=.git --include-from=- \
             --filter=':- .gitignore' "$top/" "$root/root/holdfast"
-    mapfile -t variables < <(env | grep -E '^(HOLDFAST_(SEED|PATIENCE|CONFIGURE_FLAGS)|OMP_NUM_THREADS)=') # nproc obeys the last)
+    mapfile -t variables < <(env | grep -E '^(HOLDFAST_(SEED|CONFIGURE_FLAGS)|OMP_NUM_THREADS)=') # nproc obeys the last)
     in_root "$root" "${variables[@]}" MAKEFLAGS=-k /root/holdfast/scripts/check -- \
         "TESTS=\$(QUICK_AND_MEDIUM_TESTS)" "$@" | tee "$folder/check.log" |
         sed -u 's/^/unstable: /'

@@ -11,7 +11,7 @@ import threading
 import unittest
 
 from support import auth, commands, grpc_client as g, ram_disk
-from support.cluster import PATIENCE, PATIENT, Cluster, main, metrics, series, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, main, metrics, series, wait_for
 from support.hostile import CHECK_MEMORY, MIB
 from support.watcher import Watch
 
@@ -47,7 +47,7 @@ class Shares(unittest.TestCase):
         client = socket.socket()
         self.addCleanup(client.close)
         client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        client.settimeout(20 * PATIENCE)
+        client.settimeout(HANG_S)
         client.bind((address, 0))
         client.connect((self.node.host, self.node.http_port))
         with contextlib.suppress(ConnectionError): # refused halfway

@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, Cluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, main, wait_for
 from support.commands import failed_start
 from support.hostile import dial, drain, many, push, raise_descriptor_limit
 from support.load import Load
@@ -100,7 +100,7 @@ class HttpThreads(unittest.TestCase):
                         if not node.running():
                             break
                         push(connection, b"\r\n")
-                    self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+                    self.assertEqual(node.process.wait(HANG_S), 0)
                     for connection in waiting:
                         connection.setblocking(True)
                         response = drain(connection)

@@ -80,7 +80,7 @@ class OpenApi(SharedCluster):
         return None
 
     def begin_import(self, call):
-        self.node = self.enterContext(Cluster(1)).wait_leader(60) # an empty one
+        self.node = self.enterContext(Cluster(1)).wait_leader() # an empty one
         begin = struct.pack("<BB6xQQQ", 18, 1, 1, 0, 1)
         call("importStep", {"step_b64": base64.b64encode(begin).decode()}, timeout="60s")
 

@@ -24,7 +24,7 @@ class Overload(SharedCluster):
         connection.close()
         last = leader.status()["commit_index"]
         wait_for("the keys are flushed, which would otherwise count as usual latency",
-                 lambda: all(node.status()["durable_index"] >= last for node in self.cluster.nodes), 60)
+                 lambda: all(node.status()["durable_index"] >= last for node in self.cluster.nodes))
         bystander = Bystander(self.cluster)
         self.addCleanup(bystander.close)
         for name, (attack, connections) in overload.ATTACKS.items():

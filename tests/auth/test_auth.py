@@ -33,7 +33,7 @@ def ready(cluster):
     def serves():
         with contextlib.suppress(OSError):
             return cluster.nodes[0].request("GET", "/readyz").status == 200
-    wait_for("the node serves", serves, 60)
+    wait_for("the node serves", serves)
     cluster.headers = AS_ROOT
     cluster.wait_ready()
     cluster.headers = {}

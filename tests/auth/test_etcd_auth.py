@@ -73,7 +73,7 @@ class Auth(unittest.TestCase):
             stderr=subprocess.DEVNULL, env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"})) # a slow disk would time its requests out
         self.addCleanup(etcd.kill)
         node = cluster.wait_ready()
-        wait_for("etcd takes writes", lambda: etcdctl(url, "put ready 1")[0] == 0, 60)
+        wait_for("etcd takes writes", lambda: etcdctl(url, "put ready 1")[0] == 0)
         for command in SCRIPT.strip().replace("\n", ";").split(";"):
             with self.subTest(command):
                 self.assertEqual(etcdctl(node.url, command), etcdctl(url, command))

@@ -14,7 +14,7 @@ import unittest
 import http.client
 
 from rest_permission_table import ALLOWED, EVERYBODY, INVALID, ROLES
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Response, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Response, main, wait_for
 
 ROOT = "0123456789abcdef0123456789abcdef"
 
@@ -90,7 +90,7 @@ class Permissions(unittest.TestCase):
         context = ssl.create_default_context(cafile=f"{cls.files}/ca.crt")
         if identity == "certificate":
             context.load_cert_chain(f"{cls.files}/auditor.crt", f"{cls.files}/auditor.key")
-        return http.client.HTTPSConnection("127.0.0.1", cls.node.http_port, context=context, timeout=40 * PATIENCE)
+        return http.client.HTTPSConnection("127.0.0.1", cls.node.http_port, context=context, timeout=HANG_S)
 
     @classmethod
     def ask(cls, identity, method, path, body=None, headers=None):

@@ -43,7 +43,7 @@ from chaos_revisions import Revisions
 from chaos_watchers import Watchers
 from support import disk_faults as disk, machine as machines, namespaces
 from support.chaos_cluster import ChaosCluster, Proxy, seeded
-from support.cluster import PATIENCE, SEED, ask, wait_for
+from support.cluster import HANG_S, PATIENCE, SEED, ask, wait_for
 
 LINEAR = os.environ.get("HOLDFAST_LINEAR", os.path.join(disk.BUILD, "tests", "linear", "holdfast-linear"))
 BEFORE_FIRST_FAULT = 300
@@ -145,7 +145,7 @@ class Run:
         for node in self.cluster.nodes:
             if node.expected_status and node.running() and node.faults.get(disk.FAILED) > node.failed_before:
                 try:
-                    node.process.wait(10 * PATIENCE)
+                    node.process.wait(HANG_S)
                 except subprocess.TimeoutExpired:
                     self.problem(f"{node.name} goes on though its disk refused a write")
         self.check_processes()
@@ -224,7 +224,7 @@ class Run:
         cluster = self.cluster
         if self.wipes_disks():
             chaos_wipes.wipe_at_first_start(self)
-        chaos_options.admit_clients(cluster, cluster.wait_ready(60))
+        chaos_options.admit_clients(cluster, cluster.wait_ready())
         for node in cluster.nodes:
             node.faults.set(disk.UNDO, 1)
             node.faults.set(disk.LIE, int(self.lying))
@@ -253,14 +253,14 @@ class Run:
               Queues(cluster, self.seed, slowdown(self.rate)) as queues):
             self.pool, pool.shared.uses_queues = pool, True
             wait_for("enough requests are answered before the first fault",
-                     lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale, 60)
+                     lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale)
             self.log(f"{pool.answered()} requests were answered, the faults begin")
             self.inject_faults()
             self.log("all is healed")
             if self.problems:
                 return False
             healed, queues.draining = time.monotonic(), True
-            cluster.wait_ready(60)
+            cluster.wait_ready()
             self.sample_after_healing()
             chaos_readiness.expect_ready_nodes_to_read(self)
             locks.wait_for_each_api(healed)
@@ -326,8 +326,8 @@ class Run:
             lasting.add("disk_slow")
         with contextlib.suppress(AssertionError): # they are reported below
             wait_for("the alarms of the faults end", lambda: all(
-                set((node.status() or {}).get("alarms", ())) <= lasting for node in self.cluster.nodes), 30, 0.2)
-        statuses = wait_for("all nodes have applied the same entries", same_index, 60)
+                set((node.status() or {}).get("alarms", ())) <= lasting for node in self.cluster.nodes), 0.2)
+        statuses = wait_for("all nodes have applied the same entries", same_index)
         if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
             self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
                          f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")

@@ -35,7 +35,7 @@ class Backup:
     def __enter__(self):
         self.start()
         # On a slow machine the faults could otherwise keep the first download from ending until the run is over.
-        wait_for("the first full backup is saved", self.follower.chains, 60)
+        wait_for("the first full backup is saved", self.follower.chains)
         return self
 
     def __exit__(self, *_):

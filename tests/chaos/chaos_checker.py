@@ -1,7 +1,7 @@
 """The base of the checkers that run in the background of a chaos run."""
 import threading
 
-from support.cluster import PATIENCE
+from support.cluster import HANG_S
 
 
 class Checker:
@@ -18,4 +18,4 @@ class Checker:
     def __exit__(self, *_):
         self.ended.set()
         for thread in self.threads:
-            thread.join(30 * PATIENCE)
+            thread.join(HANG_S)

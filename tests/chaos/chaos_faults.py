@@ -110,7 +110,7 @@ class Restart(Fault):
         self.add_targets(node)
         if node.running():
             node.resume()
-            status = node.stop(10)
+            status = node.stop()
             # One that is still loading has no handler yet, and another fault may kill it meanwhile.
             if status not in (0, -signal.SIGTERM, -signal.SIGKILL) and not node.expected_status:
                 self.run.problem(f"{node.name} ended with status {status} on SIGTERM")

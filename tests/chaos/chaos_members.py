@@ -195,7 +195,7 @@ class Membership:
             current = self.roles()
             return current and sorted(current) == asked and set(current.values()) == roles
         try:
-            wait_for("the members are as asked", as_asked, 30)
+            wait_for("the members are as asked", as_asked)
         except AssertionError:
             self.run.problem(f"these were to be the members: {asked}; these are: {self.roles()}")
 

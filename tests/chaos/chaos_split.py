@@ -63,7 +63,7 @@ def lasting_keys(run, node):
 def found_cluster(run, rng, survivor):
     """Takes all nodes down, and makes `survivor` a cluster of its own."""
     cluster, backup = run.cluster, os.path.join(run.cluster.directory, "last.backup")
-    wait_for("a backup is made", lambda: save_backup(cluster, survivor, backup), 60, 0.1)
+    wait_for("a backup is made", lambda: save_backup(cluster, survivor, backup), 0.1)
     cluster.take_down(cluster.nodes + cluster.leaving)
     survivor.line = [flag for flag in survivor.flags() if flag.split("=")[0] in
                      ("--id", "--raft-addr", "--http-addr", "--data-dir", "--insecure")]
@@ -73,7 +73,7 @@ def found_cluster(run, rng, survivor):
         shutil.rmtree(survivor.data)
     must_run(how, backup if how == "restore" else "--yes", "--min-revision=1", *survivor.line)
     survivor.start()
-    wait_for("the new cluster has a leader", lambda: (survivor.status() or {}).get("state") == "leader", 60)
+    wait_for("the new cluster has a leader", lambda: (survivor.status() or {}).get("state") == "leader")
 
 
 def supersede(run):
@@ -94,7 +94,7 @@ def supersede(run):
         node.start()
         # A member that has not met the new cluster yet would rightly help to elect a leader.
         wait_for(f"{node.name} meets the new cluster",
-                 lambda node=node: "split" in (node.status() or {}).get("alarms", ()), 60)
+                 lambda node=node: "split" in (node.status() or {}).get("alarms", ()))
         time.sleep(rng.choice((0, 0.3)))
     for again in False, True:
         for node in old:
@@ -110,6 +110,6 @@ def supersede(run):
     for node in old:
         assert advice.paste(advice.logged(node)[-1]).stdout.startswith("resumed")
         node.start()
-    wait_for("the old cluster has a leader", cluster.leader, 60)
-    wait_for(f"{holder.name} answers", holder.status, 60)
+    wait_for("the old cluster has a leader", cluster.leader)
+    wait_for(f"{holder.name} answers", holder.status)
     assert lasting_keys(run, holder) == content, "the old cluster has lost data"

@@ -78,4 +78,4 @@ class Watchers(Checker):
         revision = wait_for("the leader reports its revision",
                             lambda: (self.cluster.wait_leader().status() or {}).get("revision"))
         wait_for("the watchers have seen everything",
-                 lambda: self.problems or all(watcher.next > revision for watcher in self.threads), 60)
+                 lambda: self.problems or all(watcher.next > revision for watcher in self.threads))

@@ -122,7 +122,7 @@ def wipe_at_first_start(run):
     wiped = wipe(run, run.rng, [run.cluster.witness or run.rng.choice(run.cluster.nodes)])
     run.log(f"{wiped[0].node.name} loses its disk at its first start")
     wiped[0].start()
-    wait_for("the node that lost its disk is a member again", wiped[0].is_back, 120, 0.05)
+    wait_for("the node that lost its disk is a member again", wiped[0].is_back, 0.05)
     run.membership.settle(run.rng)
 
 

@@ -157,7 +157,7 @@ class Rounds(chaos.Run):
     def one_of_two(self):
         """Two clients remove one member each, at the same moment: one is refused."""
         for _ in range(10): # both are refused while the previous change is in progress
-            leader = self.cluster.wait_ready(60)
+            leader = self.cluster.wait_ready()
             self.membership.check()
             both = some_of(self.rng, [node for node in self.cluster.nodes if node is not leader], 2)
             accepted = self.remove_at_once(leader, both)

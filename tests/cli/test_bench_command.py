@@ -12,7 +12,7 @@ import unittest
 
 from support import ram_disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 
 LATENCIES = ("requests", "mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us")
 
@@ -34,7 +34,7 @@ def begin(test, cluster, *flags, **more):
 
 
 def bench(cluster, *flags):
-    return subprocess.run(command(cluster, *flags), capture_output=True, text=True, timeout=120 * PATIENCE)
+    return subprocess.run(command(cluster, *flags), capture_output=True, text=True, timeout=HANG_S)
 
 
 def count(node, prefix=""):
@@ -46,7 +46,7 @@ def wait_writes(node, n):
     def revision():
         return ask(node, "GET", "/kv?prefix=none&count_only=1").json()["revision"]
     target = revision() + n
-    wait_for(f"{n} more writes are applied", lambda: revision() >= target, 60)
+    wait_for(f"{n} more writes are applied", lambda: revision() >= target)
 
 
 def has_pending_signal(process):
@@ -254,7 +254,7 @@ class Loads(SharedCluster, ResultChecks):
     def test_bench_runs_in_the_shell(self):
         endpoints = ",".join(node.url for node in self.cluster.nodes)
         ran = subprocess.run([PROGRAM, "shell", f"--endpoints={endpoints}"], capture_output=True, text=True,
-                             input="bench --requests=50 --keys=10 --timeout=60s\nget a\n", timeout=120 * PATIENCE)
+                             input="bench --requests=50 --keys=10 --timeout=60s\nget a\n", timeout=HANG_S)
         self.assertEqual(ran.returncode, 0, ran.stderr)
         self.assertIn("50 requests succeeded", ran.stdout)
         self.assertTrue(ran.stdout.endswith("keys\na\n"), ran.stdout)
@@ -267,7 +267,7 @@ class Loads(SharedCluster, ResultChecks):
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             process = begin(self, self.cluster, "--seconds=600", "--output=json")
             self.interrupt(process, number)
-            out, err = process.communicate(timeout=30 * PATIENCE)
+            out, err = process.communicate(timeout=HANG_S)
             self.assertEqual((process.returncode, err), (0, ""))
             result = json.loads(out)
             self.check(result)
@@ -279,7 +279,7 @@ class Loads(SharedCluster, ResultChecks):
         process = begin(self, self.cluster, "--seconds=600", "--rate=1")
         wait_for("the load runs", lambda: count(self.node, "bench/") > 0)
         process.send_signal(signal.SIGINT)
-        out, err = process.communicate(timeout=20 * PATIENCE)
+        out, err = process.communicate(timeout=HANG_S)
         self.assertEqual(process.returncode, 0, err)
         self.assertIn("until it was interrupted", out)
 
@@ -303,7 +303,7 @@ class Loads(SharedCluster, ResultChecks):
                                                         rb"failed 0\x1b\[K"))
         process.send_signal(signal.SIGINT)
         wait_for("it says that it ends", lambda: shown(rb"\nstopping; interrupt again to exit immediately"))
-        out, _ = process.communicate(timeout=30 * PATIENCE)
+        out, _ = process.communicate(timeout=HANG_S)
         os.close(ours)
         self.assertEqual(process.returncode, 0)
         self.assertIn("until it was interrupted", out)
@@ -313,14 +313,14 @@ class Loads(SharedCluster, ResultChecks):
         while not process.stdout.readline().startswith("UP TO"):  # the result is there, the keys go
             self.assertIsNone(process.poll())
         process.send_signal(signal.SIGINT)
-        out, err = process.communicate(timeout=60 * PATIENCE)
+        out, err = process.communicate(timeout=HANG_S)
         self.assertEqual(process.returncode, 0, err)
         self.assertTrue(out.endswith("deleted 300000 keys\n"), out)
 
     def test_an_interrupt_before_the_workload_begins_is_handled(self):
         process = begin(self, self.cluster, "--load=get", "--keys=1000000")
         self.interrupt(process)
-        out, err = process.communicate(timeout=60 * PATIENCE)
+        out, err = process.communicate(timeout=HANG_S)
         self.assertEqual((process.returncode, out), (1, ""))
         self.assertIn("interrupted before the load began", err)
 
@@ -334,7 +334,7 @@ class Failures(unittest.TestCase, ResultChecks):
             cluster.wait_leader().kill()
             wait_writes(cluster.running()[0], 200)
             process.send_signal(signal.SIGINT)
-            out, err = process.communicate(timeout=60 * PATIENCE)
+            out, err = process.communicate(timeout=HANG_S)
             result = json.loads(out)
             print({name: result[name] for name in ("succeeded", "failures", "retries")}, result["latency"])
             self.assertIn(process.returncode, (0, 1), err)
@@ -352,7 +352,7 @@ class Failures(unittest.TestCase, ResultChecks):
             process = begin(self, cluster, "--load=get", "--keys=100000", "--requests=1000", "--output=json")
             wait_for("keys are made", lambda: (leader.status() or {}).get("revision", 0) > before + 1)
             cluster.wait_leader().kill()
-            out, err = process.communicate(timeout=60 * PATIENCE)
+            out, err = process.communicate(timeout=HANG_S)
             self.assertIn(process.returncode, (0, 1), err)
             result = json.loads(out)
             self.assertEqual((result["keys_made"], result["keys_deleted"]), (100000, 100000))
@@ -376,7 +376,7 @@ class Failures(unittest.TestCase, ResultChecks):
             with self.assertRaises(subprocess.TimeoutExpired):
                 process.wait(0.5)  # for the responses to what is under way
             process.send_signal(signal.SIGINT)
-            _, err = process.communicate(timeout=10 * PATIENCE)
+            _, err = process.communicate(timeout=HANG_S)
             self.assertEqual(process.returncode, -signal.SIGINT)
             self.assertTrue(err.endswith("holdfast: aborted; keys may be left under \"bench/\"; to delete "
                                          "them: holdfast delete --prefix=bench/\n"), err)
@@ -391,7 +391,7 @@ class Failures(unittest.TestCase, ResultChecks):
             time.sleep(1)
             for node in cluster.nodes:
                 node.resume()
-            out, err = process.communicate(timeout=60 * PATIENCE)
+            out, err = process.communicate(timeout=HANG_S)
             result = json.loads(out)
             self.assertEqual(process.returncode, 0 if result["failed"] == 0 else 1, err)
             # Of 800 about 200 were due in that second, though four clients only waited for four.
@@ -411,7 +411,7 @@ class Failures(unittest.TestCase, ResultChecks):
             process = begin(self, cluster, "--seconds=3", "--output=json", "--timeout=1s")
             wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
             cluster.nodes[0].kill()
-            out, err = process.communicate(timeout=60 * PATIENCE)
+            out, err = process.communicate(timeout=HANG_S)
             self.assertEqual(process.returncode, 3, err)
             self.assertIn('keys may be left under "bench/"; to delete them: holdfast delete --prefix=bench/\n', err)
             result = json.loads(out)

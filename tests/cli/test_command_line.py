@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, TOP, Cluster, SharedCluster, holdfast, main, wait_for
+from support.cluster import HANG_S, PROGRAM, TOP, Cluster, SharedCluster, holdfast, main, wait_for
 from support.commands import Program, run_on_terminal
 
 setUpModule = ram_disk.use_in_module
@@ -16,7 +16,7 @@ setUpModule = ram_disk.use_in_module
 
 def run(*arguments, stdin="", environment=None):
     ran = subprocess.run([PROGRAM, *arguments], capture_output=True, text=True, input=stdin,
-                         timeout=30 * PATIENCE, env={**os.environ, **(environment or {})})
+                         timeout=HANG_S, env={**os.environ, **(environment or {})})
     return ran.returncode, ran.stdout, ran.stderr
 
 

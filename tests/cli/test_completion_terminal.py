@@ -8,7 +8,7 @@ import tempfile
 import time
 import unittest
 
-from support.cluster import PATIENCE, TOP, main
+from support.cluster import HANG_S, TOP, main
 
 # Stands in for a cluster with one key, and records its arguments.
 FAKE = r"""#!/bin/bash
@@ -45,7 +45,7 @@ class Bash:
             file.write(text)
 
     def wait(self, text):
-        deadline = time.monotonic() + 20 * PATIENCE
+        deadline = time.monotonic() + HANG_S
         while text not in self.screen:
             ready, _, _ = select.select([self.terminal], [], [], max(0, deadline - time.monotonic()))
             assert ready, f"{text!r} did not come; on the screen: {self.screen!r}"

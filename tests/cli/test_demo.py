@@ -10,7 +10,7 @@ import unittest
 import urllib.request
 
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, main, wait_for
 from support.demo import Demo
 
 
@@ -30,14 +30,14 @@ def gone(pid):
 
 def http(method, url, body=None):
     request = urllib.request.Request(url, data=body, method=method)
-    with urllib.request.urlopen(request, timeout=10 * PATIENCE) as response:
+    with urllib.request.urlopen(request, timeout=HANG_S) as response:
         return response.read()
 
 
 class DemoTest(unittest.TestCase):
     def test_the_demo_tour_runs_and_cleans_up(self):
         ran = subprocess.run([PROGRAM, "demo", "--tour"], capture_output=True, text=True,
-                             timeout=120 * PATIENCE, check=False, env={**os.environ, **STABLE_LEADER})
+                             timeout=HANG_S, check=False, env={**os.environ, **STABLE_LEADER})
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
         self.assertIn("nothing lost", ran.stdout)
         directory = re.search(r"the data is in (\S+)", ran.stdout).group(1)
@@ -45,7 +45,7 @@ class DemoTest(unittest.TestCase):
 
     def test_the_tour_works_with_a_witness(self):
         ran = subprocess.run([PROGRAM, "demo", "--tour", "--witness"], capture_output=True, text=True,
-                             timeout=120 * PATIENCE, check=False, env={**os.environ, **STABLE_LEADER})
+                             timeout=HANG_S, check=False, env={**os.environ, **STABLE_LEADER})
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
         self.assertNotIn("node3: all", ran.stdout)
 
@@ -57,7 +57,7 @@ class DemoTest(unittest.TestCase):
             os.kill(nodes[demo.leader()][1], signal.SIGKILL)
             demo.wait_output(f"{demo.leader()} was restarted")
             for url, _ in nodes.values():
-                wait_for(f"{url} answers", lambda url=url: self.reads(url), 30)
+                wait_for(f"{url} answers", lambda url=url: self.reads(url))
             directory = demo.directory()
             self.assertEqual(demo.interrupt(), 0)
             self.assertFalse(os.path.exists(directory))
@@ -88,7 +88,7 @@ class DemoTest(unittest.TestCase):
         with Demo("--dir", folder, "--nodes=1") as demo:
             self.assertTrue(self.reads(demo.nodes()["node1"][0]), "it is still there")
         ran = subprocess.run([PROGRAM, "demo", "--dir", folder], capture_output=True, text=True,
-                             timeout=60 * PATIENCE, check=False)
+                             timeout=HANG_S, check=False)
         self.assertNotEqual(ran.returncode, 0)
         self.assertIn("a different size", ran.stderr)
 
@@ -98,7 +98,7 @@ class DemoTest(unittest.TestCase):
             demo.process.kill()
             demo.process.wait()
             for name, (_, pid) in nodes.items():
-                wait_for(f"{name} ends", lambda pid=pid: gone(pid), 20)
+                wait_for(f"{name} ends", lambda pid=pid: gone(pid))
             shutil.rmtree(directory)
 
 

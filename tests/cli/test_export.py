@@ -20,7 +20,7 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, ask, env_int, holdfast, main
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, ask, env_int, holdfast, main
 from support.commands import backup, run
 
 KEYS = env_int("HOLDFAST_EXPORT_KEYS", 20_000)
@@ -199,13 +199,13 @@ class Commands(SharedCluster):
                  {"key": "brief/own", "value": "", "ttl_ms": 1000}]
         with self.db.watch("brief/", from_revision=self.db.put("mark", "") + 1) as watch, \
                 subprocess.Popen([PROGRAM, "import", self.write("brief", lines_of(*items)), *endpoints(self.cluster)]) as process:
-            events = list(watch.next(60 * PATIENCE).events)
+            events = list(watch.next(HANG_S).events)
             self.node.pause()
             time.sleep(1.2)
             self.node.resume()
-            self.assertEqual(process.wait(120 * PATIENCE), 0)
+            self.assertEqual(process.wait(HANG_S), 0)
             while len(events) < 6:
-                events += watch.next(60 * PATIENCE).events
+                events += watch.next(HANG_S).events
         self.assertEqual(sorted((event.key, event.type) for event in events),
                          [(f"brief/{name}", kind) for name in ("a", "own", "z") for kind in ("delete", "put")])
 

@@ -9,7 +9,7 @@ import urllib.request
 
 from support import ram_disk
 from support.browser import Browser
-from support.cluster import PATIENCE, Ports, main, wait_for
+from support.cluster import HANG_S, Ports, main, wait_for
 from support.demo import Demo
 
 DESKTOP, PHONE = (1200, 768, 1.5), (375, 1400)
@@ -32,7 +32,7 @@ def setUpModule():
 
 
 def request(url, **options):
-    with urllib.request.urlopen(urllib.request.Request(url, **options), timeout=10 * PATIENCE) as response:
+    with urllib.request.urlopen(urllib.request.Request(url, **options), timeout=HANG_S) as response:
         return json.load(response)
 
 
@@ -59,7 +59,7 @@ class Playground(unittest.TestCase):
 
     def until(self, what, condition):
         try:
-            return wait_for(what, condition, 60, 0.2)
+            return wait_for(what, condition, 0.2)
         except AssertionError as failure:
             raise AssertionError(f"{failure}; the page shows:\n{browser.text('main')}") from None
 

@@ -29,7 +29,7 @@ class Examples(SharedCluster):
         second = self.launch("registry.py", "announce", "web", "b:80", TTL)
         follower.prints("web: a:80 b:80")
         second.end()
-        wait_for("the dead instance is dropped", lambda: follower.lines[-1] == "web: a:80", 120)
+        wait_for("the dead instance is dropped", lambda: follower.lines[-1] == "web: a:80")
 
     def test_the_configuration_example_sees_whole_revisions(self):
         self.db.put("shop/a", "1")
@@ -47,7 +47,7 @@ class Examples(SharedCluster):
         doomed.end()
         self.db.put("jobs/waiting/" + number, "0")
         workers = [self.launch("jobs.py", "work", name, "600") for name in "abc"]
-        wait_for("all jobs are done", lambda: self.db.count("jobs/waiting/") == 0, 120)
+        wait_for("all jobs are done", lambda: self.db.count("jobs/waiting/") == 0)
         self.assertEqual([item.version for item in self.db.list("jobs/done/")], [1] * 21)
         for worker in workers:
             worker.end()
@@ -62,7 +62,7 @@ class Examples(SharedCluster):
         for _ in range(3):
             self.assertEqual(self.launch("jobs.py", "work", "doomed", TTL).wait(), 1)
         worker = self.launch("jobs.py", "work", "survivor", TTL)
-        wait_for("the queue is empty", lambda: self.db.count("jobs/waiting/") == 0, 120)
+        wait_for("the queue is empty", lambda: self.db.count("jobs/waiting/") == 0)
         worker.end()
         self.assertEqual([(item.key.split("/")[1], item.text) for item in self.db.list("jobs/")],
                          [("done", "survivor"), ("failed", "not a number")])
@@ -77,7 +77,7 @@ class Examples(SharedCluster):
             programs = [Program.example(cluster.client_environment(), "jobs.py", "work", name, "600") for name in workers]
             for program in programs:
                 self.addCleanup(program.end)
-            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs, 120)
+            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs)
             entries = wait_for("the node answers", node.status)["applied_index"] - before
         print(f"{jobs} jobs and {len(workers)} workers took {entries} log entries")
         self.assertLess(entries, 4.5 * jobs) # each worker also has a lease, and a last pop that finds nothing
@@ -94,7 +94,7 @@ class Examples(SharedCluster):
             self.assertGreater(size, 50_000)
             worker = Program.example(cluster.client_environment(), "jobs.py", "work", "worker", "600")
             self.addCleanup(worker.end)
-            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs or worker.poll() is not None, 120)
+            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs or worker.poll() is not None)
             self.assertEqual(db.count("jobs/done/"), jobs, worker.lines[-3:])
 
     def test_the_semaphore_example_passes_on_the_slot_of_a_dead_holder(self):

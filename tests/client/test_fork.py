@@ -7,7 +7,7 @@ import subprocess
 import sys
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, PROGRAM, PYTHON_CLIENT, Cluster, main
+from support.cluster import HANG_S, PATIENT, PROGRAM, PYTHON_CLIENT, Cluster, main
 
 C = [os.path.join(os.environ.get("top_builddir", "."), "tests/client/forking-client")]
 PYTHON = [sys.executable, "-B", os.path.join(os.path.dirname(__file__), "forking_client.py")]
@@ -19,7 +19,7 @@ class Fork(unittest.TestCase):
             for scenario in scenarios:
                 with self.subTest(program=program[-1], scenario=scenario):
                     ran = subprocess.run([*program, url, cacert, scenario], capture_output=True, text=True,
-                                         env=os.environ | {"PYTHONPATH": PYTHON_CLIENT}, timeout=300 * PATIENCE)
+                                         env=os.environ | {"PYTHONPATH": PYTHON_CLIENT}, timeout=HANG_S)
                     self.assertEqual((ran.returncode, ran.stdout), (0, "passed\n"), ran.stderr)
                     self.assertNotIn("AssertionError", ran.stderr)
 

@@ -16,7 +16,7 @@ import threading
 import unittest
 
 from support.browser import Browser
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, main
+from support.cluster import HANG_S, PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, main
 from support.guides import blocks
 
 PACKAGE = pathlib.Path(TOP, "clients/javascript")
@@ -35,7 +35,7 @@ def need(*programs):
 
 def run(*command, **options):
     """Returns the output.  A warning fails the test, and so does a program that does not end by itself."""
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120 * PATIENCE, check=False, **options)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=HANG_S, check=False, **options)
     if done.returncode != 0 or (command[0] == "node" and done.stderr):
         raise AssertionError(f"{command[0]} ended with status {done.returncode}:\n{done.stdout}{done.stderr}")
     return done.stdout

@@ -8,7 +8,7 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, Cluster, env_int, main, wait_for
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
 
@@ -34,7 +34,7 @@ class Shell:
     def close(self):
         self.process.stdin.close()
         self.process.stdout.close()
-        return self.process.wait(20 * PATIENCE)
+        return self.process.wait(HANG_S)
 
 
 class Client(unittest.TestCase):

@@ -119,7 +119,7 @@ class Requests(SharedCluster):
     def test_the_leader_is_found(self):
         with self.cluster.client(self.cluster.followers()[:1]) as db:
             wait_for("the leader answers",
-                     lambda: db.request("GET", "/status")["state"] == "leader", 120)
+                     lambda: db.request("GET", "/status")["state"] == "leader")
 
     def test_a_lock_renews_itself(self):
         for ttl in 1, 4, 16:  # a busy machine may lose a short one
@@ -147,7 +147,7 @@ class Requests(SharedCluster):
 
         def interrupt():
             try:
-                wait_for("it waits", waiters, 120)
+                wait_for("it waits", waiters)
             finally: # otherwise a failure here would leave the main thread waiting for ever
                 os.kill(os.getpid(), signal.SIGUSR1)
 
@@ -191,7 +191,7 @@ class Faults(unittest.TestCase):
             node = cluster.nodes[0]
             for inject, heal in ((node.kill, node.start), (node.pause, node.resume),
                                (lambda: cluster.isolate(node), cluster.heal_all)):
-                cluster.wait_ready(60)
+                cluster.wait_ready()
                 with cluster.client(follow_leader=False) as db, \
                         cluster.client(follow_leader=False) as reader, \
                         reader.watch("n", heartbeat=0.1) as watch, \
@@ -206,20 +206,20 @@ class Faults(unittest.TestCase):
 
     def test_a_waiter_leaves_a_node_that_hangs(self):
         with Cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
-            cluster.wait_ready(60)
+            cluster.wait_ready()
             with cluster.client(cluster.nodes[1:], follow_leader=False) as db, \
                     cluster.client(follow_leader=False, timeout=1) as other:
                 waiter = other.lock("x", ttl=600)
                 with db.lock("x", ttl=600) as first:
                     waiting = pool.submit(waiter.acquire)
-                    wait_for("it waits", lambda: db.request("GET", "/locks/x")["waiters"], 120)
+                    wait_for("it waits", lambda: db.request("GET", "/locks/x")["waiters"])
                     cluster.nodes[0].pause()
                 waiting.result(LONG)
                 self.assertGreater(waiter.token, first.token)
 
     def test_an_unresponsive_node_causes_lease_loss_and_correct_write_outcomes(self):
         with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=0.3) as short_timeout:
-            node = cluster.wait_ready(60)
+            node = cluster.wait_ready()
             lease = db.lease(1)
             lease.acquire()
             node.pause()
@@ -282,7 +282,7 @@ class Security(unittest.TestCase):
             db.put("large", bytes(1 << 20))
             self.assertEqual(watch.next(LONG).events[0].value, bytes(1 << 20))
             self.assertEqual(refusal(**trust), "unauthenticated")
-            wait_for("it is not trusted", lambda: refusal(token=root, timeout=0.5) == "tls", 60)
+            wait_for("it is not trusted", lambda: refusal(token=root, timeout=0.5) == "tls")
 
     def test_unsafe_settings_are_refused(self):
         self.assertRaisesRegex(ValueError, "unencrypted", holdfast.Client, "8001,db2", token="t")

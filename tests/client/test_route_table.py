@@ -14,7 +14,7 @@ import threading
 import unittest
 import urllib.parse
 
-from support.cluster import PATIENCE, TOP, Cluster, holdfast, main
+from support.cluster import HANG_S, TOP, Cluster, holdfast, main
 
 EVERY_CALL = os.path.join(os.environ.get("top_builddir", "."), "tests/client/every-call")
 LEASE, KEY = "4" * 16, "Idempotency-Key"
@@ -83,7 +83,7 @@ class RouteTable(unittest.TestCase):
 
     def run_c(self, given, *words):
         with self.checked(given):
-            return subprocess.check_output([EVERY_CALL, self.url, given, *words], text=True, timeout=60 * PATIENCE).split()
+            return subprocess.check_output([EVERY_CALL, self.url, given, *words], text=True, timeout=HANG_S).split()
 
     def test_each_call_of_libholdfast_fits_its_route(self):
         source = pathlib.Path(__file__).with_name("every_call.c").read_text("utf-8")
@@ -100,7 +100,7 @@ class RouteTable(unittest.TestCase):
 
     def test_each_call_of_the_python_client_fits_its_route(self):
         self.assertEqual({name for name in dir(holdfast.Client) if name[0] != "_"}, {*PYTHON_CALLS, "close", "request"})
-        with holdfast.Client(self.url, timeout=60 * PATIENCE) as db:
+        with holdfast.Client(self.url, timeout=HANG_S) as db:
             for name, arguments in PYTHON_CALLS.items():
                 call = getattr(db, name)
                 for given in {None, "given" if "idempotency_key" in inspect.signature(call).parameters else None}:

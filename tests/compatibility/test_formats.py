@@ -10,7 +10,7 @@ import subprocess
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Connection, ask, main
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Connection, ask, main
 from support.commands import backup, output_of, restore, run
 from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION, Body, checksum, envelope, xxhash
 
@@ -42,7 +42,7 @@ class Files(unittest.TestCase):
     def refused_untouched(self, folder, advice, *words):
         before = contents(folder)
         done = subprocess.run([PROGRAM, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=60 * PATIENCE, check=False)
+                              timeout=HANG_S, check=False)
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertRegex(done.stdout, advice)
         self.assertTrue(contents(folder) == before, f"{words[0]} changed files")

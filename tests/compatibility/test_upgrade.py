@@ -39,7 +39,7 @@ class ClusterVersion(Versions):
         outputs = []
         try:
             wait_for(f"holdfast {words} prints {pattern}", lambda: outputs.append(run(*words.split(), endpoints(cluster))[1]) or
-                     re.search(pattern, outputs[-1]), 60, 0.2)
+                     re.search(pattern, outputs[-1]), 0.2)
         except AssertionError as problem:
             self.fail(f"{problem}; it prints:\n{outputs[-1]}")
 
@@ -80,7 +80,7 @@ class ClusterVersion(Versions):
             self.says(cluster, "upgrade status", "All members support .* holdfast upgrade finalize")
             self.says(cluster, "doctor", "no longer need the way back: holdfast upgrade finalize")
             self.says(cluster, "upgrade finalize", "(?s)no node can go back.*nothing was changed")
-            self.assertEqual(learner.stop(60), 0)  # it may be about to go back
+            self.assertEqual(learner.stop(), 0)  # it may be about to go back
             self.finalize_is_refused(cluster, "learner does not answer")
 
             shutil.copytree(learner.data, learner.data + ".before")

@@ -73,7 +73,7 @@ class Load(ClientPool):
 
     def wait_more(self):
         counted, answered = self.counted + 2, self.answered() + 5
-        wait_for("the clients are served", lambda: self.counted >= counted and self.answered() >= answered, 60)
+        wait_for("the clients are served", lambda: self.counted >= counted and self.answered() >= answered)
 
     @contextlib.contextmanager
     def paused(self):
@@ -104,7 +104,7 @@ class UpgradeAndBack(unittest.TestCase):
                 self.phase("old", OLD, others)
                 self.phase("new", new, cluster.nodes)
                 wait_for("the upgrade is finalized",
-                         lambda: run("upgrade", "finalize", "--yes", endpoints(cluster), program=new)[0] == 0, 60)
+                         lambda: run("upgrade", "finalize", "--yes", endpoints(cluster), program=new)[0] == 0)
                 self.version = self.new_version
                 self.phase("finalized")
             self.assertEqual(self.load.shared.problems, [])
@@ -127,7 +127,7 @@ class UpgradeAndBack(unittest.TestCase):
             self.kill(cluster.wait_leader())
             self.back_up()
         with self.load.paused():
-            self.assertEqual(len(cluster.digests(60)), 1, f"{name}: the digests differ")
+            self.assertEqual(len(cluster.digests()), 1, f"{name}: the digests differ")
 
     def try_new_writes(self):
         writes = [write for version in range(self.old_version + 1, self.new_version + 1) for write in NEW_WRITES[version]]
@@ -144,13 +144,13 @@ class UpgradeAndBack(unittest.TestCase):
         with self.load.paused():  # with a witness, the other node must have all entries
             cluster.wait_ready()
             wait_stored(cluster)
-            self.assertEqual(node.stop(60), 0)
+            self.assertEqual(node.stop(), 0)
         missed = cluster.wait_ready().status()["log_last_index"] + 1
         wait_for("the others have dropped entries that it lacks", lambda: all(
-            (other.status() or {}).get("log_first_index", 0) > missed for other in cluster.data_nodes() if other is not node), 60)
+            (other.status() or {}).get("log_first_index", 0) > missed for other in cluster.data_nodes() if other is not node))
         start(node, node.program)
         wait_for(f"{node.name} has installed a snapshot",
-                 lambda: node.status() and node.request("GET", "/stats").json()["snapshots"]["installed"] > 0, 60)
+                 lambda: node.status() and node.request("GET", "/stats").json()["snapshots"]["installed"] > 0)
         cluster.wait_ready()
 
     def kill(self, node):
@@ -164,7 +164,7 @@ class UpgradeAndBack(unittest.TestCase):
         file, folder = (os.path.join(self.cluster.directory, name) for name in ("phase.backup", "restored"))
         for node in self.cluster.data_nodes():
             wait_for(f"{node.name} is backed up", lambda: run("backup", file, "--force", f"--endpoints={node.url}",
-                                                              "--only-endpoints", program=node.program)[0] == 0, 60)
+                                                              "--only-endpoints", program=node.program)[0] == 0)
             status, output = run("restore", file, "--id=copy", f"--data-dir={folder}", program=OLD)
             self.assertEqual(status == 0, self.version == self.old_version, output)
             shutil.rmtree(folder, ignore_errors=True)

@@ -173,7 +173,7 @@ class ControlPlane(Cluster):
         return response if response and response.status < 300 else None
 
     def get(self, path):
-        return wait_for(f"GET {path} succeeds", lambda: self.attempt("GET", path), 120, every=0.2)
+        return wait_for(f"GET {path} succeeds", lambda: self.attempt("GET", path), every=0.2)
 
     def create(self, path, name, **fields):
         def exists():
@@ -229,7 +229,7 @@ class Informer:
         plane.create(MAPS, "first")
         plane.spawn("informer", program, plane.admin, "default")
         self.path = plane.root / "informer.out"
-        wait_for("the informer has listed", lambda: self.lines("set"), 120)
+        wait_for("the informer has listed", lambda: self.lines("set"))
 
     def lines(self, kind):
         return [tuple(line.split()[1:]) for line in self.path.read_text().split("\n")[:-1] if line.startswith(kind)]

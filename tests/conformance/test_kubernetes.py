@@ -45,7 +45,7 @@ class Kubernetes(SharedCluster):
             self.plane.get(MAPS)
             return any(value > 0 for name, value in series(self.plane.get("/metrics").body.decode()).items()
                        if re.match(r'apiserver_watch_cache_consistent_read_total.*"false".*"configmaps".*success="true"', name))
-        wait_for("a consistent list is served from the cache", from_cache, 60, every=1)
+        wait_for("a consistent list is served from the cache", from_cache, every=1)
         self.assertEqual(self.informer.lines("list"), [("streaming",)])
 
     def test_3_an_informer_misses_nothing_through_leader_kills_and_a_rolling_restart(self):
@@ -57,13 +57,13 @@ class Kubernetes(SharedCluster):
                 leader.kill()
                 writers.wait_progress()
                 leader.start()
-                self.plane.wait_ready(60)
+                self.plane.wait_ready()
             failed_by_kills = writers.failed
             for node in self.plane.nodes:
                 self.assertEqual(node.stop(), 0)
                 writers.wait_progress()
                 node.start()
-                self.plane.wait_ready(60)
+                self.plane.wait_ready()
                 writers.wait_progress()
         self.informer.wait_current(self.plane)
         self.assertEqual(set(writers.written) - set(self.informer.lines("set")), set())
@@ -84,7 +84,7 @@ class Kubernetes(SharedCluster):
             shutil.rmtree(node.data)
         for node in self.plane.nodes:
             run(PROGRAM, "restore", backup, *node.flags())
-        self.plane.start().wait_ready(60)
+        self.plane.start().wait_ready()
         self.plane.create(MAPS, "after-restore")
         wait_for("the informer has the restored state", lambda: self.informer.contents().keys() & {
             "before-backup", "after-backup", "after-restore"} == {"before-backup", "after-restore"}, 300, every=0.5)

@@ -27,7 +27,7 @@ class Vault(unittest.TestCase):
         return None
 
     def must(self, port, method, path, body=None):
-        return wait_for(f"{method} {path} succeeds", lambda: self.call(port, method, path, body), 120, every=0.2)
+        return wait_for(f"{method} {path} succeeds", lambda: self.call(port, method, path, body), every=0.2)
 
     def start_vault(self, cluster, port):
         configuration = pathlib.Path(cluster.directory, f"vault-{port}.json")
@@ -59,7 +59,7 @@ class Vault(unittest.TestCase):
 
             cluster.wait_leader().kill()
             active.kill()
-            wait_for("the standby takes over", lambda: (self.call(8300, "GET", "sys/leader") or {}).get("is_self"), 120, every=0.2)
+            wait_for("the standby takes over", lambda: (self.call(8300, "GET", "sys/leader") or {}).get("is_self"), every=0.2)
             for path, secret in secrets.items():
                 self.assertEqual(self.must(8300, "GET", f"kv/data/{path}")["data"]["data"], secret)
                 self.assertIn("secret", self.must(8300, "LIST", f"kv/metadata/{path.removesuffix('secret')}")["data"]["keys"])

@@ -8,7 +8,7 @@ import threading
 import unittest
 
 from support import namespaces
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
 from support.commands import failed_start
 from support.commands import doctor_problems
 from support.members import calls_back
@@ -64,7 +64,7 @@ class Names(unittest.TestCase):
             dead.silent = True
             dns.addresses = {"node1.test": ["127.0.8.1"], "node2.test": ["127.0.8.2"], "store.test": ["127.0.0.1"]}
             with named_cluster(2, [], resolv_conf) as cluster:
-                leader = cluster.wait_ready(40)
+                leader = cluster.wait_ready()
                 ran = subprocess.run([*with_files(os.path.join(cluster.directory, "client"), "", resolv_conf), PROGRAM,
                                       "get", "ready", f"--endpoints=store.test:{leader.http_port}",
                                       f"--timeout={1500 * PATIENCE:.0f}ms"], capture_output=True, text=True, check=False)
@@ -81,7 +81,7 @@ class Names(unittest.TestCase):
                 self.assertEqual(holder.stdout.readline(), b"held\n")
             dns.silent = True
             node.kill()
-            self.assertEqual(holder.wait(20 * PATIENCE), 3)
+            self.assertEqual(holder.wait(HANG_S), 3)
 
     def test_spans_are_exported_past_a_dead_first_name_server(self):
         with Dns(("127.0.9.1", 53)) as dead, Dns(("127.0.9.2", 53)) as dns, Collector() as collector:
@@ -93,7 +93,7 @@ class Names(unittest.TestCase):
             node.inside = with_files(node.log_path, "", "nameserver 127.0.9.1\nnameserver 127.0.9.2\n")
             with cluster:
                 cluster.wait_ready()
-                wait_for("spans arrive", lambda: collector.spans, 30)
+                wait_for("spans arrive", lambda: collector.spans)
 
     def test_a_changed_hosts_file_is_noticed_and_an_unknown_name_is_reported(self):
         addresses = ["127.0.8.1", "127.0.8.2", "127.0.8.3"]
@@ -189,12 +189,12 @@ class Names(unittest.TestCase):
             cluster.wait_ready()
             node.stop()
             write(hosts, "")
-            self.assertEqual(node.start("--id=new").process.wait(20 * PATIENCE), 75)
+            self.assertEqual(node.start("--id=new").process.wait(HANG_S), 75)
             self.assertEqual(node.log().count("cannot be resolved"), 1)
             node.start()
             wait_for("it says that it waits", lambda: "waiting for an address" in node.log())
             node.process.terminate()
-            self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+            self.assertEqual(node.process.wait(HANG_S), 0)
             node.start()
             wait_for("it waits for the name", lambda: node.log().count("waiting for an address") == 2)
             write(hosts, line)
@@ -203,7 +203,7 @@ class Names(unittest.TestCase):
             cluster.wait_ready()
             self.assertIn("the addresses of this node are available", node.log())
             node.process.terminate()
-            self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+            self.assertEqual(node.process.wait(HANG_S), 0)
 
     def test_a_node_does_not_start_empty_while_its_disk_is_not_mounted(self):
         cluster = Cluster(1)
@@ -216,7 +216,7 @@ class Names(unittest.TestCase):
         script = 'mount --bind "$0.fstab" /etc/fstab && %s exec "$@"'
         node.inside = ["unshare", "--mount", "sh", "-c", script % "", disk]
         with cluster:
-            self.assertEqual(node.process.wait(20 * PATIENCE), 75)
+            self.assertEqual(node.process.wait(HANG_S), 75)
             self.assertEqual(os.listdir(disk), [])
             advice = node.log().partition("run: ")[2].strip()
             node.inside = ["unshare", "--mount", "sh", "-c", script % f"{advice} &&", disk]

@@ -20,16 +20,16 @@ class Autoscaling(unittest.TestCase):
         self.assertFalse(PAGE.unused(), "each block of the page is run")
         cluster = self.enterContext(ReadmeCluster(founders))
         old = cluster.nodes[2]
-        wait_for("node4 votes", cluster.start_node(newcomer).votes, 60)
+        wait_for("node4 votes", cluster.start_node(newcomer).votes)
         old.stop()
-        wait_for("node3 is removed", lambda: "node3" not in cluster.paste(list_members), 60, every=0.5)
+        wait_for("node3 is removed", lambda: "node3" not in cluster.paste(list_members), every=0.5)
         self.assertRegex(cluster.paste(list_members), r"(?s)(node[124]\b.*){3}")
         wait_for("doctor succeeds", lambda: cluster.paste(f"if {doctor.strip()}; then echo PASSED; fi").endswith("PASSED\n"), every=0.5)
         self.assertIn("removing a dead member", "".join(node.log() for node in cluster.running()))
         self.assertGreater(sum(series(metrics(node))["holdfast_dead_members_removed_total"] for node in cluster.running()), 0)
 
         returned = cluster.start_node(founders.splitlines()[2])
-        wait_for("node3 exits", lambda: not returned.running(), 60)
+        wait_for("node3 exits", lambda: not returned.running())
         self.assertRegex(returned.log(), r"removed(?s:.*)--join=")
 
     def test_a_new_machine_may_have_the_address_and_the_name_of_a_dead_voter(self):

@@ -11,7 +11,7 @@ import sys
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, PYTHON_CLIENT, TOP, Cluster, main, wait_for
+from support.cluster import HANG_S, PROGRAM, PYTHON_CLIENT, TOP, Cluster, main, wait_for
 from support.examples import examples_section
 from support.guides import PATH, Page, ReadmeCluster, assert_shows, file_name
 
@@ -132,13 +132,13 @@ class ClientPages(unittest.TestCase):
         def run(commands, check=True):
             commands = re.sub(r"db1,db2,db3|db1:8001", address, commands)
             done = subprocess.run(["bash", "-ec", commands], cwd=cluster.directory, env={**os.environ, "PATH": PATH},
-                                  capture_output=True, text=True, timeout=120 * PATIENCE, check=False)
+                                  capture_output=True, text=True, timeout=HANG_S, check=False)
             self.assertTrue(done.returncode == 0 or not check, done.stderr)
             return done
 
         run("umask 077; holdfast cert init; holdfast cert issue node 127.0.0.1; holdfast keygen > root.token")
         with cluster:
-            wait_for("the node serves", lambda: run(administrator + "holdfast put ready yes", check=False).returncode == 0, 60)
+            wait_for("the node serves", lambda: run(administrator + "holdfast put ready yes", check=False).returncode == 0)
             run(administrator + "".join(page.commands("Create a token")))
             (connect,) = page.commands("Connect with environment variables")
             self.assertIn("shop-backend", run(connect + "holdfast whoami").stdout)

@@ -99,7 +99,7 @@ class Changes(unittest.TestCase):
 
     def wait_members(self, *names):
         wait_for(f"the voters are {names}", lambda: self.members() == {name: self.node(name).raft_port for name in names}
-                 and self.node(names[-1]).votes(), 60)
+                 and self.node(names[-1]).votes())
 
     def wait_exit(self, node):
         wait_for(f"{node.name} exits", lambda: not node.running())

@@ -18,7 +18,7 @@ import tempfile
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, TOP, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENCE, TOP, holdfast, main, wait_for
 from support.commands import Program
 from support.guides import PATH, Page, ReadmeCluster, assert_shows, file_name
 
@@ -100,7 +100,7 @@ class Recipe:
         return *self.page.commands("Try it"), *self.page.outputs("Try it")
 
     def wait(self, what, condition):
-        return wait_for(what, condition, 60, every=0.1)
+        return wait_for(what, condition, every=0.1)
 
     def compact(self):
         """Discards the history, including the last change.  Without another write, a watch could still resume at that change."""
@@ -260,7 +260,7 @@ def exactly_once(test, recipe):
     commands, shown = (text.replace("174", recipe.extension) for text in recipe.try_it())
     # The first run sends its write through the test, which passes on the request but not the answer.
     with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(("127.0.0.1", recipe.leader.http_port)) as node:
-        listener.settimeout(120 * PATIENCE)
+        listener.settimeout(HANG_S)
         dying = recipe.start(commands.splitlines()[0], endpoints=f"127.0.0.1:{listener.getsockname()[1]}")
         with listener.accept()[0] as client:
             def is_applied():

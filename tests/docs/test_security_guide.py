@@ -13,7 +13,7 @@ import threading
 import unittest
 
 from support import namespaces
-from support.cluster import PATIENCE, PATIENT, PROGRAM, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
 from support.guides import PATH
 from support.manual import Reader
 from support.namespaces import ip
@@ -57,7 +57,7 @@ class SecureCluster(Reader, unittest.TestCase):
     def paste(self, script, expect=0):
         clean = {"PATH": PATH, "HOME": self.dir, "LANG": "C.UTF-8"}
         ran = subprocess.run(["bash", "-e"], input=script, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                             cwd=self.dir, env=clean, timeout=60 * PATIENCE)
+                             cwd=self.dir, env=clean, timeout=HANG_S)
         self.assertEqual(ran.returncode, expect, f"{script}\n{ran.stdout}")
         return ran.stdout
 
@@ -125,7 +125,7 @@ class SecureCluster(Reader, unittest.TestCase):
         self.follow(PRODUCTION, "Add a machine later")
         wait_for("the fourth node serves", lambda: subprocess.run(
             ["bash", "-c", export + "holdfast get app/greeting --endpoints=https://10.0.0.4"], cwd=self.dir,
-            env={"PATH": PATH}, capture_output=True, check=False).stdout == b"hello\n", 60, 0.2)
+            env={"PATH": PATH}, capture_output=True, check=False).stdout == b"hello\n", 0.2)
         seen = end()
         tokens = self.paste("cat root.token worker.token").split()
         for text in (VALUE, "secret-key", "app/greeting", "hello", "Authorization", "worker", "HTTP/1.1", *tokens):
@@ -145,14 +145,14 @@ class SecureCluster(Reader, unittest.TestCase):
     def expect_tls(self, port):
         """No port answers plain HTTP, and openssl agrees on TLS 1.3 with the port for clients."""
         for n in (1, 2, 3):
-            with socket.create_connection((f"10.0.0.{n}", port), timeout=10 * PATIENCE) as plain:
+            with socket.create_connection((f"10.0.0.{n}", port), timeout=HANG_S) as plain:
                 plain.sendall(b"GET /kv/app/greeting HTTP/1.1\r\nHost: x\r\n\r\n")
                 response = plain.recv(10000)
             self.assertNotIn(b"hello", response)
         if port == 8001:
             ran = subprocess.run(["openssl", "s_client", "-connect", f"10.0.0.1:{port}", "-CAfile", f"{self.dir}/ca.crt",
                                   "-verify_return_error"], input="", capture_output=True, text=True, check=False,
-                                 timeout=30 * PATIENCE)
+                                 timeout=HANG_S)
             self.assertIn("Verify return code: 0 (ok)", ran.stdout)
             self.assertIn("TLSv1.3", ran.stdout)
 

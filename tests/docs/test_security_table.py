@@ -8,7 +8,7 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, PROGRAM, TOP, Cluster, Node, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, TOP, Cluster, Node, main, wait_for
 from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION, envelope, handshake
 
 SECRET = "the-secret-value"
@@ -63,7 +63,7 @@ class Table(unittest.TestCase):
             "HOLDFAST_ENDPOINTS": ",".join(f"https://{node.http_addr}" for node in cls.cluster.nodes),
             "HOLDFAST_CACERT": f"{cls.dir}/ca.crt", "HOLDFAST_TOKEN_FILE": f"{cls.dir}/root.token"}
         cls.cluster.tls, cls.cluster.token = ssl.create_default_context(cafile=f"{cls.dir}/ca.crt"), "the-first-administrator"
-        cls.cluster.wait_announced(60)
+        cls.cluster.wait_announced()
         cls.run_client("put", "secret", SECRET)
         cls.run_client("role", "set", "app", "write:", "admin:backup")
         cls.run_client("role", "set", "guest", "read:guest/")
@@ -83,7 +83,7 @@ class Table(unittest.TestCase):
     @classmethod
     def run_command(cls, *arguments):
         ran = subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True, cwd=cls.dir,
-                             timeout=60 * PATIENCE, env={**os.environ, **getattr(cls, "environment", {})})
+                             timeout=HANG_S, env={**os.environ, **getattr(cls, "environment", {})})
         assert ran.returncode == 0, (arguments, ran.stdout, ran.stderr)
         return ran.stdout
 
@@ -104,7 +104,7 @@ class Table(unittest.TestCase):
             context.load_cert_chain(f"{self.dir}/{cert}.crt", f"{self.dir}/{cert}.key")
         response = b""
         try:
-            with socket.create_connection(("127.0.0.1", port), timeout=40 * PATIENCE) as plain:
+            with socket.create_connection(("127.0.0.1", port), timeout=HANG_S) as plain:
                 with context.wrap_socket(plain, server_hostname="localhost") as tls:
                     tls.sendall(text)
                     while b"\r\n\r\n" not in response:
@@ -165,8 +165,8 @@ class Table(unittest.TestCase):
     def a_member_joins(self):
         """By its certificate; it gets all data as a snapshot, and everything else on the same port."""
         node = self.join("node4", self.cluster, *self.cluster.extra)
-        wait_for("it is a voter", lambda: re.search(r"node4 +\w+ +voter", self.run_client("member", "list")), 60, 0.2)
-        wait_for("it has installed a snapshot", lambda: "installed a snapshot" in node.log(), 60, 0.2)
+        wait_for("it is a voter", lambda: re.search(r"node4 +\w+ +voter", self.run_client("member", "list")), 0.2)
+        wait_for("it has installed a snapshot", lambda: "installed a snapshot" in node.log(), 0.2)
         out = self.run_client("get", "secret", "--consistency=stale", "--only-endpoints", f"--endpoints=https://{node.http_addr}")
         self.assertEqual(out.strip(), SECRET)
         self.assertEqual(self.discover("node"), "served")
@@ -180,13 +180,13 @@ class Table(unittest.TestCase):
             member = cluster.wait_ready()
             log_size = len(member.log())
             node = self.join("outsider", cluster, f"--cluster-key-file={self.dir}/wrong.key")
-            wait_for("it is refused", lambda: "does not have the same cluster key" in member.log()[log_size:], 30)
+            wait_for("it is refused", lambda: "does not have the same cluster key" in member.log()[log_size:])
             self.assertEqual(len(member.request("GET", "/cluster/members").json()["members"]), 1)
             node.kill()
             for path in ("/raft/whois", "/raft/control", "/raft/bulk", "/cluster/members"):
                 self.assertEqual(self.ask(member.raft_port, http_request("GET", path))[0], "no TLS")
             self.join("friend", cluster, f"--cluster-key-file={self.dir}/right.key")
-            wait_for("the right key opens", lambda: len(member.request("GET", "/cluster/members").json()["members"]) == 2, 30)
+            wait_for("the right key opens", lambda: len(member.request("GET", "/cluster/members").json()["members"]) == 2)
         return ["no TLS"] * 4
 
     def test_each_credential_has_the_documented_access(self):
@@ -206,7 +206,7 @@ class Table(unittest.TestCase):
 
     def test_plain_http_is_refused_on_both_ports(self):
         for port in (self.cluster.nodes[0].http_port, self.cluster.nodes[0].raft_port):
-            with socket.create_connection(("127.0.0.1", port), timeout=10 * PATIENCE) as plain:
+            with socket.create_connection(("127.0.0.1", port), timeout=HANG_S) as plain:
                 plain.sendall(http_request("GET", "/kv/secret", Authorization=f"Bearer {self.tokens['app']}"))
                 response = plain.recv(10000)
             self.assertIn(b"tls_required", response)

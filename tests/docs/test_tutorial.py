@@ -10,7 +10,7 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import BUG, PATIENCE, PROGRAM, STABLE_LEADER, Ports, main, wait_for
+from support.cluster import BUG, HANG_S, PATIENCE, PROGRAM, STABLE_LEADER, Ports, main, wait_for
 from support.commands import Program
 from support.guides import OUTPUT_LANGUAGES, Page, assert_shows
 
@@ -72,7 +72,7 @@ class Tutorial(unittest.TestCase):
         return "\n".join(line for line in self.shell.lines if line != END_OF_BLOCK and not JOB_NOTICE.match(line))
 
     def check_step(self, commands, shown):
-        deadline = time.monotonic() + 30 * PATIENCE
+        deadline = time.monotonic() + HANG_S
         while True:
             try:
                 return assert_shows(shown, self.type(commands))
@@ -90,9 +90,9 @@ class Tutorial(unittest.TestCase):
             shown = following.text if following and following.language in OUTPUT_LANGUAGES else ""
             if block.text == "holdfast status\n":
                 wait_for("the nodes elect a leader", lambda: sorted(re.findall(r"leader|follower", self.type(block.text)))
-                         == ["follower", "follower", "leader"], 60, every=0.1)
+                         == ["follower", "follower", "leader"], every=0.1)
             self.check_step(self.localize(block.text), self.localize(shown))
-        wait_for("the last step stops all jobs", lambda: session_members(self.shell.pid) == [self.shell.pid], 60, every=0.1)
+        wait_for("the last step stops all jobs", lambda: session_members(self.shell.pid) == [self.shell.pid], every=0.1)
         self.assertNotRegex(self.type("cat node?.log"), BUG)
 
 

@@ -19,7 +19,7 @@ import unittest
 
 import machine
 from machine import report, run
-from support.cluster import PATIENCE, TOP, holdfast, wait_for
+from support.cluster import HANG_S, PATIENCE, TOP, holdfast, wait_for
 from support.guides import PATH, Page, assert_shows, blocks
 
 GUIDE = "docs/operations/kubernetes.md"
@@ -30,7 +30,7 @@ def attempt(script):
     """Pastes the script into a shell.  The output goes to a file, because a background job may keep it open."""
     with tempfile.TemporaryFile("w+") as output:
         status = subprocess.run(["bash", "-euo", "pipefail", "-c", script], env={**os.environ, "PATH": PATH}, check=False,
-                                stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=600 * PATIENCE).returncode
+                                stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=HANG_S).returncode
         output.seek(0)
         return status, output.read()
 
@@ -159,7 +159,7 @@ class Clients:
     def take_lost(self):
         """Waits for new writes.  Returns the times of the acknowledged writes that are gone, and forgets those writes."""
         before = self.counts["writes"]
-        wait_for("writes succeed", lambda: self.counts["writes"] > before + 5, 120, 0.1)
+        wait_for("writes succeed", lambda: self.counts["writes"] > before + 5, 0.1)
         expected = set(self.acknowledged.copy())
         with self.client() as client:
             lost = expected - {entry.key for entry in client.list("shop/writes/", keys_only=True)}
@@ -225,4 +225,4 @@ class ChartTest(unittest.TestCase):
         with self.clients.client() as client:
             client.put(key, "x")
         export = f"kubectl exec deploy/holdfast-backup -- holdfast export --backup=/backups {key}"
-        wait_for("the backup has the newest write", lambda: f'"key":"{key}"' in attempt(export)[1], 120, 1)
+        wait_for("the backup has the newest write", lambda: f'"key":"{key}"' in attempt(export)[1], 1)

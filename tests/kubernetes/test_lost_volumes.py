@@ -36,13 +36,13 @@ class LostVolumes(ChartTest):
         recover, old_pod = blocks(RESTORE, "Most volumes are lost")[0], pod_ids()["holdfast-2"]
         with self.step("lose one volume", is_graceful=True):
             paste(blocks(RESTORE, "One volume is lost")[0])
-            wait_for("the pod is replaced", lambda: pod_ids().get("holdfast-2", old_pod) != old_pod, 120, 1)
+            wait_for("the pod is replaced", lambda: pod_ids().get("holdfast-2", old_pod) != old_pod, 1)
             wait_healthy(nodes(3))
         with self.step("recover is refused on a healthy cluster", is_graceful=True):
             self.assertIn("nothing was changed", attempt(recover)[1])
         with self.step("lose two volumes, and recover", may_lose=True):
             destroy(nodes(3)[1:])
-            wait_for("no pod is ready", lambda: not ready_pods(), 120, 1)
+            wait_for("no pod is ready", lambda: not ready_pods(), 1)
             paste(recover)
             wait_healthy(nodes(3))
         self.assert_lost_at_most_a_second()
@@ -79,13 +79,13 @@ class LostVolumes(ChartTest):
         self.assertGreater(self.lost[0], moment, "an earlier write is lost")
         survivors = [key for key in self.clients.acknowledged.copy() if moment + 1 < int(key.split("/")[-1]) / 1e9 < self.lost[-1] - 1]
         self.assertEqual(survivors, [], "later writes have survived")
-        wait_for("the donor has deleted its copy", lambda: not os.listdir(volume_of("holdfast-backups") + "/restored"), 60, 1)
+        wait_for("the donor has deleted its copy", lambda: not os.listdir(volume_of("holdfast-backups") + "/restored"), 1)
 
     def reinstall(self):
         old_secrets = secrets()
         with self.step("uninstall, and install over the kept volumes"):
             paste(blocks(GUIDE, "Uninstall")[0])
-            wait_for("the pods are gone", lambda: not pods(), 120, 1)
+            wait_for("the pods are gone", lambda: not pods(), 1)
             paste(blocks(GUIDE, "Install")[2].replace("--wait", "--wait --set backup.mode=continuous"))
             wait_healthy(nodes(3))
         self.assertEqual(secrets(), old_secrets)

@@ -10,7 +10,7 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, SEED, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.cluster import HANG_S, PROGRAM, SEED, STABLE_LEADER, Cluster, env_int, main, wait_for
 from support.hostile import CHECK_MEMORY, MIB, memory_bound, private_bytes
 from support.load import Load
 
@@ -44,7 +44,7 @@ class HostileMember(unittest.TestCase):
         hostile.stop()
         memory = Memory(honest)
         memory.start()
-        ran = subprocess.run([HOSTILE, hostile.data, str(SECONDS), str(SEED), *flags], timeout=60 * PATIENCE + SECONDS,
+        ran = subprocess.run([HOSTILE, hostile.data, str(SECONDS), str(SEED), *flags], timeout=HANG_S + SECONDS,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         memory.stopping = True
         print(ran.stdout, f"memory at most {memory.peak / MIB:.0f} MiB", sep="")
@@ -85,7 +85,7 @@ class HostileMember(unittest.TestCase):
             cluster.nodes[-1].start()
             cluster.wait_ready()
             for node in cluster.nodes: # a node suspected of divergence serves again once a majority has compared digests
-                wait_for(f"{node.name} serves", lambda node=node: self.serves(node), 60)
+                wait_for(f"{node.name} serves", lambda node=node: self.serves(node))
             load.verify(self)
 
     def test_a_byzantine_member_may_destroy_data_but_crashes_no_node(self):

@@ -5,7 +5,7 @@ import os
 import shutil
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, Cluster, Node, ask, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, Node, ask, main, wait_for
 from support.disk_faults import block
 from support.members import Joiner, lead, settle
 
@@ -30,7 +30,7 @@ class Copies(unittest.TestCase):
         return start
 
     def expect_stop(self, node):
-        self.assertEqual(node.process.wait(30 * PATIENCE), REFUSED, node.log())
+        self.assertEqual(node.process.wait(HANG_S), REFUSED, node.log())
         self.assertIn(f"another process runs as the member {node.name}", node.log().splitlines()[-1])
         self.assertNotIn("--replace", node.log(), "that would evict the other process")
 
@@ -97,7 +97,7 @@ class Copies(unittest.TestCase):
             wait_for("it has started", original.start().status)
             original.pause() # before any new entry, which would expose the copy as an old one
             copy = start_copy()
-            wait_for("the copy has a leader", lambda: (copy.status() or {}).get("leader"), 30)
+            wait_for("the copy has a leader", lambda: (copy.status() or {}).get("leader"))
             self.check_serves(copy)
             original.resume()
             self.expect_stop(original)

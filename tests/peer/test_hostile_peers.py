@@ -232,7 +232,7 @@ class Peers(unittest.TestCase):
                     self.cluster.network.drop(follower, other)
                     self.cluster.network.drop(other, follower)
             wait_for("a write succeeds despite the connections", lambda: follower.put(
-                "through", b"1", "?timeout=1s").status == 200, 10)
+                "through", b"1", "?timeout=1s").status == 200)
             wait_for("the peers have reconnected", self.is_healthy)
 
     def test_replayed_peer_messages_are_tolerated(self):

@@ -51,7 +51,7 @@ def give_new_keys(node):
 
 
 def wait_calls_back(node, *members):
-    wait_for(f"{node.name} is called back", lambda: set(calls_back(node)) == {each.raft_addr for each in members}, 30)
+    wait_for(f"{node.name} is called back", lambda: set(calls_back(node)) == {each.raft_addr for each in members})
 
 
 class OneWay(unittest.TestCase):
@@ -66,9 +66,9 @@ class OneWay(unittest.TestCase):
         missed = leader.status()["log_last_index"] + 1
         ask(leader, "PUT", "/kv/large", {"value": leader.name * 100_000})
         wait_for("the log is compacted", lambda: leader.put("small", b"") and all(
-            node.status()["log_first_index"] > missed + 10 for node in cluster.running()), 60, 0.01)
+            node.status()["log_first_index"] > missed + 10 for node in cluster.running()), 0.01)
         follower.start()
-        wait_for("it installs a snapshot", lambda: follower.log().count("installed a snapshot") > installed, 60)
+        wait_for("it installs a snapshot", lambda: follower.log().count("installed a snapshot") > installed)
         self.check_serves(follower)
         self.assertEqual(ask(follower, "GET", "/kv/large?raw").body, leader.name.encode() * 100_000)
 
@@ -141,11 +141,11 @@ class OneWay(unittest.TestCase):
             wiped.start()
             problems = wait_for("doctor names the cause", lambda: re.fullmatch(
                 f"problem +{wiped.name}: came back with another data directory.* (--join=.* --replace=[^ ]*) .*\n",
-                doctor_problems(others[0])), 30, 0.2)
+                doctor_problems(others[0])), 0.2)
             wiped.kill()
             shutil.rmtree(wiped.data)
             wiped.start("--peers=", *problems[1].split())
-            wait_for("doctor finds no problem", lambda: not doctor_problems(others[0]), 60, 0.2)
+            wait_for("doctor finds no problem", lambda: not doctor_problems(others[0]), 0.2)
             self.check_serves(wiped)
 
     def test_a_joining_node_that_can_only_dial_out_finds_a_leader_that_joined_before(self):

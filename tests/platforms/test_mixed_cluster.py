@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, wait_for
 from support.members import Joiner, lead, wait_members
 
 NATIVE = [PROGRAM]
@@ -30,7 +30,7 @@ class Mixed(unittest.TestCase):
         return cluster, cluster.nodes[0]
 
     def succeeds(self, *command):
-        ran = subprocess.run(command, capture_output=True, text=True, timeout=120 * PATIENCE, check=False)
+        ran = subprocess.run(command, capture_output=True, text=True, timeout=HANG_S, check=False)
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
 
     def write(self, node):
@@ -46,7 +46,7 @@ class Mixed(unittest.TestCase):
         start(sender, first)
         self.write(cluster.wait_ready())
         wait_for("the log has dropped its first entries",
-                 lambda: first.put("more", b"") and first.status()["log_first_index"] > len(CONTENTS), 60)
+                 lambda: first.put("more", b"") and first.status()["log_first_index"] > len(CONTENTS))
         second = start(receiver, Joiner(cluster, "node2"))
         cluster.nodes.append(second)
         wait_members(cluster, ["node1", "node2"], 60)

@@ -10,14 +10,14 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import PATIENCE, TOP, Cluster, main, wait_for
+from support.cluster import HANG_S, TOP, Cluster, main, wait_for
 
 RELEASE = pathlib.Path(os.environ["HOLDFAST_STATIC"]).parent
 
 
 def run(*command, **options):
     return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          timeout=120 * PATIENCE, check=False, **options)
+                          timeout=HANG_S, check=False, **options)
 
 
 class Commands(unittest.TestCase):

@@ -14,7 +14,7 @@ import subprocess
 import unittest
 
 from support import advice, ram_disk
-from support.cluster import PATIENCE, SEED, Cluster, ask, env_int, main, wait_for
+from support.cluster import HANG_S, SEED, Cluster, ask, env_int, main, wait_for
 from support.commands import backup, doctor_problems, restore, run
 from support.disk_faults import CALL_READ, FAILED, FILE_LOG, FILE_STATE, Faults, flip
 from support.members import settle, wait_members
@@ -139,7 +139,7 @@ class Copies(unittest.TestCase):
 
     def ask_log(self):
         before = len(advice.logged(self.node))
-        self.assertEqual(self.node.start().process.wait(20 * PATIENCE), 65)
+        self.assertEqual(self.node.start().process.wait(HANG_S), 65)
         self.node.process.ended_by_us = True
         return advice.logged(self.node)[before:]
 
@@ -277,7 +277,7 @@ class ThreeNodes(Copies):
         self.reset()
         self.cluster.start().wait_ready()
         run("member", "remove", "node1", f"--endpoints={self.cluster.nodes[1].url}")
-        self.assertEqual(self.node.process.wait(20 * PATIENCE), 0)
+        self.assertEqual(self.node.process.wait(HANG_S), 0)
         for node in self.cluster.running():
             node.kill()
         self.recover(f"holdfast recover --data-dir {self.data}", Damage())

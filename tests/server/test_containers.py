@@ -11,7 +11,7 @@ import subprocess
 import unittest
 
 from support import auth, commands, overload, ram_disk
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 
 MIB = 1 << 20
 with open(PROGRAM, "rb") as program:
@@ -25,7 +25,7 @@ def works(*wrapper):
 
 
 def run(*command):
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60 * PATIENCE)
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=HANG_S)
     return done.returncode, done.stdout
 
 
@@ -39,7 +39,7 @@ def catch_up_by_snapshot(cluster):
     follower.kill()
     last = leader.status()["commit_index"]
     wait_for("the leader drops entries that the follower needs",
-             lambda: leader.put("k", bytes(100)) and leader.status()["log_first_index"] > last + 1, 60, every=0)
+             lambda: leader.put("k", bytes(100)) and leader.status()["log_first_index"] > last + 1, every=0)
     follower.start()
     cluster.wait_ready()
     cluster.wait_applied()
@@ -77,7 +77,7 @@ class AddressSpace(unittest.TestCase):
     def test_smaller_maps_are_not_advised_if_the_smallest_do_not_fit(self):
         with Cluster(1, wrapper=["prlimit", f"--as={300 * MIB}"]) as cluster:
             node = cluster.nodes[0]
-            self.assertEqual(node.process.wait(20 * PATIENCE), 2)
+            self.assertEqual(node.process.wait(HANG_S), 2)
             self.assertRegex(node.log(), r"raise it with ulimit -v \d+\n")
 
     def test_maps_that_leave_no_space_for_a_copy_are_refused_with_a_limit_that_works(self):
@@ -85,7 +85,7 @@ class AddressSpace(unittest.TestCase):
             with self.subTest(state=state, log=log), Cluster(1, f"--state-map-size={state}", f"--log-map-size={log}",
                                                              wrapper=["prlimit", f"--as={7680 * MIB}"]) as cluster:
                 node = cluster.nodes[0]
-                self.assertEqual(node.process.wait(20 * PATIENCE), 2)
+                self.assertEqual(node.process.wait(HANG_S), 2)
                 self.assertIn("or lower --log-map-size", node.log())
                 cluster.wrapper = ["prlimit", f"--as={int(re.search(r'ulimit -v ([0-9]+)', node.log())[1]) * 1024}"]
                 cluster.start().wait_ready()
@@ -105,7 +105,7 @@ class SmallMemory(unittest.TestCase):
         with Cluster(1, "--memory=128MiB") as cluster:
             node = cluster.wait_ready()
             with overload.repeating(node, 32, write_large):
-                wait_for("more than the memory is written", lambda: is_over(150), 120)
+                wait_for("more than the memory is written", lambda: is_over(150))
 
 
 class FullPipe(unittest.TestCase):
@@ -124,7 +124,7 @@ class FullPipe(unittest.TestCase):
             for _ in range(100):
                 self.assertEqual(self.node.request("POST", "/admin/reload").status, 200)
             return series(metrics(self.node))["holdfast_stderr_dropped_lines_total"]
-        wait_for("lines are dropped", dropped, 60, every=0)
+        wait_for("lines are dropped", dropped, every=0)
         write(self.node, "key", b"value")
         text = bytearray()
 
@@ -167,7 +167,7 @@ class GroupVolume(unittest.TestCase):
             self.node.kill()
         self.assertEqual(run("find", self.node.data, "-perm", "/007"), (0, ""))
         self.start_as(5004, 5999)
-        self.assertEqual(self.node.process.wait(20 * PATIENCE), 2)
+        self.assertEqual(self.node.process.wait(HANG_S), 2)
 
     def test_a_node_starts_on_the_volumes_that_etcd_accepts_and_closes_its_files(self):
         secret = shutil.copy(auth.root_file(self.cluster), self.volume)
@@ -242,7 +242,7 @@ class GroupVolume(unittest.TestCase):
         os.chown(path, 5001, 5000)
         os.chmod(path, 0o664)
         self.start_as(5002, 5000, "--auth", f"--root-token-file={path}")
-        self.assertEqual(self.node.process.wait(20 * PATIENCE), 2)
+        self.assertEqual(self.node.process.wait(HANG_S), 2)
         os.chmod(path, 0o660)
         self.start_as(5002, 5000, "--auth", f"--root-token-file={path}")
         self.cluster.token = auth.ROOT
@@ -338,7 +338,7 @@ class PidNamespaces(unittest.TestCase):
                 self.node.start()
                 self.cluster.wait_ready()
                 wait_for("the log names the cause", lambda: self.node.put("key", bytes(500_000)) and
-                         "a process in another container is reading" in self.node.log(), 60, every=0)
+                         "a process in another container is reading" in self.node.log(), every=0)
                 self.assertNotIn("kill -9", self.node.log())
             finally:
                 reader.kill()

@@ -5,7 +5,7 @@ import json
 import socket
 import unittest
 
-from support.cluster import PATIENCE, Cluster, Node, ask, main, wait_for
+from support.cluster import HANG_S, PATIENCE, Cluster, Node, ask, main, wait_for
 from support.dns import Dns
 from support.members import members, wait_members
 
@@ -66,7 +66,7 @@ class Discover(unittest.TestCase):
                 dns.addresses[NAME] = addresses
                 for number, host in enumerate(addresses, 1):
                     DiscoveringNode(cluster, f"node{number}", host, dns).start()
-                self.assertEqual(ask(cluster.wait_ready(40), "PUT", f"/kv/{addresses[0]}", {"value": ""}).status, 200)
+                self.assertEqual(ask(cluster.wait_ready(), "PUT", f"/kv/{addresses[0]}", {"value": ""}).status, 200)
             self.assertEqual(ask(cluster.nodes[0], "GET", f"/kv/{hosts(1)[0]}").status, 200)
 
     def test_three_nodes_bootstrap_a_fourth_joins_and_all_restart_without_dns(self):
@@ -112,7 +112,7 @@ class Discover(unittest.TestCase):
             for request in (b"nonsense\r\n\r\n", post + b"no colon\r\n\r\n", post + b"Content-Length: -1\r\n\r\n",
                             post + b"Content-Length: 99999999\r\n\r\n", post + b"Long: " + b"x" * 5000 + b"\r\n\r\n",
                             post + b"Transfer-Encoding: chunked\r\n\r\nzz\r\n"):
-                with socket.create_connection((node.raft_host, node.raft_port), 30 * PATIENCE) as connection:
+                with socket.create_connection((node.raft_host, node.raft_port), HANG_S) as connection:
                     connection.sendall(request)
                     self.assertRegex(connection.recv(100), rb"^HTTP/1\.1 4", request[:80])
             wait_for("it still answers", lambda: "waits" in node.whois())
@@ -143,7 +143,7 @@ class Discover(unittest.TestCase):
             # Once the views agree there is one cluster, which the fourth node joins.
             other.addresses[NAME] = hosts(1, 2, 3)
             wait_for("node1 bootstraps", lambda: clusters([one, two, three]) not in ({None}, set()) and
-                     None not in clusters([one, two, three]), 40)
+                     None not in clusters([one, two, three]))
             wait_members(cluster, ["node1", "node2", "node3", "node4"], 40)
             self.assertEqual(len(clusters(cluster.nodes)), 1)
 
@@ -190,7 +190,7 @@ class Discover(unittest.TestCase):
             self.assertEqual(lost.stop(), 0)
             lost.words[0] = "--id=node5" # a new id means an empty directory
             lost.start()
-            self.assertNotEqual(lost.process.wait(30 * PATIENCE), 0)
+            self.assertNotEqual(lost.process.wait(HANG_S), 0)
             lost.wait_logged("the cluster refuses this node")
             cluster.nodes.remove(lost)
             listed = wait_for("a leader lists the members", lambda: members(cluster))

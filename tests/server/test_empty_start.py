@@ -146,7 +146,7 @@ class EmptyStart(unittest.TestCase):
         self.assertEqual(code, 2, output)
         self.assertIn("interrupted while it joined", output)
         advice.start_with(joiner, join)
-        wait_for("it has the data", lambda: joiner.status() and joiner.get("precious").status == 200, 60)
+        wait_for("it has the data", lambda: joiner.status() and joiner.get("precious").status == 200)
         self.assertFalse(os.path.exists(joiner.data + "/JOINING"))
 
 
@@ -161,7 +161,7 @@ class Member(unittest.TestCase):
             self.assertEqual(code, 2, output)
             self.assertRegex(output, "(?s)does not create.*holdfast restore.*--replace=.*give up", "the safe steps come first")
             node.launch(advice.shell(re.search('command="(holdfast server[^"]*)"', output)[1]))
-            wait_for("it has the data", lambda: node.status() and node.get("precious").status == 200, 60)
+            wait_for("it has the data", lambda: node.status() and node.get("precious").status == 200)
 
 
 if __name__ == "__main__":

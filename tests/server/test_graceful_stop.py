@@ -4,7 +4,7 @@ import signal
 import subprocess
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.load import Load
 
 
@@ -37,7 +37,7 @@ class Stop(unittest.TestCase):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
             node.process.send_signal(signal.SIGINT)
-            self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+            self.assertEqual(node.process.wait(HANG_S), 0)
 
     def test_a_second_signal_exits_immediately(self):
         with Cluster(1, "--stop-timeout=1h", "--max-timeout=1h") as cluster:
@@ -63,7 +63,7 @@ class Stop(unittest.TestCase):
                     with contextlib.suppress(subprocess.TimeoutExpired):
                         node.process.wait(0.5)
                     self.assertEqual(response.read(), value)
-                    self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+                    self.assertEqual(node.process.wait(HANG_S), 0)
 
     def test_a_node_without_quorum_stops_within_its_timeout(self):
         with Cluster(3, "--stop-timeout=1s") as cluster:

@@ -69,7 +69,7 @@ def voters(pod):
 
 
 def wait_for_voters(pods):
-    wait_for(f"{len(pods)} pods are the voters", lambda: voters(pods[0]) == [pod.name for pod in pods], 60, 0.1)
+    wait_for(f"{len(pods)} pods are the voters", lambda: voters(pods[0]) == [pod.name for pod in pods], 0.1)
 
 
 class Kubernetes(unittest.TestCase):
@@ -107,7 +107,7 @@ class Kubernetes(unittest.TestCase):
 
         def remove_while_running():
             self.remove(pods[0], pods[3])
-            wait_for("the pod does not exit", lambda: "waiting to be stopped" in pods[3].log(), 40)
+            wait_for("the pod does not exit", lambda: "waiting to be stopped" in pods[3].log())
             self.assertEqual([pods[3].request("GET", path).status for path in ("/livez", "/readyz")], [200, 503])
             self.assertEqual(pods[3].stop(), 0)
         self.returns(pods[3], remove_while_running)
@@ -143,9 +143,9 @@ class Kubernetes(unittest.TestCase):
         pods[0].kill()
         wait_for("the pod runs", pods[0].start().status)
         self.lose_volumes(pods[1:])
-        wait_for("an unconfirmed recovery changes nothing", lambda: "again with --yes" in command(*recover).stderr, 60)
+        wait_for("an unconfirmed recovery changes nothing", lambda: "again with --yes" in command(*recover).stderr)
         wait_for("the node runs again", pods[0].status)
-        wait_for("the node is recovered", lambda: command(*recover, "--yes").returncode == 0, 60)
+        wait_for("the node is recovered", lambda: command(*recover, "--yes").returncode == 0)
         wait_for_voters(pods)
         self.assertEqual(ask(pods[2], "GET", "/kv/a?raw").body, b"1")
 
@@ -202,7 +202,7 @@ class Kubernetes(unittest.TestCase):
             os.rename(pod.data, f"{folder}/{pod.name}.detached")
         for pod in pods:
             pod.start(f"--donor-addr=127.0.9.8:{cluster.raft_port}")
-        wait_for("the donor serves its copy", lambda: donor.log().count("serving clients") > starts, 60)
+        wait_for("the donor serves its copy", lambda: donor.log().count("serving clients") > starts)
         for pod in pods:
             pod.kill()
             os.rename(f"{folder}/{pod.name}.detached", pod.data)
@@ -225,7 +225,7 @@ class Kubernetes(unittest.TestCase):
         wait_for("the pod ignores the donor", lambda: "another node may still have data" in pods[2].log())
         for pod in pods[:2]:
             pod.start()
-        wait_for("the pod joins the others", lambda: "now a voter" in pods[2].log(), 60)
+        wait_for("the pod joins the others", lambda: "now a voter" in pods[2].log())
         self.assertEqual(ask(pods[2], "GET", "/kv/a?raw").body, b"new")
         donor.kill()
         self.assertIn("already holds a node", command(*restore_old, "--again").stderr, "a node has run on that copy")
@@ -266,14 +266,14 @@ class Kubernetes(unittest.TestCase):
         stand_by = "--donor", "--expect=1", f"--restore-from={backup}"
         start(node)
         start(donor, *stand_by)
-        wait_for("the donor leads", lambda: voters(donor), 60)
+        wait_for("the donor leads", lambda: voters(donor))
         self.assertNotEqual(keeps_its_copy("text/plain"), 503, "a web page can send this request")
         joiner = {"id": "0000000000000007", "incarnation": "0000000000000007", "raft_addr": node.raft_addr}
         self.assertEqual(post({**joiner, "format_version": FORMAT_VERSION, "cluster_version": CLUSTER_VERSION}), 200)
         self.assertEqual(keeps_its_copy(), 503)
         donor.kill()
         start(donor, *stand_by)
-        wait_for("the donor leads again", lambda: voters(donor), 60)
+        wait_for("the donor leads again", lambda: voters(donor))
         self.assertEqual(keeps_its_copy(), 503)
 
     @staticmethod
@@ -293,7 +293,7 @@ class Kubernetes(unittest.TestCase):
             found = other.request("GET", "/cluster/members").json()
             return found.get("from_leader") and not found["change_under_way"] and all(
                 member["id"] != pod.member_id for member in found["members"])
-        wait_for("it is removed", removed, 40)
+        wait_for("it is removed", removed)
 
     def returns(self, pod, *steps):
         """After the steps, the pod is started with the same flags and becomes a new member."""
@@ -306,7 +306,7 @@ class Kubernetes(unittest.TestCase):
         for step in steps:
             step()
         pod.start()
-        wait_for(f"{pod.name} votes under a new id", votes, 60, 0.1)
+        wait_for(f"{pod.name} votes under a new id", votes, 0.1)
 
 
 if __name__ == "__main__":

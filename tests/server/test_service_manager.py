@@ -8,7 +8,7 @@ import tempfile
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, Cluster, main, wait_for
+from support.cluster import HANG_S, PROGRAM, Cluster, main, wait_for
 
 
 class Service(unittest.TestCase):
@@ -115,7 +115,7 @@ class Service(unittest.TestCase):
         node.start("--peers=", f"--join={founder.raft_addr}", f"--http-plain={node.http_addr}")
         wait_for("the warning", lambda: "cannot answer probes for now" in node.log())
         founder.start("--peers=")
-        self.assertEqual(node.process.wait(60 * PATIENCE), 75, "it has joined, and now needs both ports")
+        self.assertEqual(node.process.wait(HANG_S), 75, "it has joined, and now needs both ports")
         self.assertIn("probes were not answered has ended", node.log())
 
 

@@ -9,7 +9,7 @@ import tempfile
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Node, Ports, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, Node, Ports, main, wait_for
 from support.commands import failed_start
 
 setUpModule = ram_disk.use_in_module
@@ -102,7 +102,7 @@ class StartupErrors(unittest.TestCase):
             for command in (["inspect", "meta"], ["inspect", "meta", "--id=node1"], ["doctor"],
                             ["server", *self.free_addresses()]):
                 ran = subprocess.run([*unprivileged, PROGRAM, *command, f"--data-dir={self.folder}"],
-                                     capture_output=True, text=True, timeout=20 * PATIENCE, check=False)
+                                     capture_output=True, text=True, timeout=HANG_S, check=False)
                 self.assertIn("Permission denied; run as the user who owns it", ran.stderr, command)
                 self.assertNotIn("cannot create", ran.stderr)
 
@@ -182,7 +182,7 @@ class Conflicts(unittest.TestCase):
             self.assertEqual(follower.status()["storage"], "memory")
             follower.kill()
             follower.start()
-            self.assertEqual(follower.process.wait(20 * PATIENCE), 77)
+            self.assertEqual(follower.process.wait(HANG_S), 77)
 
     def test_a_wiped_directory_is_refused(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
@@ -192,7 +192,7 @@ class Conflicts(unittest.TestCase):
             wiped.kill()
             shutil.rmtree(wiped.data)
             wiped.start()
-            self.assertEqual(wiped.process.wait(20 * PATIENCE), 77)
+            self.assertEqual(wiped.process.wait(HANG_S), 77)
             self.assertIn(f"--replace={wiped.name}", wiped.log())
             self.assertEqual(cluster.wait_leader().put("k", b"v").status, 200, "the cluster goes on")
 
@@ -208,7 +208,7 @@ class InheritedState(unittest.TestCase):
             self.assertEqual([os.readlink(f"/proc/{node.process.pid}/fd/{fd}") for fd in range(3)], [root] * 3,
                              "no file of the node takes the place of standard error")
             lock = [PROGRAM, "lock", "a", f"--endpoints=127.0.0.1:{node.http_port}", "--", "sh", "-c", "exit 3"]
-            self.assertEqual(subprocess.run([*careless_parent, *lock], timeout=20 * PATIENCE, check=False).returncode, 3)
+            self.assertEqual(subprocess.run([*careless_parent, *lock], timeout=HANG_S, check=False).returncode, 3)
             self.assertEqual(node.stop(), 0)
 
 

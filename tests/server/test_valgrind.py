@@ -32,7 +32,7 @@ class Valgrind(unittest.TestCase):
             load.verify(self)
             followers = [node for node in cluster.nodes if node is not leader]
             for node in [leader] + followers:
-                status = node.stop(120)
+                status = node.stop()
                 self.assertEqual(status, 0, f"{node.name}: see {os.path.basename(node.log_path)}")
 
 

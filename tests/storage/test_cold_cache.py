@@ -149,7 +149,7 @@ class ColdCache(unittest.TestCase):
             leader = cluster.wait_ready()
             for i in range(KEYS):
                 self.assertEqual(ask(leader, "PUT", f"/kv/{i}", {"value": VALUE}).status, 200)
-            wait_for("the leader stays", survives_a_hiccup, 60)
+            wait_for("the leader stays", survives_a_hiccup)
             cluster.wait_leader().kill()
             wait_for("another node leads", cluster.leader)
 

@@ -94,8 +94,8 @@ class Readers(unittest.TestCase):
                 self.assertEqual(self.node.request("GET", "/kv/key1").status, 200)
                 reader.kill()
                 reader.wait()
-                wait_for("writes are taken again", lambda: self.write(0).status == 200, 10)
-        wait_for("the alarm ends", lambda: self.node.status()["alarms"] == [], 15)
+                wait_for("writes are taken again", lambda: self.write(0).status == 200)
+        wait_for("the alarm ends", lambda: self.node.status()["alarms"] == [])
 
 
 if __name__ == "__main__":

@@ -25,7 +25,7 @@ def compact_past(cluster, index):
         leader = cluster.wait_leader()
         put(leader, "other", "history")
         return leader.status()["log_first_index"] > index + 20
-    wait_for("the leader has compacted its log", compacted, 60, 0)
+    wait_for("the leader has compacted its log", compacted, 0)
 
 
 def restart(nodes):
@@ -36,7 +36,7 @@ def restart(nodes):
 
 
 def wait_snapshot(node):
-    wait_for(f"{node.name} has caught up", lambda: node.status() and node.get("other", "?timeout=1s").status == 200, 60)
+    wait_for(f"{node.name} has caught up", lambda: node.status() and node.get("other", "?timeout=1s").status == 200)
     wait_for("its log names the snapshot", lambda: "installed a snapshot" in node.log())
 
 
@@ -89,7 +89,7 @@ class SetAside(unittest.TestCase):
         for folder in taken:
             os.mkdir(folder)
         a.start()
-        wait_for("it refuses the snapshot", lambda: "all folders for a state that is set aside are taken" in a.log(), 60)
+        wait_for("it refuses the snapshot", lambda: "all folders for a state that is set aside are taken" in a.log())
         self.assertEqual(a.status()["set_aside"]["states"], 8)
         for folder in taken:
             os.rmdir(folder)

@@ -232,8 +232,8 @@ class DiskFull(unittest.TestCase):
         self.assertEqual(node.get("big0000").status, 404)
 
     def wait_writable(self, node):
-        wait_for("writes are taken again", lambda: node.put("again", b"x").status == 200, 15)
-        wait_for("the alarm ends", lambda: node.status()["alarms"] == [], 15)
+        wait_for("writes are taken again", lambda: node.put("again", b"x").status == 200)
+        wait_for("the alarm ends", lambda: node.status()["alarms"] == [])
 
     def test_a_full_state_database_refuses_writes_until_keys_are_deleted(self):
         with ChaosCluster(3, "--state-map-size=64MiB", "--flush-interval=200ms", environment=PATIENT) as cluster:

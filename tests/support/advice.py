@@ -4,7 +4,7 @@ import re
 import shlex
 import subprocess
 
-from support.cluster import PATIENCE, PROGRAM
+from support.cluster import HANG_S, PROGRAM
 
 
 def logged(node):
@@ -22,7 +22,7 @@ def shell(command):
 
 
 def paste(command):
-    return subprocess.run(shell(command), capture_output=True, text=True, timeout=60 * PATIENCE, check=False)
+    return subprocess.run(shell(command), capture_output=True, text=True, timeout=HANG_S, check=False)
 
 
 def start_with(node, flags):

@@ -8,10 +8,10 @@
 Cluster(2, witness=True) has a third member, `cluster.witness`.  It is the last of `nodes`, and not in `data_nodes()`.
 Each cluster has a temporary directory, which is kept and printed if the test fails.
 """
-import contextlib
 import http.client
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -20,7 +20,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 import unittest
 import urllib.parse
@@ -37,32 +36,28 @@ PROGRAM = os.environ.get("HOLDFAST", os.path.join(os.environ.get("top_builddir",
 SEED = int(os.environ.get("HOLDFAST_SEED", random.randrange(1 << 32)))
 # A test fails if a node's log matches this.
 BUG = re.compile(r"assertion failed|Sanitizer|runtime error:|Segmentation fault")
-# Multiplies all timeouts, for sanitizers, valgrind and busy machines.
-PATIENCE = float(os.environ.get("HOLDFAST_PATIENCE", "1"))
+# Whether the program has a sanitizer, which takes memory and address space of its own.
+SANITIZED = os.path.isfile(PROGRAM) and re.search(rb"__[at]san_init", pathlib.Path(PROGRAM).read_bytes()) is not None
+# A test fails if nothing at all happens for this long.  It is the limit for one step, such as a request or a start, which
+# takes a hundredth of it.  So it says that something hangs, and never that the machine is slow.
+HANG_S = 120
+PATIENCE = 4 # scales the times that tests do not yet state themselves
 
 # Half of the tests have HTTP threads, as nodes on larger machines do.  The name of the test decides, not this machine.
 os.environ.setdefault("HOLDFAST_HTTP_THREADS", str(zlib.crc32(os.path.basename(sys.argv[0]).encode()) % 2 * 2))
 
-# A process that waits for a CPU for longer than the default election timeout must not cause an election.
-if PATIENCE > 1:
-    os.environ.setdefault("HOLDFAST_ELECTION_TIMEOUT", f"{150 * PATIENCE:.0f}-{300 * PATIENCE:.0f}ms")
-    os.environ.setdefault("HOLDFAST_HEARTBEAT_INTERVAL", f"{50 * PATIENCE:.0f}ms")
-# The environment for tests that cause few elections, or ride them out.
-STABLE_LEADER = {"HOLDFAST_ELECTION_TIMEOUT": f"{600 * PATIENCE:.0f}-{1000 * PATIENCE:.0f}ms"}
-# For tests that count on the leader to stay and on each request to succeed, even if a process or a disk stalls for
-# seconds.  Each election among several nodes takes three seconds, also the first.
-PATIENT = {"HOLDFAST_ELECTION_TIMEOUT": f"{max(3000, 600 * PATIENCE):.0f}-{max(4000, 1000 * PATIENCE):.0f}ms",
-           "HOLDFAST_TIMEOUT": "30s"}
-# The shortest pause between two tries of wait_for, and the longest while no node logs anything.
-POLL_S, SILENT_POLL_S = 0.02, 0.3
-# The longest pause between two looks at a cluster that is electing its leader.
-ELECTION_POLL_S = 0.2
-# While a cluster has no leader and its logs do not grow, its nodes are asked only this often.
-SILENT_ELECTION_POLL_S = 1.0
-# The clusters whose logs wait_for observes.
-OPEN_CLUSTERS = set()
-# THREAD.paths says what this thread has requested since its last call of wait_for: "/status", "other", or both.
-THREAD = threading.local()
+# Environments with the nodes' timeouts.  They are the same on every machine and in every build.
+#
+# What nodes get unless their test chooses otherwise.  A process that waits for a processor rarely causes an election.
+USUAL_TIMEOUTS = {"HOLDFAST_ELECTION_TIMEOUT": "600-1200ms", "HOLDFAST_HEARTBEAT_INTERVAL": "200ms"}
+# The program's own defaults, for tests that cause many elections, and that any further election leaves correct.
+DEFAULT_TIMEOUTS = {"HOLDFAST_ELECTION_TIMEOUT": "150-300ms", "HOLDFAST_HEARTBEAT_INTERVAL": "50ms"}
+# For tests that count on the leader to stay, even if a process stalls for two seconds.
+STABLE_LEADER = {"HOLDFAST_ELECTION_TIMEOUT": "2400-4000ms"}
+# For tests that also count on each request to succeed.  Each election among several nodes takes three seconds.
+PATIENT = {"HOLDFAST_ELECTION_TIMEOUT": "3000-4000ms", "HOLDFAST_TIMEOUT": "30s"}
+# The shortest and the longest pause between two tries of wait_for.
+POLL_MIN_S, POLL_MAX_S = 0.02, 0.2
 
 
 def env_int(name, default):
@@ -70,46 +65,27 @@ def env_int(name, default):
     return int(os.environ.get(name, default))
 
 
-def log_sizes(nodes):
-    """Changes whenever one of the nodes logs an event."""
-    sizes = []
-    for node in nodes:
-        with contextlib.suppress(OSError): # not started yet
-            sizes.append(os.path.getsize(node.log_path))
-    return sizes
+def wait_for(what, condition, seconds=HANG_S, every=None, progress=lambda: None):
+    """Returns the condition's first true value.  Fails with `what` if nothing happens for `seconds`.
 
+    If many steps lead to the condition, pass a function that counts them as `progress`.  Each new value restarts the time.
 
-def wait_for(what, condition, seconds=20.0, every=None, longest_pause=0.0):
-    """The condition's first true value; fails with `what` after the deadline.
-
-    Asking three nodes every 20 ms takes a fifth of a processor under AddressSanitizer.  So the pause between two tries
-    starts at `every` seconds (default: POLL_S), and grows to a tenth of the time waited so far.  It stops growing at
-    PATIENCE times `every`.  A larger `longest_pause` raises that limit; it suits a condition that stays true, so that a
-    late try cannot miss it.
-
-    Most long waits are for a node's timeout, and the node logs what it does then.  So with PATIENCE, a condition that only
-    asks for /status is tried less often while no node logs anything: the time between tries grows to a fifth of the
-    silence, and at most to SILENT_POLL_S.  To get every try, for a brief state that is not logged, pass `every`."""
-    may_skip = every is None and PATIENCE > 1
-    every = POLL_S if every is None else every
-    longest_pause = max(longest_pause, every * PATIENCE)
-    began = logged_at = tried_at = time.monotonic()
-    sizes, THREAD.paths = None, set()
+    Asking takes processor time from the nodes, so the pause between two tries grows with the wait.  To catch a brief
+    state, pass a fixed pause as `every`."""
+    began = progressed_at = time.monotonic()
+    steps = progress()
     while True:
         now = time.monotonic()
-        is_late = now - began > seconds * PATIENCE
-        observed = list(OPEN_CLUSTERS) if may_skip and THREAD.paths == {"/status"} else []
-        earlier_sizes, sizes = sizes, log_sizes(node for cluster in observed for node in cluster.nodes)
-        if not sizes or sizes != earlier_sizes:
-            logged_at = now
-        if is_late or now - tried_at >= min((now - logged_at) / 5, SILENT_POLL_S):
-            tried_at = now
-            value = condition()
-            if value:
-                return value
-        if is_late:
-            raise AssertionError(f"within {seconds * PATIENCE:.0f} s this did not happen: {what}")
-        time.sleep(max(every, min((time.monotonic() - began) / 10, longest_pause)))
+        value = condition()
+        if value:
+            return value
+        earlier_steps, steps = steps, progress()
+        if steps != earlier_steps:
+            progressed_at = now
+        if now - progressed_at > seconds:
+            stuck = "" if steps is None else f" (progress stopped at {steps})"
+            raise AssertionError(f"within {seconds:.0f} s this did not happen: {what}{stuck}")
+        time.sleep(min(max(POLL_MIN_S, (now - began) / 10), POLL_MAX_S) if every is None else every)
 
 
 class Ports:
@@ -159,14 +135,12 @@ class Response:
 class Connection:
     """One keep-alive connection to a node's client port."""
 
-    def __init__(self, port, timeout=10.0, host="127.0.0.1", tls=None):
+    def __init__(self, port, timeout=HANG_S, host="127.0.0.1", tls=None):
         """`tls`: an ssl.SSLContext, for https."""
-        self.http = (http.client.HTTPSConnection(host, port, timeout=timeout * PATIENCE, context=tls) if tls else
-                     http.client.HTTPConnection(host, port, timeout=timeout * PATIENCE))
+        self.http = (http.client.HTTPSConnection(host, port, timeout=timeout, context=tls) if tls else
+                     http.client.HTTPConnection(host, port, timeout=timeout))
 
     def request(self, method, path, body=None, headers=None):
-        if hasattr(THREAD, "paths"):
-            THREAD.paths.add("/status" if path == "/status" else "other")
         self.http.request(method, path, body=body, headers=headers or {})
         return Response(self.http.getresponse())
 
@@ -232,11 +206,11 @@ class Node:
         self.process.kill()
         self.process.wait()
 
-    def stop(self, seconds=20):
+    def stop(self):
         """Stops the node gracefully; returns the exit status."""
         self.process.ended_by_us = True
         self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(seconds * PATIENCE)
+        return self.process.wait(HANG_S)
 
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
@@ -263,10 +237,7 @@ class Node:
     # ---- requests, each on a connection of its own
 
     def connect(self, timeout=None):
-        """By default, it waits longer than the node's own deadline."""
-        if timeout is None:
-            timeout = 40.0 if "HOLDFAST_TIMEOUT" in self.cluster.environment else 10.0
-        return Connection(self.http_port, timeout, self.host, self.cluster.tls)
+        return Connection(self.http_port, timeout or HANG_S, self.host, self.cluster.tls)
 
     def request(self, method, path, body=None, headers=None, timeout=None):
         connection = self.connect(timeout)
@@ -287,7 +258,7 @@ class Node:
     def status(self):
         """The node's /status, or None if it does not respond."""
         try:
-            response = self.request("GET", "/status", timeout=2.0 if self.may_hang() else 6.0)
+            response = self.request("GET", "/status", timeout=2.0 if self.may_hang() else HANG_S)
             return response.json() if response.status == 200 else None
         except (OSError, http.client.HTTPException, ValueError):
             return None
@@ -319,7 +290,6 @@ class Cluster:
             self.nodes.append(Node(self, f"node{i + 1}", self.ports.take(), self.ports.take()))
         if witness:
             self.nodes[-1].witness = True
-        OPEN_CLUSTERS.add(self)
 
     @property
     def witness(self):
@@ -351,7 +321,6 @@ class Cluster:
         return self
 
     def close(self):
-        OPEN_CLUSTERS.discard(self)
         for node in self.nodes:
             if node.running():
                 node.resume()
@@ -389,7 +358,7 @@ class Cluster:
     def client(self, nodes=None, kind=holdfast.Client, **options):
         """The Python client, for tests that are not about HTTP: it rides out leader changes."""
         return kind([node.url for node in nodes or self.nodes],
-                    **{"token": self.token, "timeout": 60 * PATIENCE, **options})
+                    **{"token": self.token, "timeout": HANG_S, **options})
 
     def client_environment(self):
         """For a program that uses the Python client."""
@@ -403,36 +372,16 @@ class Cluster:
                    if status and status["state"] == "leader"]
         return max(leaders)[2] if leaders else None
 
-    def leader_poll(self):
-        """A function like `leader`, for repeated calls during an election.
+    def wait_leader(self):
+        return wait_for("a node leads", self.leader)
 
-        An election can take seconds, and asking the nodes all that time would cost as much processor time as starting
-        them.  A node logs that it has become the leader, so the function asks again only when a log has grown, or after
-        SILENT_ELECTION_POLL_S."""
-        leaderless_sizes, ask_again_at = None, 0.0
-
-        def poll():
-            nonlocal leaderless_sizes, ask_again_at
-            sizes = log_sizes(self.nodes)
-            if sizes == leaderless_sizes and time.monotonic() < ask_again_at:
-                return None
-            leader = self.leader()
-            leaderless_sizes, ask_again_at = None if leader else sizes, time.monotonic() + SILENT_ELECTION_POLL_S
-            return leader
-        return poll
-
-    def wait_leader(self, seconds=60.0):
-        return wait_for("a node leads", self.leader_poll(), seconds, longest_pause=ELECTION_POLL_S)
-
-    def wait_ready(self, seconds=60.0):
+    def wait_ready(self):
         """All running nodes know the same leader, and it takes writes; returns it."""
-        find_leader = self.leader_poll()
-
         def ready():
             for node in self.nodes:
                 if node.process and not node.running() and not node.process.ended_by_us:
                     raise AssertionError(f"{node.name} ended with status {node.process.poll()}")
-            leader = find_leader()
+            leader = self.leader()
             if leader is None:
                 return None
             term = leader.status()
@@ -442,26 +391,26 @@ class Cluster:
                         status.get("catching_up"):
                     return None
             try:
-                response = leader.put("ready", b"", timeout=(2.0 if leader.may_hang() else 6.0) + 4 * self.commit_s)
+                response = leader.put("ready", b"", timeout=2.0 + 4 * self.commit_s if leader.may_hang() else HANG_S)
             except (OSError, http.client.HTTPException):
                 return None
             return leader if response.status == 200 else None
-        return wait_for("all nodes follow one leader that takes writes", ready, seconds, longest_pause=ELECTION_POLL_S)
+        return wait_for("all nodes follow one leader that takes writes", ready)
 
-    def wait_announced(self, seconds=60.0):
+    def wait_announced(self):
         """As wait_ready, and each node knows the names and client addresses of all.  These come through the log."""
         def announced(node):
             members = node.request("GET", "/cluster/members").json().get("members", [])
             return {each.name for each in self.running()} <= {member["name"] for member in members}
-        leader = self.wait_ready(seconds)
-        wait_for("each node knows the name of each", lambda: all(map(announced, self.running())), seconds)
+        leader = self.wait_ready()
+        wait_for("each node knows the name of each", lambda: all(map(announced, self.running())))
         return leader
 
     def followers(self):
         leader = self.wait_leader()
         return [node for node in self.running() if node is not leader and not node.witness]
 
-    def wait_applied(self, seconds=30.0):
+    def wait_applied(self):
         """Every running node has applied what the leader has committed."""
         def applied():
             statuses = [node.status() for node in self.running() if not node.witness]
@@ -469,15 +418,15 @@ class Cluster:
                 return False
             newest = max(status["commit_index"] for status in statuses)
             return all(status["applied_index"] >= newest and not status.get("catching_up") for status in statuses)
-        wait_for("every node has applied what is committed", applied, seconds)
+        wait_for("every node has applied what is committed", applied)
 
-    def digests(self, seconds=30.0):
+    def digests(self):
         """The set of the nodes' digests after one entry.  A leader's own entries change them at any time."""
         def at_one_index():
             statuses = [node.status() for node in self.data_nodes()]
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
-        self.wait_applied(seconds)
-        return {status["digest"] for status in wait_for("all nodes have applied the same entries", at_one_index, seconds)}
+        self.wait_applied()
+        return {status["digest"] for status in wait_for("all nodes have applied the same entries", at_one_index)}
 
 
 class SharedCluster(unittest.TestCase):
@@ -533,14 +482,15 @@ def ask(node, method, path, body=None, key=None, headers=None):
     text = None if body is None else json.dumps(body)
 
     def final():
-        response = node.request(method, path, text, headers, timeout=120)
+        response = node.request(method, path, text, headers)
         return response if response.status not in (429, 503, 504) else None
-    return wait_for(f"{method} {path} is answered", final, 120)
+    return wait_for(f"{method} {path} is answered", final)
 
 
 def main():
     print(f"seed {SEED} (HOLDFAST_SEED repeats it)")
     random.seed(SEED)
+    os.environ.update(USUAL_TIMEOUTS)
     # On SIGTERM, stop the nodes too, as after Ctrl-C.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     unittest.main(verbosity=2)

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import threading
 
-from support.cluster import PATIENCE, PROGRAM, TOP, wait_for
+from support.cluster import HANG_S, PROGRAM, TOP, wait_for
 
 
 class Program(subprocess.Popen):
@@ -33,7 +33,7 @@ class Program(subprocess.Popen):
         def found():
             assert self.poll() is None, f"{self.args} has ended: {self.lines[-5:]}"
             return next(filter(None, (re.fullmatch(pattern, line) for line in self.lines)), None)
-        return wait_for(f"{self.args[1:]} prints {pattern}", found, 120)
+        return wait_for(f"{self.args[1:]} prints {pattern}", found)
 
     @contextlib.contextmanager
     def paused(self):
@@ -42,7 +42,7 @@ class Program(subprocess.Popen):
         self.send_signal(signal.SIGCONT)
 
     def wait_end(self):
-        status = self.wait(120 * PATIENCE)
+        status = self.wait(HANG_S)
         self.reader.join()
         return status
 
@@ -54,14 +54,14 @@ class Program(subprocess.Popen):
 def failed_start(*flags, environment=None, preexec=None):
     """Runs a server that must fail to start; returns its exit status and stderr."""
     ran = subprocess.run([PROGRAM, "server", *flags], capture_output=True, text=True,
-                         timeout=20 * PATIENCE, env={**os.environ, **(environment or {})},
+                         timeout=HANG_S, env={**os.environ, **(environment or {})},
                          preexec_fn=preexec)
     return ran.returncode, ran.stderr
 
 
 def run(*words, **more):
     return subprocess.run([PROGRAM, *words], capture_output=True, text=True,
-                          timeout=120 * PATIENCE, **more)
+                          timeout=HANG_S, **more)
 
 
 def run_on_terminal(*words, typed="", **more):
@@ -70,7 +70,7 @@ def run_on_terminal(*words, typed="", **more):
     try:
         os.write(ours, typed.encode())
         status = subprocess.call([PROGRAM, *words], stdin=theirs, stdout=theirs, stderr=theirs,
-                                 timeout=120 * PATIENCE, **more)
+                                 timeout=HANG_S, **more)
         os.write(theirs, b"\0")
         screen = b""
         while not screen.endswith(b"\0"):
@@ -106,4 +106,4 @@ def restore(cluster, file, *flags):
 
 def output_of(*arguments):
     return subprocess.run([PROGRAM, *arguments], stdout=subprocess.PIPE, text=True, check=True,
-                          timeout=120 * PATIENCE).stdout
+                          timeout=HANG_S).stdout

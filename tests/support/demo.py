@@ -4,7 +4,7 @@ import signal
 import subprocess
 import threading
 
-from support.cluster import PATIENCE, PROGRAM, wait_for
+from support.cluster import HANG_S, PROGRAM, wait_for
 
 
 class Demo:
@@ -31,14 +31,13 @@ class Demo:
         self.process.stdout.close()
 
     def wait_output(self, words):
-        wait_for(f"the demo prints: {words}", lambda: words in self.output or self.process.poll() is not None,
-                 40)
+        wait_for(f"the demo prints: {words}", lambda: words in self.output or self.process.poll() is not None)
         if words not in self.output:
             raise AssertionError(f"the demo ended; its output:\n{self.output}")
 
     def interrupt(self, number=signal.SIGINT):
         self.process.send_signal(number)
-        status = self.process.wait(30 * PATIENCE)
+        status = self.process.wait(HANG_S)
         self.reader.join()
         return status
 

@@ -78,7 +78,7 @@ def call(node, method, token=None, **message):
     def attempt():
         status, reply, _ = gateway(node, method, token, message)
         return status[0] != 14 and (status, reply)
-    status, reply = wait_for(f"{method} is served", attempt, 60)
+    status, reply = wait_for(f"{method} is served", attempt)
     if status != OK:
         raise Status(*status)
     return reply

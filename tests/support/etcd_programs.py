@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import PATIENCE, Cluster, Ports, wait_for
+from support.cluster import HANG_S, Cluster, Ports, wait_for
 
 STEADY = "--timeout=60s", "--election-timeout=5000-10000ms"
 GOPATH = "/usr/share/gocode"
@@ -55,7 +55,7 @@ class Etcdctl:
 
     def run(self, *words, stdin=""):
         return subprocess.run([*self.command, *words], input=stdin, capture_output=True,
-                              errors="replace", timeout=120 * PATIENCE, check=False)
+                              errors="replace", timeout=HANG_S, check=False)
 
     def __call__(self, *words, stdin=""):
         ran = self.run(*words, stdin=stdin)
@@ -66,7 +66,7 @@ class Etcdctl:
         return json.loads(self(*words, "-w", "json"))
 
     def wait_ready(self):
-        wait_for(f"{self.url} serves reads", lambda: self.run("get", "a").returncode == 0, 60)
+        wait_for(f"{self.url} serves reads", lambda: self.run("get", "a").returncode == 0)
         return self
 
 
@@ -97,5 +97,5 @@ def real_etcd(*flags, scheme="http"):
 def single_node(*flags):
     """An empty cluster whose leader cannot change, and whose requests outlast a busy machine."""
     with Cluster(1, *STEADY, *flags) as cluster:
-        cluster.wait_leader(60)
+        cluster.wait_leader()
         yield cluster.nodes[0]

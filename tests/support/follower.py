@@ -58,7 +58,7 @@ class Follower(Program):
             return 0
 
     def wait_saved(self, revision):
-        wait_for(f"the backup has revision {revision}", lambda: self.poll() is not None or self.revision() >= revision, 60)
+        wait_for(f"the backup has revision {revision}", lambda: self.poll() is not None or self.revision() >= revision)
         assert self.poll() is None, self.lines
 
     def stop(self):

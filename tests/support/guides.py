@@ -4,7 +4,7 @@ import os
 import re
 import subprocess
 
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, Node
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, Node
 
 PATH = f"{os.path.dirname(os.path.abspath(PROGRAM))}:{os.environ['PATH']}"
 OUTPUT_LANGUAGES = "text", "json" # a fenced block in one of these shows what a command prints
@@ -123,7 +123,7 @@ class ReadmeCluster(Cluster):
         """Runs the script, which must succeed, and returns its output."""
         with self.shell(script) as shell:
             try:
-                output = shell.communicate(timeout=120 * PATIENCE)[0]
+                output = shell.communicate(timeout=HANG_S)[0]
             finally:
                 shell.kill()
         if shell.returncode != 0:

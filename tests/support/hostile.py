@@ -16,7 +16,7 @@ import socket
 import struct
 import time
 
-from support.cluster import PATIENCE, path_of, wait_for
+from support.cluster import HANG_S, PATIENCE, SANITIZED, path_of, wait_for
 
 # The limits in holdfast-server(8), MEMORY: the baseline, large requests in flight, and each connection.
 MIB = 1 << 20
@@ -30,7 +30,7 @@ NOISE_S = 1.0 * PATIENCE # the longest election timeout of STABLE_LEADER
 
 
 # Sanitizers keep what was freed.
-CHECK_MEMORY = PATIENCE == 1
+CHECK_MEMORY = not SANITIZED
 
 
 def memory_bound(connections):
@@ -227,7 +227,7 @@ class Bystander:
 
     def collect(self):
         self.pipe.send("report")
-        if not self.pipe.poll(60 * PATIENCE):
+        if not self.pipe.poll(HANG_S):
             raise AssertionError("the well-behaved client hangs")
         return self.pipe.recv()
 
@@ -273,6 +273,6 @@ class Bystander:
         if self.node.get("well/1").status != 200:
             raise AssertionError(f"{name}: a new connection is not served afterwards")
         pid = self.node.process.pid
-        wait_for(f"{name}: the attack's descriptors are released", lambda: descriptors(pid) <= ours + 4, 40)
+        wait_for(f"{name}: the attack's descriptors are released", lambda: descriptors(pid) <= ours + 4)
         wait_for(f"{name}: its memory is released",
-                 lambda: private_bytes(pid) <= self.own + 64 * MIB or not CHECK_MEMORY, 40)
+                 lambda: private_bytes(pid) <= self.own + 64 * MIB or not CHECK_MEMORY)

@@ -55,7 +55,7 @@ def wait_stored(cluster):
         return info.get("from_leader") and all(
             (member["match_index"] or 0) >= min(last, info["log_last_index"])
             for member in info["members"] if member["raft_addr"] in addresses)
-    wait_for("every node has stored the leader's log", stored, 30)
+    wait_for("every node has stored the leader's log", stored)
 
 
 def settle(cluster):
@@ -76,7 +76,7 @@ def lead(cluster, node):
         if leader is not node:
             leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
         return cluster.leader() is node
-    wait_for(f"{node.name} leads", leads, 30, 0.1)
+    wait_for(f"{node.name} leads", leads, 0.1)
 
 
 def calls_back(node):

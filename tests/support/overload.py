@@ -10,7 +10,7 @@ import threading
 import http.client
 
 from support import greedy_clients
-from support.cluster import PATIENCE
+from support.cluster import HANG_S
 
 MANY = "many/"   # written before the attacks begin, see `fill`
 DOOMED = "doomed/"
@@ -62,7 +62,7 @@ def repeating(node, n, request):
     finally:
         stopping.set()
         for thread in threads:
-            thread.join(60 * PATIENCE)
+            thread.join(HANG_S)
 
 
 def counts(node, n, _keys):

@@ -3,7 +3,7 @@ import os
 import re
 import subprocess
 
-from support.cluster import PATIENCE, PROGRAM, TOP
+from support.cluster import HANG_S, PROGRAM, TOP
 
 NEXT = os.path.join(os.environ.get("top_builddir", "."), "tests/compatibility/holdfast-newer")
 with open(os.path.join(TOP, "include/holdfast/cluster_version.h"), encoding="utf-8") as header:
@@ -13,14 +13,14 @@ with open(os.path.join(TOP, "include/holdfast/cluster_version.h"), encoding="utf
 def run(*words, program=PROGRAM):
     """Exit status and output."""
     done = subprocess.run([program, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
-                          text=True, timeout=120 * PATIENCE, check=False)
+                          text=True, timeout=HANG_S, check=False)
     return done.returncode, done.stdout
 
 
 def start(node, program):
     """Starts the node, or stops it and starts it again."""
     if node.running():
-        assert node.stop(60) == 0, f"{node.name} did not stop cleanly"
+        assert node.stop() == 0, f"{node.name} did not stop cleanly"
     node.program = program
     return node.launch([program, "server", *node.flags(), *node.cluster.extra])
 

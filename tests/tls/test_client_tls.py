@@ -12,7 +12,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PROGRAM, main, wait_for
 
 PROBE_S = 0.5 # PROBE_MS in src/client/tls_errors.c
 RESPONSE = {"key": "k", "value": "hello", "revision": 5, "create_revision": 5, "version": 1}
@@ -91,7 +91,7 @@ class ClientTls(unittest.TestCase):
         kept = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
         kept.update({"HOME": cls.dir, "XDG_CONFIG_HOME": "", **environment})
         ran = subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True,
-                             cwd=cls.dir, timeout=60 * PATIENCE, env=kept)
+                             cwd=cls.dir, timeout=HANG_S, env=kept)
         if ran.returncode != expect:
             raise AssertionError(f"{arguments}: status {ran.returncode}, expected {expect}: {ran.stdout}{ran.stderr}")
         return ran.stderr if expect else ran.stdout
@@ -138,7 +138,7 @@ class ClientTls(unittest.TestCase):
                 if "status 4," not in str(error) or time.monotonic() - began < PROBE_S:
                     raise
                 return None
-        self.assertIn("expects TLS", wait_for("a probe is answered in time", put, 60))
+        self.assertIn("expects TLS", wait_for("a probe is answered in time", put))
         self.assertIn(f"write http://localhost:{plain.port}",
                       self.get(f"https://localhost:{plain.port}", "--cacert=ca.crt", expect=2))
 
@@ -160,7 +160,7 @@ class ClientTls(unittest.TestCase):
         node = self.serve("node1", headers={"Holdfast-Leader": f"http://localhost:{leader.port}"})
         ran = subprocess.run([os.path.abspath(PROGRAM), "shell", f"--endpoints={node.url}", "--cacert=ca.crt",
                               "--token-file=app.token"], input="get k\nget k\nget k\n", capture_output=True,
-                             text=True, cwd=self.dir, timeout=60 * PATIENCE)
+                             text=True, cwd=self.dir, timeout=HANG_S)
         self.assertEqual(ran.stdout.splitlines(), ["hello"] * 3, ran.stderr)
         self.assertIn("Bearer hf_token-of-app", leader.tokens)
 
@@ -194,7 +194,7 @@ class ClientTls(unittest.TestCase):
         node = self.serve("untrusted")
         for command in ("status", "doctor"):
             ran = subprocess.run([os.path.abspath(PROGRAM), command, f"--endpoints={node.url}", "--cacert=ca.crt"],
-                                 capture_output=True, text=True, cwd=self.dir, timeout=60 * PATIENCE)
+                                 capture_output=True, text=True, cwd=self.dir, timeout=HANG_S)
             self.assertIn("ca.crt has not signed the certificate", ran.stdout + ran.stderr)
 
 

@@ -8,7 +8,7 @@ import ssl
 import subprocess
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, PROGRAM, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
 from support.commands import failed_start
 from support.secure_cluster import RELOADED, SecureCluster
 
@@ -39,7 +39,7 @@ class Https(unittest.TestCase):
         self.cluster.make("cert", "issue", name, *more)
 
     def plain(self, path):
-        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.plain_port, timeout=10 * PATIENCE)
+        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.plain_port, timeout=HANG_S)
         try:
             connection.request("GET", path)
             response = connection.getresponse()
@@ -54,7 +54,7 @@ class Https(unittest.TestCase):
         context = ssl.create_default_context(cafile=self.cluster.path("ca.crt"))
         if name:
             context.load_cert_chain(self.cluster.path(f"{name}.crt"), self.cluster.path(f"{name}.key"))
-        connection = http.client.HTTPSConnection("127.0.0.1", self.node.http_port, timeout=40 * PATIENCE, context=context)
+        connection = http.client.HTTPSConnection("127.0.0.1", self.node.http_port, timeout=HANG_S, context=context)
         connection.connect()
         self.addCleanup(connection.close)
         return connection
@@ -114,11 +114,11 @@ class Https(unittest.TestCase):
                 return True
         short.auto_open = 0
         self.assertFalse(ended())
-        wait_for("it ends", ended, 30, 0.5)
+        wait_for("it ends", ended, 0.5)
         self.assertEqual(self.ask(alice, "GET", "/kv/a")[0], 404)
 
     def test_idle_connections_do_not_block_probes(self):
-        idle_clients = [socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=10 * PATIENCE) for _ in range(300)]
+        idle_clients = [socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=HANG_S) for _ in range(300)]
         self.assertEqual(self.plain("/livez").status, 200)
         for idle_client in idle_clients:
             self.assertIn(idle_client.recv(1), (b"", b"H"))
@@ -127,7 +127,7 @@ class Https(unittest.TestCase):
     def test_a_probe_that_arrives_during_a_stall_is_answered(self):
         def stalled_with_open_connection():
             self.node.resume()
-            connection = self.enterContext(socket.create_connection(("127.0.0.1", self.cluster.plain_port), 10 * PATIENCE))
+            connection = self.enterContext(socket.create_connection(("127.0.0.1", self.cluster.plain_port), HANG_S))
             self.plain("/livez") # it has accepted both
             self.node.pause()
             wait_for("it is paused", self.node.may_hang)

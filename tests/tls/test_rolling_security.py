@@ -11,7 +11,7 @@ import threading
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, STABLE_LEADER, Cluster, Connection, ask, main, wait_for
+from support.cluster import HANG_S, PATIENCE, STABLE_LEADER, Cluster, Connection, ask, main, wait_for
 from support.commands import failed_start
 from support.disk_faults import block
 from support.grpc_client import RANGE, WATCH, Channel, Status
@@ -44,7 +44,7 @@ class Application:
 
     def wait_progress(self):
         target = self.written + 3
-        wait_for("the application writes", lambda: self.written >= target or self.writing.done() and self.writing.result(), 90)
+        wait_for("the application writes", lambda: self.written >= target or self.writing.done() and self.writing.result())
 
     def close(self):
         self.closing.set()
@@ -69,7 +69,7 @@ class Rolling(unittest.TestCase):
         endpoints = ",".join(node.http_addr for node in self.cluster.data_nodes())
         script = script.replace("10.0.0.1,10.0.0.2,10.0.0.3", endpoints).replace("10.0.0.1 10.0.0.2 10.0.0.3", "127.0.0.1")
         ran = subprocess.run(["bash", "-e"], input=script, capture_output=True, text=True, cwd=self.cluster.directory,
-                             env={**os.environ, "PATH": PATH, "HOLDFAST_ENDPOINTS": endpoints}, timeout=120 * PATIENCE, check=False)
+                             env={**os.environ, "PATH": PATH, "HOLDFAST_ENDPOINTS": endpoints}, timeout=HANG_S, check=False)
         self.assertFalse(check and ran.returncode, f"{script}\n{ran.stdout}{ran.stderr}")
         return ran.stdout
 
@@ -104,7 +104,7 @@ class Rolling(unittest.TestCase):
             node.start()
             self.cluster.wait_ready()
             if not node.witness:
-                wait_for(f"{node.name} takes writes", lambda n=node: n.put("direct", b"").status in (200, 307), 60)
+                wait_for(f"{node.name} takes writes", lambda n=node: n.put("direct", b"").status in (200, 307))
             self.applications[-1].wait_progress()
 
     def check_nothing_is_lost(self):
@@ -124,18 +124,18 @@ class Rolling(unittest.TestCase):
         return contextlib.closing(Channel(("127.0.0.1", node.http_port), tls=self.cluster.tls if https else None))
 
     def wait_doctor(self, text):
-        wait_for(f"doctor says: {text}", lambda: text in self.command("doctor", check=False), 60, 0.2)
+        wait_for(f"doctor says: {text}", lambda: text in self.command("doctor", check=False), 0.2)
 
     def compact_logs(self):
         leader = self.cluster.wait_ready()
         missed = leader.status()["log_last_index"]
         wait_for("the logs are compacted", lambda: leader.put("small", b"") and all(
-            node.status()["log_first_index"] > missed + 10 for node in self.cluster.running()), 60, 0.01)
+            node.status()["log_first_index"] > missed + 10 for node in self.cluster.running()), 0.01)
 
     def restart_from_snapshot(self, node):
         installed = node.log().count("installed a snapshot")
         self.restart(node, meanwhile=self.compact_logs)
-        wait_for("it installs a snapshot", lambda: node.log().count("installed a snapshot") > installed, 60)
+        wait_for("it installs a snapshot", lambda: node.log().count("installed a snapshot") > installed)
 
     def check_both_ways_are_served(self, node):
         for https, scheme in (False, "http://"), (True, "https://"):
@@ -182,7 +182,7 @@ class Rolling(unittest.TestCase):
         """A plain server at a member's address gets handshakes, and never a request."""
         node.stop()
         with socket.create_server(("127.0.0.1", node.raft_port)) as server:
-            server.settimeout(60 * PATIENCE)
+            server.settimeout(HANG_S)
             for _ in range(6):
                 with server.accept()[0] as connection, contextlib.suppress(ConnectionError):
                     self.assertIn(connection.recv(65536)[:1], (b"\x16", b""))
@@ -255,7 +255,7 @@ class Rolling(unittest.TestCase):
             node = cluster.wait_ready()
             for _ in range(40):
                 sockets.enter_context(socket.create_connection(("127.0.0.1", node.http_port)))
-            wait_for("some are evicted", lambda: node.status() and node.status()["limits_reached"], 60)
+            wait_for("some are evicted", lambda: node.status() and node.status()["limits_reached"])
             sockets.enter_context(socket.create_connection(("127.0.0.1", node.http_port)))
             self.assertEqual(node.stop(), 0)
 

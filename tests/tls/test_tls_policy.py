@@ -9,7 +9,7 @@ import sys
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PATIENT, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PATIENT, holdfast, main, wait_for
 from support.commands import failed_start, run
 from support.secure_cluster import SecureCluster
 
@@ -57,7 +57,7 @@ class Policy(unittest.TestCase):
         if group:
             context.set_ecdh_curve(group)
         try:
-            with socket.create_connection(("127.0.0.1", self.node.http_port), 10 * PATIENCE) as plain:
+            with socket.create_connection(("127.0.0.1", self.node.http_port), HANG_S) as plain:
                 context.wrap_socket(plain, server_hostname="127.0.0.1").close()
             return True
         except OSError:
@@ -84,7 +84,7 @@ class Policy(unittest.TestCase):
         for group, status in ("P-384", 0), ("ffdhe2048", 1), ("ffdhe8192", 1):
             ran = subprocess.run(["openssl", "s_client", "-tls1_3", "-groups", group, "-connect",
                                   f"127.0.0.1:{self.node.http_port}"], stdin=subprocess.DEVNULL,
-                                 capture_output=True, timeout=30 * PATIENCE, check=False)
+                                 capture_output=True, timeout=HANG_S, check=False)
             self.assertEqual(ran.returncode, status, group)
 
     def test_impossible_versions_are_explained(self):
@@ -103,7 +103,7 @@ class Policy(unittest.TestCase):
 
         def python(environment, seconds):
             return subprocess.run([sys.executable, "-c", f"import holdfast; holdfast.Client(timeout={seconds}).get('k')"],
-                                  env=environment, capture_output=True, text=True, timeout=60 * PATIENCE, check=False)
+                                  env=environment, capture_output=True, text=True, timeout=HANG_S, check=False)
 
         lenient = {**common, **self.policy("MinProtocol = TLSv1.2")}
         self.assertEqual(run("put", "k", "v", f"--timeout={int(10 * PATIENCE)}s", env=lenient).returncode, 0)

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, PATIENT, Cluster, main, wait_for
+from support.cluster import HANG_S, PROGRAM, PATIENT, Cluster, main, wait_for
 from support.commands import backup, restore, run
 from support.load import Load
 from support.members import Joiner, members, wait_fenced, wait_stored
@@ -113,7 +113,7 @@ class Backups(unittest.TestCase):
             # Later a lost disk is no reason to restore: the others have newer data.
             shutil.rmtree(other.nodes[0].data)
             other.nodes[0].start()
-            self.assertEqual(other.nodes[0].process.wait(20 * PATIENCE), 77)
+            self.assertEqual(other.nodes[0].process.wait(HANG_S), 77)
             self.assertIn("--replace=node1", other.nodes[0].log())
 
     def test_a_node_left_out_of_a_restore_logs_a_hint(self):
@@ -303,7 +303,7 @@ class LostMajority(unittest.TestCase):
             cluster.nodes = [survivor]
             joined = Joiner(cluster, "node4").start()
             cluster.nodes = [survivor, joined]
-            wait_for("it is a voter", lambda: (members(cluster) or {}).get(joined.name) == "voter", 60)
+            wait_for("it is a voter", lambda: (members(cluster) or {}).get(joined.name) == "voter")
             self.assertEqual(all_data(joined)[0]["new"][0], "1")
             old_member = others[0].launch([PROGRAM, "server", *old_flags, "--election-timeout=50000-60000ms"])
             cluster.nodes.append(old_member)
@@ -320,7 +320,7 @@ class LostMajority(unittest.TestCase):
             report = re.search('command="(.*)"', old_member.log())
             self.assertEqual(survivor.put("still", b"1").status, 200)
             old_member.launch(["sh", "-c", report[1].replace("--election-timeout=600-1000ms", "").replace("&& holdfast", f"&& exec '{PROGRAM}'")])
-            wait_for("it is a voter", lambda: (members(cluster) or {}).get(old_member.name) == "voter", 60)
+            wait_for("it is a voter", lambda: (members(cluster) or {}).get(old_member.name) == "voter")
 
 
 if __name__ == "__main__":

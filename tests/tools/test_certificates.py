@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, main
+from support.cluster import HANG_S, PROGRAM, main
 
 
 class Files(unittest.TestCase):
@@ -20,7 +20,7 @@ class Files(unittest.TestCase):
 
     def run_command(self, *arguments, expect=0):
         ran = subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True, cwd=self.dir,
-                             timeout=30 * PATIENCE, umask=0)
+                             timeout=HANG_S, umask=0)
         self.assertEqual(ran.returncode, expect, f"{arguments}: {ran.stdout}{ran.stderr}")
         return ran.stderr if expect == 2 else ran.stdout
 
@@ -44,7 +44,7 @@ class ClusterKey(Files):
 
     def test_a_key_redirected_to_a_file_is_private(self):
         with open(os.path.join(self.dir, "out"), "w", encoding="utf-8") as out:
-            subprocess.run([os.path.abspath(PROGRAM), "keygen"], stdout=out, check=True, timeout=30 * PATIENCE)
+            subprocess.run([os.path.abspath(PROGRAM), "keygen"], stdout=out, check=True, timeout=HANG_S)
         self.assertEqual(self.mode("out"), 0o600)
 
     def test_rotation_keeps_the_key_that_was_in_use(self):
@@ -91,14 +91,14 @@ class Certificates(Files):
                 connection.close()
         thread = threading.Thread(target=accept, daemon=True)
         thread.start()
-        self.addCleanup(thread.join, 10 * PATIENCE)
+        self.addCleanup(thread.join, HANG_S)
         return listener.getsockname()[1]
 
     def connect(self, port, name, host="localhost"):
         context = ssl.create_default_context(cafile=self.path("ca.crt"))
         context.verify_flags |= ssl.VERIFY_X509_STRICT
         context.load_cert_chain(self.path(name + ".crt"), self.path(name + ".key"))
-        with socket.create_connection(("127.0.0.1", port), timeout=10 * PATIENCE) as plain:
+        with socket.create_connection(("127.0.0.1", port), timeout=HANG_S) as plain:
             with context.wrap_socket(plain, server_hostname=host) as tls:
                 return tls.recv(1000).decode()
 

@@ -162,7 +162,7 @@ class ContinuousBackup(unittest.TestCase):
 
         leader.pause() # the only endpoint
         node = wait_for("another node leads", lambda: next(
-            (node for node in self.cluster.nodes if node is not leader and (node.status() or {}).get("state") == "leader"), None), 60)
+            (node for node in self.cluster.nodes if node is not leader and (node.status() or {}).get("state") == "leader"), None))
         follower.wait_saved(put(node, "b"))
         leader.kill()
         follower.end()
@@ -252,7 +252,7 @@ class ContinuousBackup(unittest.TestCase):
         follower = self.follow("--keep=2", "--chain-age=1s")
         first, written = follower.chains()[0], {}
         wait_for("the first chain is removed", lambda: written.update({put(node, "k", str(len(written))): len(written)})
-                 or not first.exists(), 60, 0.05)
+                 or not first.exists(), 0.05)
         follower.stop()
         self.assertEqual(sorted(self.folder.iterdir()),
                          [pathlib.Path(f"{chain}{end}") for chain in follower.chains() for end in ("", ".log", ".sha256")])
@@ -383,7 +383,7 @@ class ContinuousBackup(unittest.TestCase):
         node = self.start(1)
         follower = self.follow()
         follower.chains()[0].unlink()
-        wait_for("a new chain begins", follower.chains, 3)
+        wait_for("a new chain begins", follower.chains)
         follower.wait_saved(put(node, "a"))
         follower.end()
         self.assertEqual(set(saved(self.folder)), {b"a"})

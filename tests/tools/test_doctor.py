@@ -193,7 +193,7 @@ class Directory(unittest.TestCase):
                     digests.update(f[2] for f in found if "the digest matches" in f[2])
                     return len(digests) >= 10
 
-                wait_for("ten different states are verified", check, 60)
+                wait_for("ten different states are verified", check)
             finally:
                 done.set()
                 writer.join()

@@ -6,7 +6,7 @@ import re
 import subprocess
 
 from support import disk_faults as disk, ram_disk
-from support.cluster import PATIENCE, PROGRAM, SharedCluster, ask, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PROGRAM, SharedCluster, ask, main, wait_for
 from support.commands import run, run_on_terminal
 from support.members import Joiner
 
@@ -19,7 +19,7 @@ setUpModule = ram_disk.use_in_module
 
 def status_shows(node, pattern):
     wait_for(f"holdfast status shows {pattern}",
-             lambda: re.search(pattern, run("status", f"--endpoints={node.url}", "--only-endpoints").stdout), 60, 0.1)
+             lambda: re.search(pattern, run("status", f"--endpoints={node.url}", "--only-endpoints").stdout), 0.1)
 
 
 class Progress(SharedCluster):
@@ -51,7 +51,7 @@ class Progress(SharedCluster):
                               stdout=subprocess.PIPE, stderr=theirs) as process:
             try:
                 yield process, shows
-                process.communicate(timeout=120 * PATIENCE)
+                process.communicate(timeout=HANG_S)
                 self.assertEqual(process.returncode, 0, screen)
             finally:
                 process.kill()
@@ -69,7 +69,7 @@ class Progress(SharedCluster):
         self.addCleanup(self.faults.clear)
         with self.on_terminal("defrag") as (_, shows):
             status_shows(self.node, "node1: defragmenting: ")
-            wait_for("the terminal shows the amount", lambda: shows(f"node1: defragmenting: {AMOUNT}"), 60)
+            wait_for("the terminal shows the amount", lambda: shows(f"node1: defragmenting: {AMOUNT}"))
             self.faults.clear()
 
     def test_a_restore(self):
@@ -85,7 +85,7 @@ class Progress(SharedCluster):
         self.cluster.nodes.append(joiner)
         status_shows(joiner, f"node2: fetching a snapshot: {LEFT}")
         status_shows(self.node, f"node1: sending a snapshot to (node2|{joiner.raft_addr}): {LEFT}")
-        wait_for("its log shows the time", lambda: re.search(LEFT, joiner.log()), 60)
+        wait_for("its log shows the time", lambda: re.search(LEFT, joiner.log()))
 
 
 if __name__ == "__main__":

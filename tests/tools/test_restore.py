@@ -165,7 +165,7 @@ class Revisions(unittest.TestCase):
             joined = Joiner(cluster, "node4").start()
             cluster.nodes.append(joined)
             wait_for("it has the same state",
-                     lambda: (joined.status() or {}).get("digest") == (survivor.status() or {}).get("digest", ""), 60)
+                     lambda: (joined.status() or {}).get("digest") == (survivor.status() or {}).get("digest", ""))
             for node in cluster.nodes:
                 self.assertEqual(ask(node, "GET", f"/watch?from_revision={lost}&wait=1s").code(), "compacted")
 
@@ -291,7 +291,7 @@ class OldDirectories(unittest.TestCase):
             interrupted = second.data + ".old9.deleting"
             os.mkdir(interrupted)
             second.start("--peers=", f"--join={first.raft_addr}", "--rejoin")
-            wait_for("the old directories have been examined", lambda: not os.path.exists(interrupted), 60)
+            wait_for("the old directories have been examined", lambda: not os.path.exists(interrupted))
             self.assertEqual([suffix for suffix in kept if os.path.exists(second.data + suffix)], list(kept))
 
 

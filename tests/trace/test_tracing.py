@@ -70,7 +70,7 @@ class Tracing(unittest.TestCase):
                     if forwarded and set(children(forwarded)) == set(STAGES):
                         return request, forwarded
                 return None
-            request, forwarded = wait_for("both nodes send their spans", whole_trace, 60, 0.3)
+            request, forwarded = wait_for("both nodes send their spans", whole_trace, 0.3)
             self.assertEqual(request["parentSpanId"], CALLER)
             self.assertNotEqual(request["node"], forwarded["node"])
             self.assertEqual(collector.wrong, [])

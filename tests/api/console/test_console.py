@@ -95,7 +95,7 @@ class Page(unittest.TestCase):
             last[0] = read()
             return is_right(last[0])
         try:
-            wait_for(what, check, 60, 0.1)
+            wait_for(what, check, 0.1)
         except AssertionError as error:
             raise AssertionError(f"{error}; it is {last[0]!r:.2000}") from None
 
@@ -443,7 +443,7 @@ class Members(Page):
             follower.kill()
             self.see("#trouble", "This node does not answer")
             follower.start()
-            with cluster.wait_ready(60).client() as db:
+            with cluster.wait_ready().client() as db:
                 db.put("written-after-the-restart", "1")
             self.see("#list", "written-after-the-restart")
             self.lose_the_quorum(cluster, follower)
@@ -486,7 +486,7 @@ class Tokens(Page):
     def sign_out(self):
         browser.run("window.signedIn = true")
         browser.press("#sign-out")
-        wait_for("the page is loaded again", lambda: not browser.run("return window.signedIn"), 60)
+        wait_for("the page is loaded again", lambda: not browser.run("return window.signedIn"))
 
     def submit(self, *toggled, **fields):
         for name, text in fields.items():

@@ -170,7 +170,7 @@ class SameAsEtcd(unittest.TestCase):
             env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"}) # a slow disk would time its requests out
         self.addCleanup(etcd.wait)
         self.addCleanup(etcd.kill)
-        wait_for("etcd serves", lambda: subprocess.call(["curl", "-fso/dev/null", f"{url}/health"]) == 0, 60)
+        wait_for("etcd serves", lambda: subprocess.call(["curl", "-fso/dev/null", f"{url}/health"]) == 0)
         return port
 
     def compare_grpc(self, ours, theirs, requests, n, **watched):

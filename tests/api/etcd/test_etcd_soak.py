@@ -37,7 +37,7 @@ class Soak(unittest.TestCase):
     def test_no_acknowledged_write_is_lost_in_a_soak_test(self):
         election = "9000-10000ms" if LONG else "2000-3000ms"
         with Cluster(3, f"--election-timeout={election}", "--timeout=30s") as cluster:
-            cluster.wait_ready(60)
+            cluster.wait_ready()
             channels = [Channel(("127.0.0.1", node.http_port)) for node in cluster.nodes]
             for channel in channels:
                 self.addCleanup(channel.close)

@@ -9,7 +9,7 @@ import tempfile
 import unittest
 
 from support.etcd_programs import Etcdctl, real_etcd, running, single_node
-from support.cluster import PATIENCE, main, wait_for
+from support.cluster import HANG_S, main, wait_for
 
 VARYING = [
     (r'^\{"level":.*\n', ""), # the client's own log
@@ -51,11 +51,11 @@ class Session:
         with tempfile.NamedTemporaryFile() as out, \
                 running([*self.ctl.command, *command.split()], stdout=out) as process:
             read = pathlib.Path(out.name).read_text
-            wait_for(f"{command} prints {last}", lambda: read().endswith(f"\n{last}\n"), 60)
+            wait_for(f"{command} prints {last}", lambda: read().endswith(f"\n{last}\n"))
             self.note(f"$ {command}\n{read()}")
             meanwhile()
             process.terminate()
-            process.wait(60 * PATIENCE)
+            process.wait(HANG_S)
 
 
 def keys(s):
@@ -131,7 +131,7 @@ class SameOutput(unittest.TestCase):
     def test_etcdctl_and_rest_wait_for_each_others_locks(self):
         with single_node() as node, node.client() as db, db.lock("jobs", ttl=600) as first, \
                 running([*Etcdctl(node.url).command, "lock", "--ttl=600", "jobs"], stdout=subprocess.PIPE, text=True) as second:
-            wait_for("etcdctl watches the holder", lambda: db.request("GET", "/stats")["state"]["watches"], 60)
+            wait_for("etcdctl watches the holder", lambda: db.request("GET", "/stats")["state"]["watches"])
             first.release()
             self.assertEqual(second.stdout.readline().strip(), db.request("GET", "/locks/jobs")["key"])
             self.assertEqual(node.request("POST", "/locks/jobs").code(), "locked")

@@ -8,7 +8,7 @@ import random
 import subprocess
 
 from support import grpc_client as g
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
 from support.commands import run
 from support.etcd_channels import WithChannels, under
 from support.hostile import CHECK_MEMORY, MIB, private_bytes
@@ -76,7 +76,7 @@ class Streaming(WithChannels):
 
     def post(self, path, body):
         """The gateway's response, of which nothing is read yet."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.nodes[0].http_port, timeout=30 * PATIENCE)
+        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.nodes[0].http_port, timeout=HANG_S)
         self.addCleanup(connection.close)
         connection.request("POST", path, json.dumps(body))
         return connection.getresponse()
@@ -255,7 +255,7 @@ class Interruptions(Streaming):
             if self.cluster.nodes[0].put(f"new/{len(written)}", bytes(MIB)).status == 200:
                 written.append(1)
             return len(written) > 48
-        wait_for("the deleted keys have made way for new ones", write_one, 60)
+        wait_for("the deleted keys have made way for new ones", write_one)
         self.assert_ends(widened(listing), 11, "compacted")
         self.assert_cut(gateway)
         self.assert_ends(widened(watch), 14, "retry")
@@ -271,7 +271,7 @@ class Interruptions(Streaming):
             listing.stdout.readline() # the rest of the first page exceeds the pipe
             channel.call(g.PUT, key=b"later")
             channel.call(g.COMPACT, revision=channel.call(g.PUT, key=b"later")["header"]["revision"])
-            self.assertIn("the list is incomplete: run it again", listing.communicate(timeout=30 * PATIENCE)[1])
+            self.assertIn("the list is incomplete: run it again", listing.communicate(timeout=HANG_S)[1])
         watch = run("watch", "--from-revision=1", "--output=text", endpoints)
         self.assertIn("--initial", watch.stderr)
         self.assertEqual((listing.returncode, watch.returncode), (1, 1))
@@ -281,13 +281,13 @@ class Interruptions(Streaming):
         node = self.cluster.nodes[0]
         node.kill()
         node.start("--timeout=50ms")
-        wait_for("it serves again", lambda: (status := node.status()) and not status["catching_up"], 30)
+        wait_for("it serves again", lambda: (status := node.status()) and not status["catching_up"])
 
         def is_refused(): # on a busy machine, a single page may time out first
             stream = begun(self.connect().start(g.RANGE, **under(b"sort"), sort_target=VALUE, limit=299))
             self.assertIsNotNone(stream.status, "it scanned a gigabyte")
             return "sorting takes too long" in stream.status.args[1]
-        wait_for("the range is refused", is_refused, 30)
+        wait_for("the range is refused", is_refused)
 
     def test_a_stop_ends_streams(self):
         fill(self.start(), b"old", 100, 200_000)
@@ -299,7 +299,7 @@ class Interruptions(Streaming):
                 widened(stream).receive()
             if isinstance(ended.exception, g.Status):
                 self.assertEqual(ended.exception.args, (14, "etcdserver: " + ("request timed out" if stream is delete else "server stopped")))
-        self.assertEqual(self.cluster.nodes[0].process.wait(20 * PATIENCE), 0)
+        self.assertEqual(self.cluster.nodes[0].process.wait(HANG_S), 0)
 
     def test_without_memory_a_response_waits_until_its_deadline(self):
         # In memory: the writes have the same short deadline.

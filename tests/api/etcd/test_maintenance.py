@@ -47,17 +47,17 @@ class Maintenance(unittest.TestCase):
             cluster.nodes.append(new)
 
             def listed():
-                text = wait_for("the members are listed", lambda: ctl.run("member", "list", "-w", "json").stdout, 60)
+                text = wait_for("the members are listed", lambda: ctl.run("member", "list", "-w", "json").stdout)
                 return next((member for member in json.loads(text)["members"]
                              if member["peerURLs"] == [f"http://{new.raft_addr}"]), {})
 
             def repeat(command, done): # an election may interrupt any change
-                wait_for(command, lambda: done(ctl.run(*command.split())), 60)
+                wait_for(command, lambda: done(ctl.run(*command.split())))
 
             def start():
                 flags = [flag for flag in new.flags() if not flag.startswith("--peers")]
                 new.launch([PROGRAM, "server", *flags, f"--join={old.raft_addr}"])
-                wait_for("it has started", lambda: listed().get("clientURLs") == [new.url], 60)
+                wait_for("it has started", lambda: listed().get("clientURLs") == [new.url])
 
             repeat(f"member add new --learner --peer-urls=http://{new.raft_addr}",
                    lambda _: listed())
@@ -204,9 +204,9 @@ class Maintenance(unittest.TestCase):
                 self.assertEqual(node.put("a", bytes(1 << 20), timeout=60).status, 200)
                 for last in False, False, False, True:
                     with channel_to(node, window=100_000) as channel:
-                        wait_for("a snapshot begins", lambda: begin(channel), 60)
+                        wait_for("a snapshot begins", lambda: begin(channel))
                         if last:
-                            self.assertEqual(node.stop(60), 0)
+                            self.assertEqual(node.stop(), 0)
 
     def test_the_alarm_lasts_as_long_as_the_quota_is_used_up(self):
         with single_node("--quota=2MiB", "--history-size=0") as node:
@@ -220,9 +220,9 @@ class Maintenance(unittest.TestCase):
                 health = [node.request("GET", "/health?serializable" + more).status for more in ("", "&exclude=NOSPACE")]
                 return (alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status") and
                         b"ends by itself" in disarmed.body and health == [503, 200])
-            wait_for("the alarm is raised, cannot be disarmed, and alone fails /health", fill, 60)
+            wait_for("the alarm is raised, cannot be disarmed, and alone fails /health", fill)
             ctl("del", "", "--prefix")
-            wait_for("the alarm ends", lambda: ctl("alarm", "list") == "", 60)
+            wait_for("the alarm ends", lambda: ctl("alarm", "list") == "")
 
     def test_the_open_discovery_flag_exposes_only_the_version_and_the_member_list(self):
         with single_node("--open-discovery") as node:

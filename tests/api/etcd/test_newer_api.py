@@ -188,7 +188,7 @@ class Leaders(WithChannels):
                     raise
             self.assertEqual(old.process.wait(60), 0)
 
-            cluster.wait_leader(60)
+            cluster.wait_leader()
             unused = [channel.open(method, hasleader="true") for method in (g.WATCH, g.KEEP)]
             wait_for("the survivor is ready", lambda: probe(survivor, "/readyz")[0] == 200)
             health = channel.start(HEALTH_WATCH)

@@ -16,7 +16,7 @@ import time
 import unittest
 import concurrent.futures
 
-from support.cluster import PATIENCE, PATIENT, Cluster, SharedCluster, ask, env_int, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PATIENT, Cluster, SharedCluster, ask, env_int, holdfast, main, wait_for
 from support.commands import output_of
 
 INCREMENTS = env_int("HOLDFAST_INCREMENTS", 1000)
@@ -153,12 +153,12 @@ class Renewing(unittest.TestCase):
             def renewed():
                 left.append(ask(node, "GET", leases[1]).json()["left_ms"])
                 return left[-1] > left[-2]
-            wait_for("the lease is renewed", renewed, 60, 0.1)
+            wait_for("the lease is renewed", renewed, 0.1)
             self.assertEqual(first.stdout.readline(), "revoked\n")
             node.pause()
             self.assertEqual(second.stdout.readline(), "not renewed\n")
             node.resume()
-            self.assertEqual([each.wait(120 * PATIENCE) for each in (first, second)], [0, 0])
+            self.assertEqual([each.wait(HANG_S) for each in (first, second)], [0, 0])
             self.assertEqual(ask(node, "GET", "/kv/b").status, 404)
 
 

@@ -76,7 +76,7 @@ class Fencing(unittest.TestCase):
 
     def progress(self):
         target = self.counter.value + WORKERS
-        wait_for("the counter grows", lambda: self.counter.value >= target, 120)
+        wait_for("the counter grows", lambda: self.counter.value >= target)
 
     def pause_holder(self):
         """Stops a worker between its read and its write."""
@@ -89,7 +89,7 @@ class Fencing(unittest.TestCase):
                 caught.append(pid)
             return caught
         self.counter.trap = trap
-        return wait_for("a worker reads", lambda: caught, 120)[0]
+        return wait_for("a worker reads", lambda: caught)[0]
 
     def run_round(self, i):
         paused = {self.pause_holder()}
@@ -101,9 +101,9 @@ class Fencing(unittest.TestCase):
         refused = self.counter.refused
         for pid in paused:
             os.kill(pid, signal.SIGCONT)
-        wait_for("the stale write is refused", lambda: self.counter.refused > refused, 120)
+        wait_for("the stale write is refused", lambda: self.counter.refused > refused)
         if i % 3 == 2:
-            leader = self.cluster.wait_leader(60)
+            leader = self.cluster.wait_leader()
             leader.kill()
             leader.start()
         else:
@@ -116,7 +116,7 @@ class Fencing(unittest.TestCase):
         self.workers = {}
         with Cluster(3) as self.cluster, Counter() as self.counter:
             counter = self.counter
-            self.cluster.wait_ready(60)
+            self.cluster.wait_ready()
             threading.Thread(target=counter.serve_forever, args=[0.05], daemon=True).start()
             try:
                 for _ in range(WORKERS):

@@ -89,7 +89,7 @@ class Repetitions(SharedCluster):
         self.assertEqual(sum_of(ask(node, *add("n"), "two", {"Idempotency-Done": "none one"})), 2)
         self.assertEqual(sum_of(ask(node, *add("n"), "one")), 3)
         short = "POST", "/batch?idempotency_window=1s", add("m")[2], "short"
-        wait_for("the window ends", lambda: sum_of(ask(node, *short)) > 1, 60, 0.1)
+        wait_for("the window ends", lambda: sum_of(ask(node, *short)) > 1, 0.1)
 
     def test_retries_of_a_lock_request_share_one_queue_position(self):
         nodes = self.cluster.nodes
@@ -156,7 +156,7 @@ class SeparateClusters(unittest.TestCase):
             self.assertGreater(ask(node, *take, "next").json()["token"], first[2]["token"])
             revoked = ask(node, "DELETE", f"/leases/{first[1]['lease']}", None, "revoke")
             self.assertEqual(revoked.json()["deleted"], 1)
-            wait_for("keys still expire", lambda: ask(node, "GET", "/kv/brief").status == 404, 60)
+            wait_for("keys still expire", lambda: ask(node, "GET", "/kv/brief").status == 404)
             node.stop()
             self.assertIn("idempotency key increment",
                           output_of("inspect", "log", "--data-dir", node.data))

@@ -164,9 +164,9 @@ class Raised(unittest.TestCase):
                 channel.call(g.PUT, key=b"grpc", value=value[:-16])
             for node in leader, raised:
                 wait_for("the log is compacted",
-                         lambda: leader.put("a", b"") and node.status()["log_first_index"] > missed, 60, every=0)
+                         lambda: leader.put("a", b"") and node.status()["log_first_index"] > missed, every=0)
             other.start()
-            cluster.wait_applied(60)
+            cluster.wait_applied()
             self.assertIn("installed a snapshot", other.log())
             self.assertTrue(other.get(key, "?raw&consistency=stale", timeout=60).body == value)
             self.assertTrue(other.get("grpc", timeout=60).body == value[:-16])

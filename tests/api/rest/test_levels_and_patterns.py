@@ -7,7 +7,7 @@ import subprocess
 import urllib.parse
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import PATIENCE, PROGRAM, SharedCluster, holdfast, main
+from support.cluster import HANG_S, PROGRAM, SharedCluster, holdfast, main
 from support.commands import run
 
 KEYS = [b"app/a", b"app/db/", b"app/db/host", b"app/db/pool/size", b"app/m", b"app/web/health", b"app/\xfe/1", b"app/\xff",
@@ -28,7 +28,7 @@ class LevelsAndPatterns(SharedCluster):
         cls.cluster.extra = "--auth", f"--root-token-file={root_file(cls.cluster)}"
         cls.cluster.token = ROOT
         cls.node = cls.cluster.start().wait_ready()
-        cls.db = cls.node.client(timeout=40 * PATIENCE)
+        cls.db = cls.node.client(timeout=HANG_S)
         cls.addClassCleanup(cls.db.close)
         cls.db.batch([holdfast.op.put(key, "v") for key in KEYS] +
                      [holdfast.op.put(f"many/{i:04}/x", "") for i in range(600)])

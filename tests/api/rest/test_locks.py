@@ -15,7 +15,7 @@ import unittest
 import urllib.parse
 
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main, wait_for
 
 
 def take(node, name, value, ttl="5m", wait=None, timeout=60):
@@ -166,7 +166,7 @@ class Locks(SharedCluster):
                 follower.resume()
                 copy.getresponse()
                 if name == "both/etcd":
-                    follower.process.wait(60 * PATIENCE)
+                    follower.process.wait(HANG_S)
                     follower.start()
                     self.cluster.wait_ready()
                 self.assertEqual((status, take(leader, name, "second").status), (200, 409))
@@ -258,7 +258,7 @@ class Locks(SharedCluster):
         return [PROGRAM, "--endpoints=" + endpoints, "--timeout=60s", *arguments]
 
     def run_command(self, *arguments):
-        return subprocess.run(self.command(*arguments), capture_output=True, text=True, check=False, timeout=60 * PATIENCE)
+        return subprocess.run(self.command(*arguments), capture_output=True, text=True, check=False, timeout=HANG_S)
 
     def start_command(self, *arguments, **options):
         process = subprocess.Popen(self.command(*arguments), stdout=subprocess.PIPE, text=True, **options)
@@ -296,10 +296,10 @@ class Locks(SharedCluster):
             waiter = self.start_command("lock", "interrupt", "--ttl=5m", "--", "echo", "ran")
             wait_for("it waits", lambda: self.waiters("interrupt"))
             waiter.send_signal(number)
-            self.assertEqual((waiter.wait(20 * PATIENCE), waiter.stdout.read()), (-number, ""))
+            self.assertEqual((waiter.wait(HANG_S), waiter.stdout.read()), (-number, ""))
             self.assertEqual(self.waiters("interrupt"), [])
             holder.send_signal(number)
-            self.assertEqual(holder.wait(20 * PATIENCE), 0)
+            self.assertEqual(holder.wait(HANG_S), 0)
             self.assertFalse(self.held("interrupt"))
 
     def test_ctrl_c_releases_the_lock_and_stops_a_calling_script(self):
@@ -308,7 +308,7 @@ class Locks(SharedCluster):
             holder = self.start_command("lock", "ctrl-c", "--ttl=5m", "--", "sh", "-c", script)
             holder.stdout.readline()
             holder.send_signal(signal.SIGINT)
-            self.assertEqual(holder.wait(20 * PATIENCE), status)
+            self.assertEqual(holder.wait(HANG_S), status)
             self.assertFalse(self.held("ctrl-c"))
 
     def test_a_lock_that_is_granted_during_the_interrupt_is_released(self):
@@ -321,7 +321,7 @@ class Locks(SharedCluster):
         wait_for("it has the lock", lambda: self.held("crossed"))
         waiter.terminate()
         waiter.send_signal(signal.SIGCONT)
-        self.assertEqual((waiter.wait(20 * PATIENCE), waiter.stdout.read()), (-signal.SIGTERM, ""))
+        self.assertEqual((waiter.wait(HANG_S), waiter.stdout.read()), (-signal.SIGTERM, ""))
         self.assertFalse(self.held("crossed"))
 
     def test_the_command_gets_its_arguments(self):
@@ -337,7 +337,7 @@ class Locks(SharedCluster):
     def test_a_signal_terminates_descendant_processes(self):
         process, grandchild = self.start_family("family")
         process.terminate()
-        self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
+        self.assertEqual(process.wait(HANG_S), 128 + signal.SIGTERM)
         self.assertFalse(os.path.exists(grandchild))
 
     def test_losing_the_lock_terminates_descendant_processes_even_if_output_blocks(self):
@@ -354,7 +354,7 @@ class Locks(SharedCluster):
         wait_for("it renews the lock, and prints the token", lambda: len(os.listdir(f"/proc/{alone.pid}/task")) >= 3)
         self.revoke("orphans")
         self.revoke("alone")
-        self.assertEqual([each.wait(20 * PATIENCE) for each in (process, alone)], [3, 3])
+        self.assertEqual([each.wait(HANG_S) for each in (process, alone)], [3, 3])
         self.assertFalse(os.path.exists(grandchild))
 
     def test_the_command_is_suspended_with_its_holder(self):
@@ -368,13 +368,13 @@ class Locks(SharedCluster):
             process.send_signal(signal.SIGCONT)
             wait_for("both continue", lambda: stopped() == {False})
         process.terminate()
-        self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
+        self.assertEqual(process.wait(HANG_S), 128 + signal.SIGTERM)
 
     def test_signals_reach_the_command(self):
         process = self.start_command("lock", "signals", "--", "sh", "-c", "trap 'exit 9' TERM; echo ready; while :; do sleep 0.05; done")
         self.assertEqual(process.stdout.readline(), "ready\n")
         process.send_signal(signal.SIGTERM)
-        self.assertEqual(process.wait(20 * PATIENCE), 9)
+        self.assertEqual(process.wait(HANG_S), 9)
         self.assertFalse(self.held("signals"))
 
     def test_holders_notice_that_their_key_is_gone(self):
@@ -389,7 +389,7 @@ class Locks(SharedCluster):
                 change(lock.key)
                 change(process.stdout.readline().strip())
             for process, lock in holders:
-                self.assertEqual((process.wait(20 * PATIENCE), lock.wait_lost(20 * PATIENCE)), (3, True))
+                self.assertEqual((process.wait(HANG_S), lock.wait_lost(HANG_S)), (3, True))
 
     def test_import_and_revert_neither_break_nor_revive_locks(self):
         with self.cluster.client() as db, db.lock("kept/held", ttl=600), db.lease(600) as lease:
@@ -474,7 +474,7 @@ class Failures(unittest.TestCase):
             return None
         holder = ask(node, "POST", "/locks/job?ttl=1h", {"value": "holder"}, key="holder")
         self.assertEqual(holder.status, 200, holder)
-        return wait_for("a request waits when the quorum is lost", attempt, 60), others
+        return wait_for("a request waits when the quorum is lost", attempt), others
 
     def test_a_node_that_stops_removes_its_waiters(self):
         for role, threads in ("leader", 0), ("follower", 2):

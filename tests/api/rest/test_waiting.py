@@ -9,7 +9,7 @@ import socket
 import subprocess
 
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import PATIENCE, PATIENT, PROGRAM, SharedCluster, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, SharedCluster, holdfast, main, wait_for
 
 op = holdfast.op
 
@@ -92,7 +92,7 @@ class Waiting(SharedCluster):
     def test_a_client_that_has_disconnected_takes_no_job(self):
         for node in self.cluster.nodes:
             body = pop("left/")
-            with socket.create_connection((node.host, node.http_port), 20 * PATIENCE) as connection:
+            with socket.create_connection((node.host, node.http_port), HANG_S) as connection:
                 connection.sendall(f"POST /batch?wait=10m HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n"
                                    f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
                 wait_for("the request waits", lambda: waiting_on(node) == 1)
@@ -103,7 +103,7 @@ class Waiting(SharedCluster):
 
     def test_a_client_that_has_closed_its_sending_side_learns_why_its_wait_has_ended(self):
         body = pop("empty/")
-        with socket.create_connection((self.node.host, self.node.http_port), 20 * PATIENCE) as connection:
+        with socket.create_connection((self.node.host, self.node.http_port), HANG_S) as connection:
             connection.sendall(f"POST /batch?wait=10m HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n"
                                f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
             connection.shutdown(socket.SHUT_WR)

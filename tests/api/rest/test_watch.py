@@ -9,7 +9,7 @@ import unittest
 import urllib.parse
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 from support.watcher import Watch
 
 
@@ -231,7 +231,7 @@ class Watching(SharedCluster):
 
     def test_http_1_0_clients_get_an_unchunked_stream(self):
         node = self.cluster.nodes[0]
-        with socket.create_connection(("127.0.0.1", node.http_port), 10 * PATIENCE) as connection:
+        with socket.create_connection(("127.0.0.1", node.http_port), HANG_S) as connection:
             connection.sendall(b"GET /watch?key=old HTTP/1.0\r\n\r\n")
             file = connection.makefile("rb")
             headers = b"".join(iter(file.readline, b"\r\n"))
@@ -262,10 +262,10 @@ class History(unittest.TestCase):
             behind.kill()
             missed = max(node.status()["log_last_index"] for node in cluster.running()) + 100
             written += write(500)
-            wait_for("the logs are shortened", lambda: all(node.status()["log_first_index"] > missed for node in cluster.running()), 60)
+            wait_for("the logs are shortened", lambda: all(node.status()["log_first_index"] > missed for node in cluster.running()))
             written += write(50)
             behind.start()
-            cluster.wait_applied(60)
+            cluster.wait_applied()
             wait_for("it has installed a snapshot", lambda: "installed a snapshot" in behind.log())
             for node in cluster.nodes:
                 with Watch(node, prefix="past/", from_revision=written[0]) as watch:
@@ -323,7 +323,7 @@ class Failover(unittest.TestCase):
 
     def test_watches_end_on_a_partitioned_node(self):
         with ChaosCluster(3, "--timeout=30s") as cluster:
-            node = cluster.wait_ready(60)
+            node = cluster.wait_ready()
             others = [other for other in cluster.nodes if other is not node]
             command = [PROGRAM, "watch", "cut", f"--from-revision={put(node, 'cut')}",
                        "--timeout=60s", "--endpoints=" + ",".join(n.url for n in [node, *others])]
@@ -385,7 +385,7 @@ class Termination(unittest.TestCase):
             for _ in range(200):
                 Watch(node, key="a").close()
             wait_for("only this connection is open",
-                     lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 1, 15)
+                     lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 1)
             put(node, "a")
 
 

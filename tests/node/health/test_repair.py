@@ -8,7 +8,7 @@ import time
 import unittest
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
+from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.disk_faults import flip
 from support.members import settle
 
@@ -72,12 +72,12 @@ def wait_alarm(node):
 
 def exit_status(node):
     node.process.ended_by_us = True
-    return node.process.wait(20 * PATIENCE)
+    return node.process.wait(HANG_S)
 
 
 def holdfast(node, *arguments):
     return subprocess.run([PROGRAM, *arguments, f"--endpoints={node.url}"], capture_output=True, text=True,
-                          timeout=60 * PATIENCE)
+                          timeout=HANG_S)
 
 
 class Repair(unittest.TestCase):
@@ -173,7 +173,7 @@ class Repair(unittest.TestCase):
             flip(state_file(node), b"value-0011")
             node.start()
             for _ in range(2): # also after a restart
-                wait_for("it has a state", lambda: wait_alarm(node)["applied_index"] > 0, 40)
+                wait_for("it has a state", lambda: wait_alarm(node)["applied_index"] > 0)
                 self.assertEqual(node.get("key-0003", "?consistency=stale").status, 503)
                 node.kill()
                 node.start()

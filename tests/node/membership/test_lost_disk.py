@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from support import peer_protocol
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Connection, Node, ask, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Connection, Node, ask, main, wait_for
 from support.members import lead, settle
 
 
@@ -64,7 +64,7 @@ class LostDisk(unittest.TestCase):
             cluster.nodes.append(node.start("--rejoin", "--learner"))
             path = "/cluster/members/" + wait_for("it has joined", node.status)["id"]
             wait_for("it is removed", lambda: first.request("DELETE", path).status == 200)
-            wait_for("it does not join again", lambda: "waiting to be stopped" in node.log(), 40)
+            wait_for("it does not join again", lambda: "waiting to be stopped" in node.log())
             self.assertEqual(node.stop(), 0)
 
     def lose_a_write(self, cluster):
@@ -79,11 +79,11 @@ class LostDisk(unittest.TestCase):
         lagging.start()
         wait_for("the lagging node is back", lagging.status)
         if not isinstance(lost, JoinedNode): # a joiner tries to join again, and waits for a leader
-            self.assertEqual(lost.process.wait(20 * PATIENCE), 77, "it is refused")
+            self.assertEqual(lost.process.wait(HANG_S), 77, "it is refused")
         self.assertEqual(lagging.get("W", "?timeout=5s", 60).status, 503, "no node may report W as absent")
         leader.start()
         wait_for("W is there again", lambda: lagging.get("W").status == 200)
-        self.assertNotEqual(lost.process.wait(20 * PATIENCE), 0)
+        self.assertNotEqual(lost.process.wait(HANG_S), 0)
         rejoin(lost)
         wait_for("the member is replaced", lambda: lost.status() and lost.get("W").status == 200)
         return lost
@@ -156,7 +156,7 @@ class LostDisk(unittest.TestCase):
         shutil.rmtree(node.data)
         shutil.rmtree(node.data + ".old", ignore_errors=True) # from an earlier rejoin, on the same disk
         node.launch([PROGRAM, "server", *flags])
-        self.assertEqual(node.process.wait(20 * PATIENCE), 77)
+        self.assertEqual(node.process.wait(HANG_S), 77)
 
     def test_a_restored_old_directory_is_detected_when_the_newer_replica_returns(self):
         with Cluster(3, "--flush-interval=200ms") as cluster:

@@ -8,7 +8,7 @@ import threading
 import unittest
 
 from support import advice
-from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, Node, ask, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, STABLE_LEADER, Cluster, Node, ask, env_int, main, wait_for
 from support.commands import doctor_problems
 from support.hostile import send_raw
 from support.load import Load
@@ -49,7 +49,7 @@ def remove(cluster, node):
     status, output = command(cluster, "put", "sent/to", node.name, first=node)
     assert status == 0, f"a client that asks the leaving {node.name} first goes on to the next: {output}"
     node.process.ended_by_us = True
-    ended = node.process.wait(20 * PATIENCE)
+    ended = node.process.wait(HANG_S)
     assert ended == 0, f"{node.name} was removed and ended with status {ended}"
 
 
@@ -120,7 +120,7 @@ class Members(unittest.TestCase):
                         self.assertEqual((response.status, response.body), (200, writer.value(i)))
             # A removed node refuses to start.
             again = subprocess.run([PROGRAM, "server", *leader.flags()], capture_output=True, text=True,
-                                   timeout=60 * PATIENCE)
+                                   timeout=HANG_S)
             self.assertEqual(again.returncode, 77, again.stderr)
             self.assertIn("removed", again.stderr)
             # The command that it names makes it a member again.
@@ -143,7 +143,7 @@ class Members(unittest.TestCase):
                 new.kill()
                 shutil.rmtree(new.data)
                 new.start()
-                self.assertEqual(new.process.wait(20 * PATIENCE), 2)
+                self.assertEqual(new.process.wait(HANG_S), 2)
                 new.start(re.findall("--replace=[0-9a-f]{16}", new.log())[-1])
                 wait_for("it is back", new.votes)
                 self.assertNotIn("refused a peer", new.log(), "that others call it by its former id is no trouble")
@@ -186,7 +186,7 @@ class Members(unittest.TestCase):
             cluster.wait_ready()
             new = Joiner(cluster, "node5", "--replace=node4").start()
             self.addCleanup(new.kill)
-            wait_for("it waits", lambda: "waiting to join" in new.log(), 60)
+            wait_for("it waits", lambda: "waiting to join" in new.log())
             new.pause() # it gives up after twenty tries, and a join may take longer
             late = join(cluster)
             wait_members(cluster, ["node1", "node2", "node3", "node4"], 60)
@@ -194,7 +194,7 @@ class Members(unittest.TestCase):
             new.resume()
             wait_members(cluster, ["node1", "node2", "node3", "node5"])
             late.process.ended_by_us = True
-            self.assertEqual(late.process.wait(20 * PATIENCE), 0)
+            self.assertEqual(late.process.wait(HANG_S), 0)
 
     def test_one_of_two_concurrent_changes_is_refused(self):
         with Cluster(5, environment=PATIENT) as cluster:
@@ -217,7 +217,7 @@ class Members(unittest.TestCase):
                     refused += 1
             self.assertEqual((accepted, refused), (1, 1))
             gone.process.ended_by_us = True
-            self.assertEqual(gone.process.wait(20 * PATIENCE), 0)
+            self.assertEqual(gone.process.wait(HANG_S), 0)
 
     def test_unsafe_changes_are_refused_with_a_working_hint(self):
         with Cluster(3, environment=PATIENT) as cluster:
@@ -250,7 +250,7 @@ class Members(unittest.TestCase):
             def advised():
                 """The advice appears once the dead member has been silent for a second."""
                 run = subprocess.run([PROGRAM, "server", *late.flags()], capture_output=True, text=True,
-                                     timeout=60 * PATIENCE)
+                                     timeout=HANG_S)
                 self.assertEqual(run.returncode, 2)
                 return "--replace" in run.stderr
             wait_for("the advice is to replace it", advised)
@@ -275,7 +275,7 @@ class Members(unittest.TestCase):
 
         def wait_names(*names):
             wait_for(f"the voters are {names}", lambda: sorted(
-                member["name"] or "" for member in listed() if member["role"] != "learner") == list(names) and len(listed()) == 3, 60)
+                member["name"] or "" for member in listed() if member["role"] != "learner") == list(names) and len(listed()) == 3)
 
         with cluster:
             leader = cluster.wait_ready()
@@ -289,7 +289,7 @@ class Members(unittest.TestCase):
                 for raft_addr, member_id in ids.items():
                     self.assertIn(f"{member_id} at {raft_addr}", refused.stderr, words)
             newcomer = Joiner(cluster, "new", "--replace=clone").start()
-            self.assertNotEqual(newcomer.process.wait(20 * PATIENCE), 0)
+            self.assertNotEqual(newcomer.process.wait(HANG_S), 0)
             self.assertIn("is ambiguous", newcomer.log())
 
             wiped = next(node for node in reversed(cluster.nodes) if node is not leader)
@@ -297,7 +297,7 @@ class Members(unittest.TestCase):
             wait_for("doctor names the member by its id", lambda: f"--replace={ids[wiped.raft_addr]}" in doctor_problems(leader))
             shutil.rmtree(wiped.data)
             advice.start_with(wiped, f"--join={leader.raft_addr} --replace=clone")
-            wait_for("the wiped member has replaced itself", wiped.votes, 60)
+            wait_for("the wiped member has replaced itself", wiped.votes)
             wait_names("clone", "clone", "clone")
             self.assertEqual(set(ids.values()) - {member["id"] for member in listed()}, {ids[wiped.raft_addr]})
 

@@ -129,9 +129,9 @@ class NewAddresses(unittest.TestCase):
             address = "nosuch.invalid:" + node.raft_addr.rpartition(":")[2]
             start_with_join(node, f"--raft-addr={address}", f"--raft-listen={node.raft_addr}")
             wait_for("the status names it", lambda: [(link["raft_addr"], link["step"])
-                     for link in leader.status()["unreachable"]] == [(address, "resolve")], 30)
+                     for link in leader.status()["unreachable"]] == [(address, "resolve")])
             self.assertIn(address, output_of("member", "list", f"--endpoints={leader.url}"))
-            wait_for("it calls back", lambda: all(calls_back(each) == {address: "resolve"} for each in (leader, other)), 30)
+            wait_for("it calls back", lambda: all(calls_back(each) == {address: "resolve"} for each in (leader, other)))
             self.assertRegex(doctor_problems(leader, "warning"),
                              f"cannot dial it at {address} .*getent hosts nosuch.invalid\n")
 

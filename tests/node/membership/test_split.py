@@ -156,7 +156,7 @@ class Split(unittest.TestCase):
             mistake.stop()
             self.assertEqual(advice.paste(remove + " --timeout=60s").returncode, 0)
             self.assertEqual(len(ask(other, "GET", "/cluster/members").json()["members"]), 2)
-            wait_for("the end is logged", lambda: "the other cluster no longer answers" in other.log().rpartition("at a voter's address")[2], 30)
+            wait_for("the end is logged", lambda: "the other cluster no longer answers" in other.log().rpartition("at a voter's address")[2])
 
     def test_copies_and_older_clusters_fence_no_member_even_without_a_leader(self):
         with Cluster(1, environment=STABLE_LEADER) as cluster:

@@ -54,7 +54,7 @@ class CatchUp(unittest.TestCase):
                 def caught_up():
                     status = lagging.status()
                     return status and status["applied_index"] >= missed
-                wait_for(f"it has applied the {WRITES} entries it missed", caught_up, 120)
+                wait_for(f"it has applied the {WRITES} entries it missed", caught_up)
                 print(f"caught up with {WRITES} entries in {time.monotonic() - began:.1f} s")
             cluster.wait_applied()
             for node in cluster.nodes:

@@ -56,7 +56,7 @@ class Compaction(unittest.TestCase):
             writers = [Overwriter(leader, i) for i in range(WRITERS)]
             for writer in writers:
                 writer.start()
-            wait_for("the log has its full length", lambda: leader.status()["log_first_index"] > 1, 120)
+            wait_for("the log has its full length", lambda: leader.status()["log_first_index"] > 1)
             samples = []
             for step in range(STEPS):
                 time.sleep(SECONDS / STEPS)

@@ -9,7 +9,7 @@ import time
 import unittest
 
 from support.chaos_cluster import seeded
-from support.cluster import PATIENCE, SEED, Cluster, ask, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENCE, SEED, Cluster, ask, env_int, main, wait_for
 from support.disk_faults import SUSPENDED_MS, Faults
 
 ROUNDS = env_int("HOLDFAST_PAUSED_ROUNDS", 5)
@@ -42,7 +42,7 @@ class Reading(threading.Thread):
         super().__init__(daemon=True)
         self.consistency, self.minimum, self.value, self.problem = consistency, minimum, None, None
         # The kernel completes the connection and takes the request, whatever the process does.
-        self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=20 * PATIENCE)
+        self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=HANG_S)
         self.connection.request("GET", f"/kv/{key}?raw&timeout=5s&consistency={consistency}")
         self.start()
 
@@ -73,7 +73,7 @@ class PausedLeader(unittest.TestCase):
                 except (OSError, http.client.HTTPException):
                     pass
             return False
-        wait_for("the others elect a leader that takes a write", acknowledged, 20)
+        wait_for("the others elect a leader that takes a write", acknowledged)
 
     def round(self, cluster, suspended, rng, i, counts):
         key, old, new = f"key{i % 3}", 2 * i, 2 * i + 1
@@ -93,7 +93,7 @@ class PausedLeader(unittest.TestCase):
             stop.resume(leader) if stop else leader.resume()
         readings += [Reading(leader, key, consistency, new) for consistency in CONSISTENCIES]
         for reading in readings:
-            reading.join(30 * PATIENCE)
+            reading.join(HANG_S)
             counts["answered" if reading.value is not None else "refused"] += 1
             if reading.value is not None:
                 self.assertGreaterEqual(
@@ -130,7 +130,7 @@ class PausedLeader(unittest.TestCase):
                     follower.resume()
                 readings += [Reading(follower, "key", consistency, 2 * i + 1) for _ in range(20)]
                 for reading in readings:
-                    reading.join(30 * PATIENCE)
+                    reading.join(HANG_S)
                     if reading.value is not None:
                         self.assertGreaterEqual(reading.value, reading.minimum, f"round {i}: older than max_stale")
 

@@ -41,14 +41,14 @@ class SlowMachines(unittest.TestCase):
             with concurrent.futures.ThreadPoolExecutor(6) as pool:
                 statuses = set().union(*pool.map(client, range(6)))
             return statuses == {200} and cluster.nodes[0].status()["term"] == before
-        wait_for("all requests succeed in one term", undisturbed, 30)
+        wait_for("all requests succeed in one term", undisturbed)
 
     def fails_over(self, cluster):
         leader = cluster.wait_leader()
         term = leader.status()["term"]
         leader.kill()
         survivor = cluster.running()[0]
-        wait_for("the others take a write", lambda: takes_write(survivor), 60)
+        wait_for("the others take a write", lambda: takes_write(survivor))
         self.assertLess(survivor.status()["term"], term + 10, "elections do not time out one after another")
 
     def test_one_node_serves_on_a_slow_disk(self):
@@ -67,7 +67,7 @@ class SlowMachines(unittest.TestCase):
 
     def test_distant_members_bootstrap_serve_and_fail_over(self):
         with ChaosCluster(3, machine=Machine(round_trip_ms=280)) as cluster:
-            wait_for("the cluster takes a write", lambda: takes_write(cluster.nodes[0]), 60)
+            wait_for("the cluster takes a write", lambda: takes_write(cluster.nodes[0]))
             self.keeps_its_leader(cluster)
             self.fails_over(cluster)
 

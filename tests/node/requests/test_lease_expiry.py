@@ -75,12 +75,12 @@ class Holders:
             watchers = [pool.submit(self.note_ends, stack.enter_context(db.watch("held/")))
                         for db in clients]
             holders = [pool.submit(self.hold, seeded(SEED, i)) for i in range(HOLDERS)]
-            wait_for("leases are renewed", lambda: len(self.renewals) >= HOLDERS, 120)
+            wait_for("leases are renewed", lambda: len(self.renewals) >= HOLDERS)
             meanwhile()
             self.stopping.set()
             for holder in holders:
                 holder.result()
-            wait_for("all leases end", lambda: all(key in self.ended for key in self.promised), 120)
+            wait_for("all leases end", lambda: all(key in self.ended for key in self.promised))
         for watcher in watchers:
             watcher.result()
         margins = [self.ended[key] - until for key, until in self.promised.items()]
@@ -93,14 +93,14 @@ class Holders:
 
 
 def kill_leader(cluster):
-    leader = cluster.wait_leader(60)
+    leader = cluster.wait_leader()
     leader.kill()
     time.sleep(random.uniform(0, TTL / 2))
     leader.start()
 
 
 def pause(cluster):
-    nodes = cluster.nodes if random.random() < 0.25 else [cluster.wait_leader(60)]
+    nodes = cluster.nodes if random.random() < 0.25 else [cluster.wait_leader()]
     for node in nodes:
         node.pause()
     time.sleep(TTL * 10 ** random.uniform(-1, 1 if STRICT else 0.2))
@@ -119,17 +119,17 @@ class LeaseTimes(unittest.TestCase):
         def faults():
             for i in range(env_int("HOLDFAST_LEASE_ROUNDS", 4)):
                 (jump_clocks, kill_leader, pause)[i % 3](cluster)
-                cluster.wait_ready(60)
+                cluster.wait_ready()
                 time.sleep(random.uniform(0, TTL))
 
         with ChaosCluster(3, "--history-age=24h") as cluster:  # the history ages by the wall clock
-            cluster.wait_ready(60)
+            cluster.wait_ready()
             self.assertGreaterEqual(min(Holders(cluster).margins(faults)), 0)
 
     @unittest.skipUnless(STRICT, "measures time, which needs a quiet machine: make check-long")
     def test_leases_expire_within_a_second_in_a_healthy_cluster(self):
         with ChaosCluster(3, "--election-timeout=2000-3000ms") as cluster:
-            cluster.wait_ready(60)
+            cluster.wait_ready()
             margins = Holders(cluster).margins(lambda: time.sleep(20))
             self.assertGreaterEqual(min(margins), 0)
             self.assertLess(max(margins), PATIENCE)
@@ -166,8 +166,8 @@ class LeaseTimes(unittest.TestCase):
                 put(f"ttl/{second}")
                 time.sleep(1)
                 if second in (14, 24):
-                    kill(cluster.nodes if second == 24 else [cluster.wait_leader(60)])
-            wait_for("all keys expire", lambda: len(ended) == len(sent), 120)
+                    kill(cluster.nodes if second == 24 else [cluster.wait_leader()])
+            wait_for("all keys expire", lambda: len(ended) == len(sent))
         lived = {key: ended[key] - sent[key] for key in sent}
         led = [lived[key] - sum(end - begin for begin, end in outages if sent[key] < begin < ended[key]) for key in sent]
         print(f"the keys lived {min(lived.values()):.1f} to {max(lived.values()):.1f} s, at most {max(led):.1f} s with a leader")

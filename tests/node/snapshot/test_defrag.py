@@ -40,7 +40,7 @@ def with_secret(path):
 
 def wait_flushed(node):
     wait_for(f"{node.name} flushes", lambda: (status := node.status()) and
-             status["durable_index"] == status["applied_index"], 60)
+             status["durable_index"] == status["applied_index"])
 
 
 def fill(db, prefix, mb):

@@ -132,7 +132,7 @@ def compacted_beyond(node, index):
 
 class Snapshots(unittest.TestCase):
     def assert_same_content(self, cluster):
-        cluster.wait_applied(120)
+        cluster.wait_applied()
         contents = [read_all(node) for node in cluster.nodes]
         for node, content in zip(cluster.nodes[1:], contents[1:]):
             self.assertEqual(len(content), len(contents[0]), f"keys at {node.name}")
@@ -151,7 +151,7 @@ class Snapshots(unittest.TestCase):
             # one write in ten holds ten keys: as many entries, and a state worth fetching
             self.assertEqual(write_keys(leader, 0, MISSED, batch=1 if MISSED <= 20000 else 10), [])
             wait_for("the log no longer holds what it missed",
-                     lambda: compacted_beyond(leader, missed_from), 60)
+                     lambda: compacted_beyond(leader, missed_from))
             with Clients(cluster) as clients:
                 begun = time.monotonic()
                 time.sleep(3)
@@ -182,16 +182,16 @@ class Snapshots(unittest.TestCase):
             total, again, resumed, interrupted = 10000, 3000, 0, 0
             self.assertEqual(write_keys(leader, 0, total), [])
             for round_number in range(1, ROUNDS + 1):
-                leader = cluster.wait_ready(60)
+                leader = cluster.wait_ready()
                 lagging = cluster.followers()[0]
                 lagging.kill()
                 missed_from = leader.status()["log_last_index"]
                 self.assertEqual(write_keys(leader, 0, again, batch=1, round_number=round_number), [])
                 wait_for("the log no longer holds what it missed",
-                         lambda: compacted_beyond(leader, missed_from), 60)
+                         lambda: compacted_beyond(leader, missed_from))
                 lagging.start()
                 wait_for("it fetches", lambda: (lagging.status() or {}).get("snapshot_fetch")
-                         or fetched(lagging), 60, every=0.02)
+                         or fetched(lagging), every=0.02)
                 # a transfer takes about two seconds at this rate; verifying and installing belong to it
                 time.sleep(random.uniform(0, 3))
                 interrupted += not fetched(lagging)
@@ -199,7 +199,7 @@ class Snapshots(unittest.TestCase):
                 victim.kill()
                 victim.start()
                 wait_for(f"round {round_number}: it is up to date again",
-                         lambda: (lagging.status() or {}).get("applied_index", 0) >= missed_from + again, 120)
+                         lambda: (lagging.status() or {}).get("applied_index", 0) >= missed_from + again)
                 resumed += snapshots(lagging)["resumed"]
                 print(f"round {round_number}: {'sender' if victim is leader else 'receiver'} killed; "
                       f"resumed so far {resumed}")
@@ -221,12 +221,12 @@ class Snapshots(unittest.TestCase):
             missed_from = leader.status()["log_last_index"]
             self.assertEqual(write_keys(leader, 0, 100000), [])
             wait_for("the log no longer holds what it missed",
-                     lambda: compacted_beyond(leader, missed_from), 60)
+                     lambda: compacted_beyond(leader, missed_from))
             lagging.start()
-            wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, 60, every=0.02)
+            wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, every=0.02)
             lagging.kill()
             lagging.start()
-            wait_for("it has installed a snapshot", lambda: fetched(lagging), 120)
+            wait_for("it has installed a snapshot", lambda: fetched(lagging))
             took = snapshots(lagging)
             print(f"{took['bytes_in'] / 2**20:.1f} MiB were fetched after the kill")
             self.assertEqual(took["resumed"], 1)

@@ -157,7 +157,7 @@ class Fill(unittest.TestCase):
                 self.return_pinned_space()
             return None
         began = time.monotonic()
-        return wait_for(f"{method} {path[:50]} is answered", final, 60)
+        return wait_for(f"{method} {path[:50]} is answered", final)
 
     def return_pinned_space(self):
         """Only if no majority can release its reserves.  A node that has fallen behind has used up its own."""
@@ -256,7 +256,7 @@ class Fill(unittest.TestCase):
                 self.counts["compactions for a minority"] += 1
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
         began = time.monotonic()
-        statuses = wait_for("all nodes have applied the same entries", at_one_index, 60)
+        statuses = wait_for("all nodes have applied the same entries", at_one_index)
         self.assertEqual(len({status["digest"] for status in statuses}), 1, statuses)
         self.pinned.clear()
 

@@ -86,14 +86,14 @@ class SpaceTest(unittest.TestCase):
                 written += 1
             return settled and written == first and any("no_space" in each.status()["alarms"]
                                                         for each in node.cluster.nodes)
-        wait_for("the storage is full, with an alarm", is_full, 60, 0.2)
+        wait_for("the storage is full, with an alarm", is_full, 0.2)
 
     def expect_recovery(self, cluster):
         """A large write fits again; every node ends its alarm, and stores and serves that write."""
-        wait_for("a write fits", lambda: cluster.nodes[0].put("again", VALUE).status == 200, 40, 0.1)
+        wait_for("a write fits", lambda: cluster.nodes[0].put("again", VALUE).status == 200, 0.1)
         for node in cluster.nodes:
             wait_for(f"the alarm of {node.name} ends",
-                     lambda node=node: (node.status() or {}).get("alarms") == [], 40, 0.1)
+                     lambda node=node: (node.status() or {}).get("alarms") == [], 0.1)
         cluster.wait_applied()
         for node in cluster.data_nodes():
             self.assertEqual(node.get("again").body, VALUE)
@@ -120,13 +120,13 @@ class NewNodes(SpaceTest):
             with small_disk(new.data, "44m"):
                 cluster.nodes.append(new)
                 new.start()
-                wait_for("it says so", lambda: "no_space" in (new.status() or {}).get("alarms", []), 40)
+                wait_for("it says so", lambda: "no_space" in (new.status() or {}).get("alarms", []))
                 self.put(leader, "more", b"1")
                 self.assertNotIn("now a voter", new.log())
                 self.delete(leader, "big/")
                 self.assertEqual(leader.status()["compacted_revision"], 0, "the history is not dropped for a learner")
                 compact(leader)
-                wait_for("it is promoted", lambda: "now a voter" in new.log(), 60)
+                wait_for("it is promoted", lambda: "now a voter" in new.log())
                 self.expect_recovery(cluster)
 
     def test_a_learner_without_space_for_its_reserves_is_promoted_only_after_deletes(self):
@@ -215,7 +215,7 @@ class History(SpaceTest):
                 with taken_by_another_program(full):
                     for i in range(3):
                         for k in range(8):
-                            wait_for("a write fits", lambda: writer.put(f"{full.name}/{i}/{k}", VALUE).status == 200, 40)
+                            wait_for("a write fits", lambda: writer.put(f"{full.name}/{i}/{k}", VALUE).status == 200)
                 cluster.wait_applied()
             self.assertIsNot(cluster.wait_leader(), leader, "a full leader hands over")
             self.assertEqual([node.status()["compacted_revision"] for node in cluster.nodes], [0, 0, 0])
@@ -255,7 +255,7 @@ class SmallFollower(SpaceTest):
         leader, *_, small = cluster.data_nodes()
         for i in range(values):
             self.put(leader, f"big/{i:03}")
-        wait_for("it has no space for a snapshot either", lambda: "a snapshot cannot be stored" in small.log(), 40)
+        wait_for("it has no space for a snapshot either", lambda: "a snapshot cannot be stored" in small.log())
         self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)
         self.assertEqual(small.get(f"big/{values - 1}").code(), "no_space")
 
@@ -273,7 +273,7 @@ class SmallFollower(SpaceTest):
             with taken_by_another_program(small):
                 for i in range(16):
                     self.put(leader, f"big/{i}")
-                wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"], 40)
+                wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"])
             cluster.wait_applied()
             self.assertEqual(small.get("big/15").body, VALUE)
             self.assertNotIn("largest_snapshot_bytes", small.status()["space"])
@@ -299,11 +299,11 @@ class SmallFollower(SpaceTest):
             lead(cluster, leader)
             for i in range(110):
                 self.put(leader, f"big/{i:03}")
-            wait_for("it has no space for a snapshot", lambda: "a snapshot cannot be stored" in small.log(), 40)
+            wait_for("it has no space for a snapshot", lambda: "a snapshot cannot be stored" in small.log())
             disk.take_space()
             self.delete(leader, "big/")
             compact(leader)
-            wait_for("it has started again", lambda: small.log().count(" started id=") > 1, 40)
+            wait_for("it has started again", lambda: small.log().count(" started id=") > 1)
             self.assertNotIn("the state is damaged", small.log())
             disk.release_space()
             self.expect_recovery(cluster)
@@ -343,7 +343,7 @@ class SmallFollower(SpaceTest):
             batches = [[f"many/{batch}/{i}" for i in range(1000)] for batch in range(120)]
             for keys in batches:
                 post([{"type": "set", "key": key, "value": "v" * 400} for key in keys])
-            wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"], 40)
+            wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"])
             for keys in batches:
                 post([{"type": "delete", "key": key} for i, key in enumerate(keys) if i % 10 not in (0, 3, 6)])
             command, = wait_for("doctor gives a command", advised)
@@ -355,7 +355,7 @@ class SmallFollower(SpaceTest):
 
 class SmallFollowerAndDeadMember(SpaceTest):
     def delete(self, node, prefix):
-        wait_for("a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200, 90, 0.1)
+        wait_for("a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200, 0.1)
 
     def fill_follower(self, leader, small):
         """Stops at the first write that the follower cannot apply."""
@@ -373,14 +373,14 @@ class SmallFollowerAndDeadMember(SpaceTest):
         leader, dead, small = cluster.nodes
         small.kill()
         small.start()
-        wait_for("it follows again", lambda: (small.status() or {}).get("leader"), 40)
+        wait_for("it follows again", lambda: (small.status() or {}).get("leader"))
         leader.kill()
         dead.start()
         subprocess.run(["mount", "-o", "remount,size=300m", small.data], check=True)
-        wait_for("it is back", dead.status, 40)
-        wait_for("a put works", lambda: dead.put("again", b"1", "?timeout=1s").status == 200, 90, 0.1)
+        wait_for("it is back", dead.status)
+        wait_for("a put works", lambda: dead.put("again", b"1", "?timeout=1s").status == 200, 0.1)
         for node in dead, small:
-            wait_for(f"the alarm of {node.name} ends", lambda node=node: (node.status() or {}).get("alarms") == [], 40)
+            wait_for(f"the alarm of {node.name} ends", lambda node=node: (node.status() or {}).get("alarms") == [])
             self.assertEqual(count(node, "&prefix=big/").json()["count"], keys)
         leader.start()
 
@@ -389,8 +389,8 @@ class SmallFollowerAndDeadMember(SpaceTest):
             leader, dead, small = cluster.nodes
             SmallFollower.overfill(self, cluster, 130)
             dead.kill()
-            wait_for("its log says what is missing", lambda: "start the members that are down" in small.log(), 40)
-            wait_for("doctor does", lambda: "even deletes fail" in run("doctor", f"--endpoints={leader.url}").stdout, 40)
+            wait_for("its log says what is missing", lambda: "start the members that are down" in small.log())
+            wait_for("doctor does", lambda: "even deletes fail" in run("doctor", f"--endpoints={leader.url}").stdout)
             refusal = leader.request("DELETE", "/kv?prefix=other/&timeout=1s")
             self.assertNotEqual(refusal.status, 200)
             self.assertNotIn(b"deletes still work", refusal.body)

@@ -42,7 +42,7 @@ class Advice(unittest.TestCase):
         last = node.status()["log_last_index"]
         node.stop()
         wait_for("the log is compacted", lambda: self.db.put("key", "value") and
-                 all(other.status()["log_first_index"] > last + 20 for other in self.cluster.running()), 60)
+                 all(other.status()["log_first_index"] > last + 20 for other in self.cluster.running()))
 
     def test_a_replaced_state_counts_as_free_at_once(self):
         def check(when, space):
@@ -62,7 +62,7 @@ class Advice(unittest.TestCase):
         self.outrun(node)
         node.start()
         wait_for("it installs a snapshot", lambda: node.status() and
-                 node.request("GET", "/stats").json()["snapshots"]["installed"], 60, 0.002)
+                 node.request("GET", "/stats").json()["snapshots"]["installed"], 0.002)
         check("after a snapshot", node.status()["space"])
         os.remove(node.data + "/filler")
         disk = os.statvfs(node.data)
@@ -86,7 +86,7 @@ class Advice(unittest.TestCase):
         self.assertRegex(run("doctor", f"--data-dir={node.data}").stdout, f"problem +disk: {NO_INODES}")
         leave_inodes(node.data, 1)
         node.start()
-        wait_for("doctor names them", lambda: node.status() and NO_INODES in doctor_problems(node), 60)
+        wait_for("doctor names them", lambda: node.status() and NO_INODES in doctor_problems(node))
         self.assertIn(NO_INODES, node.log())
         leave_inodes(node.data, 10)
         self.cluster.wait_applied()
@@ -113,7 +113,7 @@ class Advice(unittest.TestCase):
         resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (4 * MIB, resource.RLIM_INFINITY))
         self.assertIn(TOO_LARGE, node.request("POST", "/defrag", timeout=60).json()["error"]["message"])
         keys = iter(range(1000))
-        wait_for("a write is refused", lambda: node.put(f"more/{next(keys)}", bytes(250_000)).code() == "no_space", 60)
+        wait_for("a write is refused", lambda: node.put(f"more/{next(keys)}", bytes(250_000)).code() == "no_space")
         wait_for("doctor names the limit", lambda: TOO_LARGE in run("doctor", f"--endpoints={node.url}").stdout)
         resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
         wait_for("writes work again", lambda: node.put("again", bytes(250_000)).status == 200)

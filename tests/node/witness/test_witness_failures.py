@@ -40,7 +40,7 @@ class Processes(unittest.TestCase):
         leader, follower = self.leader, self.follower
         last = leader.status()["log_last_index"]
         follower.kill()
-        wait_for("the log is compacted", lambda: self.db.put("key", "old") and leader.status()["log_first_index"] > last + 20, 60)
+        wait_for("the log is compacted", lambda: self.db.put("key", "old") and leader.status()["log_first_index"] > last + 20)
         self.db.put("key", "new")
         wait_fewer_copies(self.cluster.witness)
         wait_for("only one node can lead", lambda: leader.status()["can_lead"] == [leader.name])
@@ -107,7 +107,7 @@ class Processes(unittest.TestCase):
         a, b = self.leader, self.follower
         b.stop()
         last = a.status()["log_last_index"]
-        wait_for("the log is compacted", lambda: self.db.put("key", "new") and a.status()["log_first_index"] > last + 20, 60)
+        wait_for("the log is compacted", lambda: self.db.put("key", "new") and a.status()["log_first_index"] > last + 20)
         a.stop()
         os.truncate(os.path.join(a.data, "state", "data.mdb"), 8192)
         a.start()
@@ -224,7 +224,7 @@ class Disks(unittest.TestCase):
         full.faults.set(disk_faults.SIZE_LIMIT, 1)
         with other.client() as db:
             for i in range(16):
-                wait_for("a write is accepted", lambda i=i: put(f"key{i}"), 60, 0.2)
+                wait_for("a write is accepted", lambda i=i: put(f"key{i}"), 0.2)
         wait_fewer_copies(other)
         full.faults.clear()
         wait_redundant(self.cluster)

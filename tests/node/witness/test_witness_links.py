@@ -43,7 +43,7 @@ class Links(unittest.TestCase):
         term, asked = leader.status()["term"], vote_requests()
         self.between(self.network.cut, [leader], [follower])
         with leader.client() as db:
-            wait_for("the follower has campaigned often", lambda: db.get("ready") and vote_requests() >= asked + 3, 60, 0.1)
+            wait_for("the follower has campaigned often", lambda: db.get("ready") and vote_requests() >= asked + 3, 0.1)
             db.put("key", "new")
         self.assertEqual(follower.get("key").code(), "no_leader")
         wait_probe(follower, "/readyz", 503)
@@ -106,7 +106,7 @@ class Guide(unittest.TestCase):
             for line in reversed(servers.splitlines()):
                 cluster.start_node(line)
             # If node2 wins the first election, it hands over to node1 some seconds later.
-            wait_for("the node with --leader-priority leads", lambda: cluster.wait_leader().name == "node1", 60, every=0.2)
+            wait_for("the node with --leader-priority leads", lambda: cluster.wait_leader().name == "node1", every=0.2)
             wait_redundant(cluster)
             self.assertIn("1 may fail", cluster.follow(GUIDE, "Check the cluster"))
             self.check_tokens(cluster, cluster.exports)

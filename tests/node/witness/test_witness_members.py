@@ -7,7 +7,7 @@ import shutil
 import unittest
 
 from support import advice, ram_disk
-from support.cluster import PATIENCE, PATIENT, Cluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, main, wait_for
 from support.commands import backup, doctor_problems, failed_start, restore, run
 from support.dns import Dns
 from support.load import Load
@@ -83,13 +83,13 @@ class Changes(unittest.TestCase):
         self.addCleanup(old.kill)
         cluster.nodes[cluster.nodes.index(old)] = new
         wait_members(cluster, [node.name for node in cluster.nodes])
-        self.assertEqual(old.process.wait(60 * PATIENCE), 0)
+        self.assertEqual(old.process.wait(HANG_S), 0)
         wait_redundant(cluster)
 
     def follow_advice(self, cluster, node):
-        self.assertIn(node.process.wait(60 * PATIENCE), (2, 65, 77))
+        self.assertIn(node.process.wait(HANG_S), (2, 65, 77))
         node.launch(advice.shell(advice.logged(node)[-1]))
-        wait_for("it votes again", node.votes, 60)
+        wait_for("it votes again", node.votes)
         wait_redundant(cluster)
         self.assertEqual(members(cluster)[node.name] == "witness", node.witness)
 
@@ -111,14 +111,14 @@ class Changes(unittest.TestCase):
             endpoints = f"--endpoints={cluster.wait_announced().url}"
             self.assertIn("adds no safety", run("doctor", endpoints).stdout)
             wait_for("it is removed", lambda: run("member", "remove", "useless", endpoints).returncode == 0)
-            self.assertEqual(cluster.witness.process.wait(60 * PATIENCE), 0)
+            self.assertEqual(cluster.witness.process.wait(HANG_S), 0)
 
     def test_one_node_and_a_witness_get_one_warning_and_the_advice_works(self):
         with Cluster(2, witness=True) as cluster:
             leader, follower = wait_redundant(cluster)
             endpoints = f"--endpoints={leader.url}"
             self.assertIn("no member may fail", wait_for("it is removed", lambda: run("member", "remove", follower.name, endpoints).stdout))
-            follower.process.wait(60 * PATIENCE)
+            follower.process.wait(HANG_S)
             (warning,) = re.findall("warning +(?:quorum|copies|witness):.*", run("doctor", endpoints).stdout)
             self.assertIn("add a second node", warning)
             cluster.nodes.append(Joiner(cluster, "second").start(warning.split()[-1]))
@@ -164,14 +164,14 @@ class Changes(unittest.TestCase):
                 for found in re.finditer(part, bytes(content)):
                     content[found.start(1)] ^= 1
                 log.write_bytes(content)
-                self.assertEqual(witness.start().process.wait(60 * PATIENCE), 65)
+                self.assertEqual(witness.start().process.wait(HANG_S), 65)
                 self.assertIn("--replace", advice.logged(witness)[-1])
                 report = run("doctor", f"--data-dir={witness.data}").stdout
                 self.assertRegex(report, r"problem.*\bmar[kj]\b.*(damaged|checksum)")
                 move, flags = advice.quoted(report)[:2]
                 advice.paste(move).check_returncode()
                 advice.start_with(witness, flags)
-                wait_for("it votes again", witness.votes, 60)
+                wait_for("it votes again", witness.votes)
                 wait_redundant(cluster)
 
     def test_a_member_changes_its_kind_only_by_replacement(self):

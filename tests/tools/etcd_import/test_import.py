@@ -20,7 +20,7 @@ import urllib.request
 
 from support.etcd_programs import Etcdctl, real_etcd, running, single_node
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.grpc_client import (COMPACT, DELETE, GRANT, KEEP, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel,
                                  Method, Status)
 
@@ -36,7 +36,7 @@ setUpModule = ram_disk.use_in_module
 
 def holdfast(*words):
     return subprocess.run([PROGRAM, *words], capture_output=True, text=True,
-                          timeout=180 * PATIENCE, check=False)
+                          timeout=HANG_S, check=False)
 
 
 def address_of(url):
@@ -133,7 +133,7 @@ class Import(unittest.TestCase):
     def launch_etcd(self, *flags, **options):
         """etcd accepts the waiting connections once it is ready."""
         url = self.enterContext(real_etcd("--max-txn-ops=2000", *QUICK_START, *flags, **options))
-        wait_for("etcd listens", lambda: listens(url), 60)
+        wait_for("etcd listens", lambda: listens(url))
         return url
 
     def start_etcd(self, *flags):
@@ -175,7 +175,7 @@ class Import(unittest.TestCase):
 
     def wait_level(self, node, source):
         revision = source.call(RANGE, key=b"a")["header"]["revision"]
-        wait_for("the copy has caught up", lambda: revision_of(node) == revision, 120)
+        wait_for("the copy has caught up", lambda: revision_of(node) == revision)
         return revision
 
     def check(self, ran, status, *texts):
@@ -200,7 +200,7 @@ class Import(unittest.TestCase):
             wait_for("it has caught up", lambda: leader.request("GET", "/readyz").status == 200)
             command = importing(etcd, *sorted(cluster.nodes, key=lambda node: node is not leader))
             with running([PROGRAM, *command], stdout=subprocess.PIPE, text=True) as process:
-                wait_for("it writes", lambda: revision_of(leader) > 3, 60)
+                wait_for("it writes", lambda: revision_of(leader) > 3)
                 leader.kill()
                 self.assertIn("imported 2989 keys and 3 leases", process.communicate()[0])
             ours = Etcdctl(cluster.running()[0].url).wait_ready()
@@ -396,7 +396,7 @@ class Import(unittest.TestCase):
         time.sleep(1.5)
         self.assertEqual((step(append), step(finish)), (1, 1))
         target = self.connect(node.url)
-        wait_for("it expires", lambda: target.call(TIME_TO_LIVE, ID=7).get("TTL") == -1, 60)
+        wait_for("it expires", lambda: target.call(TIME_TO_LIVE, ID=7).get("TTL") == -1)
 
     def test_what_will_not_arrive_is_named(self):
         etcd, source = self.start_etcd("--max-request-bytes=3000000", "--enable-v2", f"--quota-backend-bytes={1 << 30}")
@@ -500,11 +500,11 @@ class Import(unittest.TestCase):
         second.start()
         ours = f"--endpoints=https://{first.http_addr}", *tls, f"--token-file={secret}", "--timeout=60s"
         command = "etcd-import", url, trust, *own, *ours
-        wait_for("both have joined", lambda: second.http_addr in holdfast("member", "list", "--only-endpoints", *ours).stdout, 60)
+        wait_for("both have joined", lambda: second.http_addr in holdfast("member", "list", "--only-endpoints", *ours).stdout)
         self.check(holdfast(*command), 1, "etcd requires client certificates", f"{second.http_addr} does not")
         second.stop()
         second.start("--auth")
-        wait_for("both serve", lambda: holdfast("list", *ours).returncode == 0, 60)
+        wait_for("both serve", lambda: holdfast("list", *ours).returncode == 0)
         with running([PROGRAM, *command, "--follow"], stdout=subprocess.PIPE, text=True) as follower:
             self.read_until(follower, "following etcd")
         etcd("user", "add", "root", "--no-password")
