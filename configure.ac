@@ -83,6 +83,7 @@ AM_CONDITIONAL([FUZZING], [test "x$enable_fuzzing" = xyes])
 AS_IF([test "x$enable_coverage" = xyes],
   [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -O0 -g --coverage -fprofile-update=atomic"
    HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS --coverage"])
+AM_CONDITIONAL([COVERAGE], [test "x$enable_coverage" = xyes])
 AS_IF([test "x$enable_hardening" != xno && test "x$enable_sanitizer" = xno &&
        test "x$enable_fuzzing$enable_coverage" = x],
   [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -fstack-protector-strong -fstack-clash-protection -fPIE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2"

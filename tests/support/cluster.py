@@ -8,6 +8,7 @@
 Cluster(2, witness=True) has a third member, `cluster.witness`.  It is the last of `nodes`, and not in `data_nodes()`.
 Each cluster has a temporary directory, which is kept and printed if the test fails.
 """
+import contextlib
 import http.client
 import json
 import os
@@ -36,8 +37,10 @@ PROGRAM = os.environ.get("HOLDFAST", os.path.join(os.environ.get("top_builddir",
 SEED = int(os.environ.get("HOLDFAST_SEED", random.randrange(1 << 32)))
 # A test fails if a node's log matches this.
 BUG = re.compile(r"assertion failed|Sanitizer|runtime error:|Segmentation fault")
+INSTRUMENTATION = set(re.findall(rb"__(asan|tsan|gcov)_init", pathlib.Path(PROGRAM).read_bytes())
+                      if os.path.isfile(PROGRAM) else ())
 # Whether the program has a sanitizer, which takes memory and address space of its own.
-SANITIZED = os.path.isfile(PROGRAM) and re.search(rb"__[at]san_init", pathlib.Path(PROGRAM).read_bytes()) is not None
+SANITIZED = bool(INSTRUMENTATION & {b"asan", b"tsan"})
 # A test fails if nothing at all happens for this long.  It is the limit for one step, such as a request or a start, which
 # takes a hundredth of it.  So it says that something hangs, and never that the machine is slow.
 HANG_S = 120
@@ -156,6 +159,13 @@ def path_of(key):
 
 class Process(subprocess.Popen):
     ended_by_us = False # per process, because another thread may already be restarting the node
+
+    def kill(self):
+        if b"gcov" in INSTRUMENTATION: # see coverage_dump.c
+            self.send_signal(signal.SIGPWR)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.wait(3)
+        super().kill()
 
 
 class Node:
