@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
-# Provides the libraries for a cross build; sourced by scripts/check.
+# scripts/check --arm64, a cross build; sourced by scripts/check.
 #
-# They are unpacked in the build folder, so the system needs no second architecture.
+# Its libraries are unpacked in the build folder, so the system needs no second architecture.
 
 # fetch_arm64 FOLDER PACKAGE...: the packages and all that they depend on.
 fetch_arm64() {
@@ -33,4 +33,20 @@ provide_arm64() {
     mkdir -p "$(dirname "$1")"
     mapfile -t names < <(rows install build | grep -oE 'lib[a-z0-9-]+-dev')
     fetch_once "$1" fetch_arm64 check lmdb-utils "${names[@]}"
+}
+
+check_arm64() {
+    local folder=$1 native=${HOLDFAST:-$top/$shared_build/holdfast} host=aarch64-linux-gnu
+    provide_arm64 "$folder/root"
+    # Relative paths, because that of the sources may contain a space.  Small maps, because qemu
+    # spends time and memory on each page of the address space.
+    configure_in build-arm64 --enable-developer --host=$host --build="$(gcc -dumpmachine)" \
+        CC="$host-gcc --sysroot=root" PKG_CONFIG="$(command -v pkg-config)" PKG_CONFIG_SYSROOT_DIR=root \
+        PKG_CONFIG_LIBDIR=root/usr/lib/$host/pkgconfig CPPFLAGS=-DLMDB_MAP_MIB=512
+    if [ -z "${HOLDFAST-}" ]; then
+        configure_shared_build
+        build_in "$top/$shared_build"
+    fi
+    HOLDFAST=$(realpath "$native") PATH=$folder/root/emulated:$PATH QEMU_LD_PREFIX=$folder/root \
+        run_suite "$folder" ARM64_RUN C_LOG_FLAGS=qemu-aarch64
 }

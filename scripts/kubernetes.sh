@@ -25,7 +25,7 @@ check_kubernetes() {
     provide_kubernetes
     say "building the static program"
     "$top/scripts/static" ${common_flags[@]+"${common_flags[@]}"} >"$folder/static.log" ||
-        { failed=$((failed + 1)); return 0; }
+        die "the build failed; see $folder/static.log"
     say "testing"
     for test in "$top"/tests/kubernetes/test_*.py; do
         log=$folder/$(basename "$test" .py).log
@@ -37,11 +37,9 @@ check_kubernetes() {
     trap "kill ${pids[*]} 2>/dev/null; exit 1" INT TERM
     for log in "${!pids[@]}"; do
         if wait "${pids[$log]}"; then
-            passed=$((passed + 1))
+            record_result PASS "$log"
         else
-            failed=$((failed + 1))
-            tail -n 60 "$log"
-            note_failures "$log"
+            record_result FAIL "$log"
         fi
         sed -n 's/^RESULT: //p' "$log"
     done

@@ -13,10 +13,9 @@ in_root() {
         exec chroot "$0" env -i HOME=/root PATH=/usr/sbin:/usr/bin "$@"' "$root" "$@" </dev/null
 }
 
-# check_unstable FOLDER MAKE-ARGUMENTS...: scripts/check in a Debian unstable, which is kept and updated.
+# check_unstable FOLDER: scripts/check in a Debian unstable, which is kept and updated.
 check_unstable() {
     local folder=$1 root=$1/root mirror variables results
-    shift
     mkdir -p "$folder"
     if [ ! -f "$folder/complete" ]; then
         apt_open
@@ -42,13 +41,13 @@ check_unstable() {
             --filter=':- .gitignore' "$top/" "$root/root/holdfast"
     mapfile -t variables < <(env | grep -E '^(HOLDFAST_(SEED|CONFIGURE_FLAGS)|OMP_NUM_THREADS)=') # nproc obeys the last)
     in_root "$root" "${variables[@]}" MAKEFLAGS=-k /root/holdfast/scripts/check -- \
-        "TESTS=\$(QUICK_AND_MEDIUM_TESTS)" "$@" | tee "$folder/check.log" |
+        "TESTS=\$(QUICK_AND_MEDIUM_TESTS)" "${make_arguments[@]}" | tee "$folder/check.log" |
         sed -u 's/^/unstable: /'
     results=$(tail -n 1 "$folder/check.log")
     if [[ $results =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
         passed=$((passed + BASH_REMATCH[1])) failed=$((failed + BASH_REMATCH[2]))
     else
-        failed=$((failed + 1))
+        record_failure "no tests ran in Debian unstable; see $folder/check.log"
     fi
 }
 
@@ -74,10 +73,9 @@ build_with_musl() {
     local quiet="-Wno-restrict -Wno-maybe-uninitialized -Wno-overflow -Wno-sign-conversion"
     CC=musl-gcc configure_in "$name" --enable-developer --disable-hardening CFLAGS="-O0 $quiet" \
         CPPFLAGS="-isystem include -isystem include/cjson" LDFLAGS="-Llib -Wl,--allow-shlib-undefined" \
-        {CJSON,CURL,EDIT,EVENT,GRPC,MD,OPENSSL,XXHASH,CHECK}_CFLAGS=" " "$@" ||
-        { failed=$((failed + 1)); return 0; }
-    say "building"
-    if make_in "$top/$name" -k; then passed=$((passed + 1)); fi
+        {CJSON,CURL,EDIT,EVENT,GRPC,MD,OPENSSL,XXHASH,CHECK}_CFLAGS=" " "$@"
+    build_in "$top/$name" -k
+    passed=$((passed + 1))
 }
 
 check_musl() {
@@ -93,17 +91,12 @@ check_library() {
     POSIX_ONLY="-U_GNU_SOURCE -D_POSIX_C_SOURCE=200809L" build_with_musl build-library --disable-server
 }
 
-# check_static FOLDER MAKE-ARGUMENTS...: the tests' own programs come from the shared build.
+# check_static FOLDER: the tests' own programs come from the shared build.
 check_static() {
     local folder=$1
-    shift
     [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
-    if ! (cd "$top" && tests/platforms/follow_install_guide.sh static "${common_flags[@]}") || ! configure_shared_build; then
-        failed=$((failed + 1))
-        return 0
-    fi
-    make_in "$top/$shared_build" || return 0
-    say "testing"
+    (cd "$top" && tests/platforms/follow_install_guide.sh static "${common_flags[@]}")
+    configure_shared_build
     HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/platforms/holdfast \
-        test_in "$top/$shared_build" check "TESTS=\$(STATIC_RUN)" "$@"
+        run_suite "$top/$shared_build" STATIC_RUN
 }

@@ -13,36 +13,40 @@ FOUND_TESTS := $(FUZZ_TARGETS) $(LINT_TESTS) \
 
 # ---- The suites.  To run one: make check TESTS='$(QUICK_TESTS)'
 
-# Tests start in this order.  Cluster tests wait a lot, so they come before the C tests.
-in_start_order = $(filter $(START_FIRST),$1) \
-    $(filter-out $(START_FIRST) %.c $(LINT_TESTS),$1) \
-    $(filter-out $(START_FIRST),$(filter %.c $(LINT_TESTS),$1))
 # The tests that the words and patterns of a class stand for.
 tests_in = $(filter $1,$(FOUND_TESTS))
+# The long tests start first, so that a run does not end with one of them alone.
+slow_first = $(filter $(SLOW_TESTS),$1) $(filter-out $(SLOW_TESTS),$1)
 
-# Fuzz targets that are linked with libFuzzer never end, so they are not tests in such a build.
-NOT_IN_MAKE_CHECK = $(LONG_ONLY_TESTS) $(VALGRIND_TESTS) $(CONFORMANCE_TESTS) $(DEB_TESTS) \
-    $(ARM64_TESTS) $(STATIC_TESTS) $(KUBERNETES_TESTS) $(if $(FUZZ_ENGINE),$(FUZZ_TARGETS))
-ALL_TESTS = $(call in_start_order,$(filter-out $(NOT_IN_MAKE_CHECK),$(FOUND_TESTS)))
-C_TESTS = $(filter %.c,$(ALL_TESTS))
+# Each of these needs a flag of scripts/check.  A fuzz target that is linked with libFuzzer never ends.
+NOT_IN_MAKE_CHECK = tests/conformance/% tests/kubernetes/% tests/platforms/% $(VALGRIND_RUN) $(LONG_ONLY_TESTS) \
+    $(if $(FUZZ_ENGINE),$(FUZZ_TARGETS))
+IN_MAKE_CHECK = $(call slow_first,$(filter-out $(NOT_IN_MAKE_CHECK),$(FOUND_TESTS)))
+C_TESTS = $(filter %.c,$(IN_MAKE_CHECK))
 # A cluster test starts real nodes.  That is what the tests in Python and bash do, except in these folders.
-CLUSTER_TESTS = $(filter-out tests/lint/% tests/scripts/% tests/bench/%,$(filter %.py %.bash,$(ALL_TESTS)))
-QUICK_AND_MEDIUM_TESTS = $(filter-out $(SLOW_TESTS) $(THIRD_PARTY_TESTS),$(ALL_TESTS))
-MEDIUM_CLUSTER_TESTS = $(filter-out $(QUICK_CLUSTER_TESTS),$(CLUSTER_TESTS))
-QUICK_TESTS = $(filter-out $(MEDIUM_TESTS) $(MEDIUM_CLUSTER_TESTS),$(QUICK_AND_MEDIUM_TESTS))
+CLUSTER_TESTS = $(filter-out tests/lint/% tests/scripts/%,$(filter %.py %.bash,$(IN_MAKE_CHECK)))
+# The other tests only compute.  They come last, so that they take no processor from the nodes.
+ALL_TESTS = $(CLUSTER_TESTS) $(filter-out $(CLUSTER_TESTS),$(IN_MAKE_CHECK))
+QUICK_AND_MEDIUM_TESTS = $(filter-out $(SLOW_TESTS),$(ALL_TESTS))
+QUICK_TESTS = $(filter-out $(filter-out $(QUICK_CLUSTER_TESTS),$(CLUSTER_TESTS)),$(QUICK_AND_MEDIUM_TESTS))
 
-# The three passes of scripts/check --all.  test_many_seeds.sh includes the seeds of test_few_seeds.sh.
-ASAN_PASS = $(filter-out $(WITHOUT_ASAN),$(CLUSTER_TESTS))
-UNSANITIZED = $(filter-out $(filter-out $(WITH_AND_WITHOUT_ASAN),$(ASAN_PASS)) %/test_few_seeds.sh,$(ALL_TESTS))
-PLAIN_PASS = $(filter-out $(IN_BACKGROUND),$(UNSANITIZED))
-BACKGROUND_PASS = $(filter $(IN_BACKGROUND),$(UNSANITIZED))
+# The two passes of scripts/check --all.
+PLAIN_PASS = $(filter $(WITHOUT_ASAN) $(WITH_AND_WITHOUT_ASAN),$(ALL_TESTS))
+ASAN_PASS = $(filter-out $(WITHOUT_ASAN),$(ALL_TESTS))
 
 # The other variants of scripts/check.
-TSAN_RUN = $(filter $(filter-out $(NOT_IN_TSAN),$(QUICK_AND_MEDIUM_TESTS)) $(ALSO_IN_TSAN),$(ALL_TESTS))
-STATIC_RUN = $(STATIC_TESTS) $(filter-out $(NOT_IN_STATIC),$(filter $(CLUSTER_TESTS),$(QUICK_AND_MEDIUM_TESTS)))
-ARM64_RUN = $(ARM64_TESTS) $(filter $(ALSO_IN_ARM64),$(filter %.c,$(QUICK_AND_MEDIUM_TESTS)))
-CONFORMANCE_RUN = $(call tests_in,$(CONFORMANCE_TESTS)) $(call tests_in,$(ALSO_IN_CONFORMANCE))
-LONG_RUN = $(call in_start_order,$(call tests_in,$(LONG_ONLY_TESTS) $(ALSO_IN_LONG)))
+SINGLE_THREADED = tests/linear/% tests/node/%.c tests/raft/% tests/sim/% tests/statemachine/%
+TSAN_RUN = $(filter-out $(SINGLE_THREADED),$(QUICK_AND_MEDIUM_TESTS)) tests/api/test_fair_shares.py \
+    tests/api/test_http_and_rest_over_tls.sh tests/api/test_http_threads.py tests/node/replication/test_compaction.py \
+    tests/statemachine/model/test_model.c tests/storage/test_charged_growth.c tests/storage/test_crash_install.c \
+    tests/storage/test_log_compaction.c
+STATIC_RUN = tests/platforms/test_static.py $(filter-out $(SLOW_TESTS) %/test_other_lmdb.py,$(CLUSTER_TESTS))
+ARM64_RUN = tests/platforms/test_mixed_cluster.py \
+    $(filter-out tests/storage/test_crash%,$(filter tests/storage/% tests/wire/%,$(C_TESTS)))
+CONFORMANCE_RUN = $(call tests_in,tests/conformance/% tests/tools/etcd_import/%) $(NEED_REAL_ETCD) \
+    tests/auth/test_etcd_auth.py tests/docs/test_etcd_guide.py
+VALGRIND_RUN = tests/server/test_valgrind.py
+LONG_RUN = $(LONG_ONLY_TESTS) $(ALL_TESTS)
 
 TESTS = $(DEFAULT_TESTS)
 
@@ -51,12 +55,8 @@ check-quick: all
 check-long: all
 	. $(srcdir)/tests/support/long_settings.sh && $(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(LONG_RUN)'
 check-valgrind: all
-	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(VALGRIND_TESTS)'
+	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(VALGRIND_RUN)'
 .PHONY: check-quick check-long check-valgrind
-
-# Builds what the cluster tests need, without running them.
-test-tools: all $(TEST_TOOLS) $(check_LTLIBRARIES)
-.PHONY: test-tools
 
 # Prints a suite or a class, one test on each line: make -s list-QUICK_TESTS
 list-%:
@@ -76,6 +76,9 @@ NEEDED_PROGRAMS = $(filter $(basename $(TESTS)),$(C_PROGRAMS)) \
     $(if $(filter-out tests/lint/%,$(filter %.py %.bash,$(TESTS))),$(TEST_TOOLS))
 # Automake's own rule names these programs too, but before this file has defined them.
 recheck: $(NEEDED_PROGRAMS)
+# Builds them without running a test.
+test-programs: all $(NEEDED_PROGRAMS) $(check_LTLIBRARIES)
+.PHONY: test-programs
 
 tests/%.o: tests/%.c
 	@$(MKDIR_P) $(@D)

@@ -23,7 +23,7 @@ try:
 except ImportError:
     if sys.executable != SYSTEM_PYTHON and os.path.exists(SYSTEM_PYTHON):
         os.execv(SYSTEM_PYTHON, [SYSTEM_PYTHON, *sys.argv])
-    print("python3-jsonschema is not installed")
+    print("SKIPPED: python3-jsonschema is not installed")
     sys.exit(77)
 
 NPM_VALIDATOR = "@seriousme/openapi-schema-validator@2.11.0"

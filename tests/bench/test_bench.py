@@ -119,6 +119,6 @@ class Bench(unittest.TestCase):
 
 if __name__ == "__main__":
     if shutil.which("wrk") is None:
-        print("wrk is not installed")
+        print("SKIPPED: wrk is not installed")
         sys.exit(77)
     unittest.main()

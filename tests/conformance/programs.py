@@ -38,7 +38,7 @@ def main_isolated():
         try:
             command = isolated("unshare", "--mount-proc", sys.executable, *sys.argv)
         except unittest.SkipTest as reason:
-            print(reason)
+            print(f"SKIPPED: {reason}")
             sys.exit(77)
         os.execvpe(command[0], command, {**os.environ, "ISOLATED": "1"})
     main()

@@ -8,7 +8,7 @@ style='{BasedOnStyle: InheritParentConfig, SkipMacroDefinitionBody: true}'
 
 cd "${top_srcdir:-$(dirname "$0")/../..}" || exit 1
 command -v $program >/dev/null || {
-    echo "$program is not installed"
+    echo "SKIPPED: $program is not installed"
     exit 77
 }
 mode=--dry-run

@@ -2,7 +2,7 @@
 # ignored: git ignores every program that is built, so that a build in the tree leaves it clean.
 cd "$top_srcdir" || exit 1
 git rev-parse --git-dir >/dev/null 2>&1 || {
-    echo "no git checkout: skipped"
+    echo "SKIPPED: this is no git checkout"
     exit 77
 }
 # shellcheck disable=SC2086 # BUILT_PROGRAMS holds many

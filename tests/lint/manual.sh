@@ -3,7 +3,7 @@
 cd "$top_srcdir" || exit 1
 programs=$(for program in mandoc groff; do command -v $program; done)
 [ -n "$programs" ] || {
-    echo "mandoc is not installed, nor is groff"
+    echo "SKIPPED: mandoc is not installed, nor is groff"
     exit 77
 }
 output=$(

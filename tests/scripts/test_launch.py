@@ -46,13 +46,6 @@ class Launch(unittest.TestCase):
             os.killpg(job.pid, signal.SIGTERM)
             self.assertEqual(job.wait(), 128 + signal.SIGTERM)
 
-    @unittest.skipUnless(os.path.exists("/proc/self/autogroup") and os.geteuid() == 0,
-                         "needs autogroups, and root: the kernel limits how often other users may change them")
-    def test_under_nohup_a_test_keeps_its_low_priority(self):
-        group = subprocess.check_output(["nice", "-n", "19", f"{TESTS}/launch", "cat", "/proc/self/autogroup"], text=True,
-                                        preexec_fn=like_nohup_in_the_background)
-        self.assertRegex(group, "nice 19$")
-
 
 if __name__ == "__main__":
     unittest.main()

@@ -6,7 +6,7 @@
 set -eu
 sim=$top_builddir/tests/sim/holdfast-sim-mutants
 if nm "$sim" | grep -q -e '__asan_init' -e '__tsan_init' -e '__gcov_'; then
-    echo "an instrumented build is too slow for the search"
+    echo "SKIPPED: an instrumented build is too slow for the search"
     exit 77
 fi
 # shellcheck disable=SC2086 # it may hold several names

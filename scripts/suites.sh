@@ -1,0 +1,78 @@
+# shellcheck shell=bash disable=SC2154 # lib.sh and scripts/check set the variables
+# Builds and runs the suites of tests/rules.mk, and counts the results; sourced by scripts/check.
+
+# A cluster test waits for most of its time, so two of them do not crowd a processor.
+tests_at_once=$((2 * jobs))
+passed=0 failed=0 skips=() failures=()
+
+# record_failure LINE...: the lines are for the summary.
+record_failure() {
+    failed=$((failed + 1))
+    failures+=("$@")
+}
+
+# skip_reasons LOG: why a test or some of its cases did not run, as unittest or a script reports it.
+skip_reasons() {
+    sed -n -E -e "s/^ *(test_\w+) .* skipped ['\"](.*)['\"]$/\1: \2/p" \
+        -e "s/^(.* )?skipped ['\"](.*)['\"]$/\2/p" -e 's/^SKIPPED: //p' "$1"
+}
+
+# record_result PASS|SKIP|FAIL LOG
+record_result() {
+    local result=$1 log=$2 lines reason
+    case $result in
+    PASS) passed=$((passed + 1)) ;;
+    SKIP) [ -n "$(skip_reasons "$log")" ] || record_failure "${log#"$top"/}: skipped without a line \"SKIPPED: reason\"" ;;
+    *)
+        tail -n 60 "$log"
+        mapfile -t lines < <(grep -aE '^(FAIL|ERROR|SUMMARY): |^  File .*/test_|^\w+Error|:[FE]:' "$log" | cut -c 1-200 | tail -n 5)
+        record_failure "${log#"$top"/}" "${lines[@]/#/    }"
+        ;;
+    esac
+    while read -r reason; do
+        reason="$(basename "$log" .log): $reason"
+        if [[ $may_lack_programs = no && $reason == *"not installed"* ]]; then
+            record_failure "$reason"
+        else
+            skips+=("$reason")
+        fi
+    done < <(skip_reasons "$log")
+}
+
+# build_in FOLDER MAKE-ARGUMENTS...: shows the compiler's messages, and a line for each hundred files.
+build_in() {
+    local line built=0
+    say "building"
+    make -C "$1" -s -j "$jobs" "${@:2}" </dev/null | while IFS= read -r line; do
+        if [[ ! $line =~ ^\ \ [A-Z]+\  ]]; then
+            printf '%s\n' "$line"
+        elif ((++built % 100 == 0)); then
+            echo "built $built files"
+        fi
+    done
+    [ "${PIPESTATUS[0]}" = 0 ] || die "the build in $1 failed"
+}
+
+# run_suite FOLDER SUITE MAKE-ARGUMENTS...: builds and runs the tests, with a line for each that ends.
+run_suite() {
+    local folder=$1 arguments=("TESTS=\$($2)" "${@:3}" "${make_arguments[@]}") total ended=0 result test log
+    build_in "$folder" test-programs "${arguments[@]}"
+    total=$(make -C "$folder" -s list-TESTS "${arguments[@]}" | wc -w)
+    say "running $total tests, $tests_at_once at a time"
+    while read -r result test; do
+        [[ $result =~ ^(PASS|SKIP|FAIL|ERROR):$ ]] || continue
+        ended=$((ended + 1)) log=$folder/${test%.*}.log
+        printf '[%3d/%d] %s %s (%s)\n' "$ended" "$total" "$result" "$test" "$(sed -n 's/.*TIME: //p' "$log" | tail -n 1)"
+        record_result "${result%:}" "$log"
+    done < <(make -C "$folder" -s -j "$tests_at_once" check VERBOSE= AM_COLOR_TESTS=no "${arguments[@]}" </dev/null)
+    [ "$ended" = "$total" ] || record_failure "only $ended of $total tests ran in ${folder#"$top"/}"
+}
+
+# Fails unless tests have run, and all have passed.
+print_summary() {
+    [ ${#skips[@]} = 0 ] || printf 'skipped: %s\n' "${skips[@]}"
+    [ ${#failures[@]} = 0 ] || printf 'failed: %s\n' "${failures[@]}"
+    say "this took $((SECONDS / 60)) min $((SECONDS % 60)) s"
+    echo "$passed passed, $failed failed"
+    [ "$failed" = 0 ] && [ "$passed" -gt 0 ]
+}
