@@ -79,7 +79,7 @@ class HttpThreads(unittest.TestCase):
                 connection = node.connect(timeout=5)
                 for i in range(50):
                     self.assertEqual(connection.request("PUT", f"/kv/{i}", b'{"value":"1"}').status, 200)
-                self.assertEqual(node.stop(5), 0)
+                self.assertEqual(node.stop(), 0)
             finally:
                 stop.set()
                 for thread in greedy:

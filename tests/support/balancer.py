@@ -78,7 +78,7 @@ class Balancer:
                     return step()
                 except (OSError, http.client.HTTPException, g.Status):
                     return None
-            return wait_for("the balancer passes the requests", once, 0.1)
+            return wait_for("the balancer passes the requests", once, every=0.1)
 
         def status(path, headers):
             found = self.request("PUT", path + "?raw", b"1", headers).status

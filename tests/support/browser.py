@@ -85,7 +85,7 @@ class Browser:
     def focus(self, selector, text=""):
         """Focuses the first visible element that contains `text`, once there is one that takes the
         focus.  Unlike a click, that does not depend on where a live page has moved the element."""
-        wait_for(f"{selector} shows {text!r}", lambda: self.run(FOCUS, selector, text), 0.1)
+        wait_for(f"{selector} shows {text!r}", lambda: self.run(FOCUS, selector, text), every=0.1)
 
     def press_enter(self):
         key = {"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13}

@@ -114,7 +114,7 @@ class Https(unittest.TestCase):
                 return True
         short.auto_open = 0
         self.assertFalse(ended())
-        wait_for("it ends", ended, 0.5)
+        wait_for("it ends", ended, every=0.5)
         self.assertEqual(self.ask(alice, "GET", "/kv/a")[0], 404)
 
     def test_idle_connections_do_not_block_probes(self):

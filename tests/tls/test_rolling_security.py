@@ -124,13 +124,13 @@ class Rolling(unittest.TestCase):
         return contextlib.closing(Channel(("127.0.0.1", node.http_port), tls=self.cluster.tls if https else None))
 
     def wait_doctor(self, text):
-        wait_for(f"doctor says: {text}", lambda: text in self.command("doctor", check=False), 0.2)
+        wait_for(f"doctor says: {text}", lambda: text in self.command("doctor", check=False), every=0.2)
 
     def compact_logs(self):
         leader = self.cluster.wait_ready()
         missed = leader.status()["log_last_index"]
         wait_for("the logs are compacted", lambda: leader.put("small", b"") and all(
-            node.status()["log_first_index"] > missed + 10 for node in self.cluster.running()), 0.01)
+            node.status()["log_first_index"] > missed + 10 for node in self.cluster.running()), every=0.01)
 
     def restart_from_snapshot(self, node):
         installed = node.log().count("installed a snapshot")

@@ -70,7 +70,7 @@ class Tracing(unittest.TestCase):
                     if forwarded and set(children(forwarded)) == set(STAGES):
                         return request, forwarded
                 return None
-            request, forwarded = wait_for("both nodes send their spans", whole_trace, 0.3)
+            request, forwarded = wait_for("both nodes send their spans", whole_trace, every=0.3)
             self.assertEqual(request["parentSpanId"], CALLER)
             self.assertNotEqual(request["node"], forwarded["node"])
             self.assertEqual(collector.wrong, [])
@@ -95,7 +95,7 @@ class Tracing(unittest.TestCase):
             for i in range(100):
                 self.assertEqual(node.put(f"key{i}", "1").status, 200)
             wait_for("it is logged", lambda: "the trace collector does not accept spans" in node.log())
-            self.assertEqual(node.stop(5), 0)
+            self.assertEqual(node.stop(), 0)
             self.assertEqual(collector.wrong, [])
 
 

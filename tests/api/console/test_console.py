@@ -95,7 +95,7 @@ class Page(unittest.TestCase):
             last[0] = read()
             return is_right(last[0])
         try:
-            wait_for(what, check, 0.1)
+            wait_for(what, check, every=0.1)
         except AssertionError as error:
             raise AssertionError(f"{error}; it is {last[0]!r:.2000}") from None
 

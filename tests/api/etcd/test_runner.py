@@ -52,7 +52,7 @@ class Runner(unittest.TestCase):
 
             def wait_for_progress():
                 for name, before in [(name, progress(name)) for name in RUNNERS]:
-                    wait_for(f"{name} makes progress", lambda: progress(name) > before, 0.2)
+                    wait_for(f"{name} makes progress", lambda: progress(name) > before, every=0.2)
 
             for name, (flags, _) in RUNNERS.items():
                 start(name, *flags)

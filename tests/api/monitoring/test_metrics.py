@@ -174,7 +174,7 @@ class Metrics(unittest.TestCase):
                 now = series(metrics(node))
                 return now["etcd_server_has_leader"] == 0 and all(
                     now[name] > before[name] for name in (failures, "etcd_server_proposals_failed_total"))
-            wait_for("there is no leader, and failures are counted", shown, 0.2)
+            wait_for("there is no leader, and failures are counted", shown, every=0.2)
 
     def test_each_alert_has_a_runbook(self):
         with open(f"{EXAMPLES}/holdfast-alerts.yml", encoding="utf-8") as rules, \
@@ -207,10 +207,10 @@ class Metrics(unittest.TestCase):
                     def has_data():
                         leader.put("a", "1")
                         return prometheus.query(query)
-                    wait_for(f"Prometheus has data for {query}", has_data, 0.2)
+                    wait_for(f"Prometheus has data for {query}", has_data, every=0.2)
                 cluster.followers()[0].kill()
                 wait_for("the alert HoldfastNodeDown is pending",
-                         lambda: prometheus.query('ALERTS{alertname="HoldfastNodeDown"}'), 0.2)
+                         lambda: prometheus.query('ALERTS{alertname="HoldfastNodeDown"}'), every=0.2)
             finally:
                 prometheus.close()
 

@@ -153,7 +153,7 @@ class Renewing(unittest.TestCase):
             def renewed():
                 left.append(ask(node, "GET", leases[1]).json()["left_ms"])
                 return left[-1] > left[-2]
-            wait_for("the lease is renewed", renewed, 0.1)
+            wait_for("the lease is renewed", renewed, every=0.1)
             self.assertEqual(first.stdout.readline(), "revoked\n")
             node.pause()
             self.assertEqual(second.stdout.readline(), "not renewed\n")

@@ -89,7 +89,7 @@ class Repetitions(SharedCluster):
         self.assertEqual(sum_of(ask(node, *add("n"), "two", {"Idempotency-Done": "none one"})), 2)
         self.assertEqual(sum_of(ask(node, *add("n"), "one")), 3)
         short = "POST", "/batch?idempotency_window=1s", add("m")[2], "short"
-        wait_for("the window ends", lambda: sum_of(ask(node, *short)) > 1, 0.1)
+        wait_for("the window ends", lambda: sum_of(ask(node, *short)) > 1, every=0.1)
 
     def test_retries_of_a_lock_request_share_one_queue_position(self):
         nodes = self.cluster.nodes

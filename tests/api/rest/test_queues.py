@@ -54,7 +54,7 @@ class Queues(SharedCluster):
         held, lost, none = self.db.batch([op.pop("jobs/", to="running/", value="me", ttl=ttl) for ttl in (600, 1, 1)]).results
         self.assertEqual((held.text, lost.text, none.value), ("a", "b", None))
         self.assertEqual(self.db.get("running/" + held.key).text, "me")
-        again = wait_for("the claim expires", lambda: self.db.pop("jobs/", to="running/", ttl=600), 0.2)
+        again = wait_for("the claim expires", lambda: self.db.pop("jobs/", to="running/", ttl=600), every=0.2)
         self.assertEqual(again.key, lost.key)
         self.assertEqual([bool(self.db.txn([op.compare(job.claim, revision=job.claim_revision)],
                                            [op.delete(job.key), op.delete(job.claim)])) for job in (lost, again, again)],

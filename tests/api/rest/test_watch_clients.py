@@ -261,7 +261,7 @@ def restart(node, _):
 
 def wait_refused(watchers):
     for kind in Stream, LongPoll, ServerSent, EventSource:
-        wait_for(f"{kind.__name__} gets no_leader", lambda kind=kind: "no_leader" in watchers[kind].retries, 0.2)
+        wait_for(f"{kind.__name__} gets no_leader", lambda kind=kind: "no_leader" in watchers[kind].retries, every=0.2)
 
 
 def lost_quorum(node, watchers):
@@ -352,7 +352,7 @@ SCENES = {
 class Page(unittest.TestCase):
     def until(self, who, read, expected):
         with contextlib.suppress(AssertionError):
-            wait_for(who, lambda: read() == expected, 0.1)
+            wait_for(who, lambda: read() == expected, every=0.1)
             return # a second look may find the console empty: it reloads its view when a leader returns
         got = read()
         self.assertTrue(got == expected, f"{who} has {[name[:50] for name in got[:9]]}, {len(got)} in all; "
@@ -371,7 +371,7 @@ class Scenes(Page):
                 watchers[kind] = stack.enter_context(contextlib.closing(kind(node, revision)))
             for kind, watcher in watchers.items():
                 self.until(kind.__name__, lambda watcher=watcher: watcher.seen, [FIRST])
-            wait_for("the console shows the key", lambda: FIRST in shown_by_console(), 0.1)
+            wait_for("the console shows the key", lambda: FIRST in shown_by_console(), every=0.1)
 
             disturb(node, watchers)
             cluster.wait_ready()
