@@ -11,8 +11,8 @@ import threading
 import unittest
 
 from support import auth, commands, grpc_client as g, ram_disk
-from support.cluster import HANG_S, PATIENT, Cluster, main, metrics, series, wait_for
-from support.hostile import CHECK_MEMORY, MIB
+from support.cluster import HANG_S, PATIENT, SANITIZED, Cluster, main, metrics, series, wait_for
+from support.hostile import MIB
 from support.watcher import Watch
 
 OTHER = "127.0.0.2" # the greedy client's address, where there are no identities
@@ -274,7 +274,7 @@ class Backlogs(Shares):
                 self.assertEqual(len(stream.receive()["kvs"]), 2)
             except g.Status as status:
                 self.assertIn("too many requests", status.args[1])
-        if CHECK_MEMORY:
+        if not SANITIZED:
             self.assertLess(self.peak_memory() - before, 64 * MIB)
 
 

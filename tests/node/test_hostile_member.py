@@ -10,8 +10,8 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import HANG_S, PROGRAM, SEED, STABLE_LEADER, Cluster, env_int, main, wait_for
-from support.hostile import CHECK_MEMORY, MIB, memory_bound, private_bytes
+from support.cluster import HANG_S, PROGRAM, SANITIZED, SEED, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.hostile import MIB, memory_bound, private_bytes
 from support.load import Load
 
 SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
@@ -49,7 +49,7 @@ class HostileMember(unittest.TestCase):
         memory.stopping = True
         print(ran.stdout, f"memory at most {memory.peak / MIB:.0f} MiB", sep="")
         self.assertEqual(ran.returncode, 0, ran.stdout)
-        if CHECK_MEMORY:
+        if not SANITIZED:
             self.assertLess(memory.peak, memory_bound(10))
         return honest
 

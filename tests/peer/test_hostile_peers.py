@@ -11,9 +11,8 @@ import unittest
 
 from support import ram_disk
 from support.chaos_cluster import ChaosCluster, seeded
-from support.cluster import SEED, STABLE_LEADER, env_int, main, wait_for
-from support.hostile import (CHECK_MEMORY, MIB, Bystander, dial, drain, many, private_bytes, push,
-                             response_statuses, send_raw)
+from support.cluster import SANITIZED, SEED, STABLE_LEADER, env_int, main, wait_for
+from support.hostile import MIB, Bystander, dial, drain, many, private_bytes, push, response_statuses, send_raw
 from support.load import Load
 from support.peer_protocol import (BODY_MAX, Body, checksum, damaged, exchange, handshake, recorded,
                                    shuffled_for_ever, streamed)
@@ -190,7 +189,8 @@ class Peers(unittest.TestCase):
                         break
                 peak = max(peak, private_bytes(pid) - before)
         print(f"half-sent bodies: {peak / MIB:.0f} MiB")
-        self.assertLess(peak, 128 * MIB if CHECK_MEMORY else 1 << 40)
+        if not SANITIZED:
+            self.assertLess(peak, 128 * MIB)
 
     def test_garbage_instead_of_http_is_tolerated(self):
         rng = seeded(SEED, "garbage")

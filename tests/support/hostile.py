@@ -29,10 +29,6 @@ BODY_MAX = 1536 * 1024 # of the largest raw value
 NOISE_S = 1.0 * PATIENCE # the longest election timeout of STABLE_LEADER
 
 
-# Sanitizers keep what was freed.
-CHECK_MEMORY = not SANITIZED
-
-
 def memory_bound(connections):
     return OWN_BYTES + HTTP_BYTES + connections * CONNECTION_BYTES
 
@@ -265,7 +261,7 @@ class Bystander:
             f"{self.usual * 1e3:.1f} ms) of {len(latencies)}, private memory at most "
             f"{max(peak.values()) / MIB:.0f} MiB of {bound / MIB:.0f} MiB allowed")
         test.assertLessEqual(now, max(10 * self.usual, NOISE_S), self.figures[-1])
-        if CHECK_MEMORY:
+        if not SANITIZED:
             test.assertLessEqual(max(peak.values()), bound, self.figures[-1])
 
     def wait_released(self, name, ours):
@@ -275,4 +271,4 @@ class Bystander:
         pid = self.node.process.pid
         wait_for(f"{name}: the attack's descriptors are released", lambda: descriptors(pid) <= ours + 4)
         wait_for(f"{name}: its memory is released",
-                 lambda: private_bytes(pid) <= self.own + 64 * MIB or not CHECK_MEMORY)
+                 lambda: private_bytes(pid) <= self.own + 64 * MIB or SANITIZED)

@@ -6,9 +6,9 @@ import random
 import time
 import unittest
 
-from support.cluster import Cluster, env_int, main
+from support.cluster import SANITIZED, Cluster, env_int, main
 from support.grpc_client import GRANT, KEEP, PUT, RANGE, REVOKE, WATCH, Channel
-from support.hostile import CHECK_MEMORY, MIB, private_bytes
+from support.hostile import MIB, private_bytes
 
 SECONDS = env_int("HOLDFAST_SOAK_SECONDS", 2)
 LONG = SECONDS >= 600
@@ -56,7 +56,7 @@ class Soak(unittest.TestCase):
                 memory.append(max(private_bytes(node.process.pid) for node in cluster.nodes))
                 time.sleep(0.5) # paces the load
             self.assertEqual(self.writer.call(RANGE, key=b"0", range_end=b":", count_only=1)["count"], LEASES)
-            if LONG and CHECK_MEMORY:
+            if LONG and not SANITIZED:
                 peaks = [max(memory[i * len(memory) // 4:(i + 1) * len(memory) // 4]) / MIB for i in range(4)]
                 print(f"{50 * len(memory)} events; MiB in each quarter:", *(f"{peak:.1f}" for peak in peaks))
                 self.assertLess(peaks[3], 1.1 * peaks[1])

@@ -4,9 +4,9 @@ import struct
 import threading
 
 from support import grpc_client as g, overload
-from support.cluster import PATIENT, STABLE_LEADER, Cluster, SharedCluster, main, metrics, series, wait_for
+from support.cluster import PATIENT, SANITIZED, STABLE_LEADER, Cluster, SharedCluster, main, metrics, series, wait_for
 from support.etcd_channels import WithChannels, under
-from support.hostile import CHECK_MEMORY, MIB, private_bytes
+from support.hostile import MIB, private_bytes
 from support.watcher import Watch
 
 
@@ -47,7 +47,7 @@ class OneNode(WithChannels, SharedCluster):
         before = private_bytes(pid)
         revisions = [writer.call(g.PUT, key=b"slow", value=bytes(50_000))["header"]["revision"]
                      for _ in range(40)]
-        if CHECK_MEMORY:
+        if not SANITIZED:
             self.assertLess(private_bytes(pid) - before, 50 * MIB, "of 100 MB that are due")
         watch.widen()
         seen = [[] for _ in range(50)]
@@ -223,7 +223,7 @@ class OneNode(WithChannels, SharedCluster):
         node, channel = self.cluster.nodes[0], self.connect()
         before = private_bytes(node.process.pid)
         streams = [channel.open(g.PUT).send_bytes(g.prefixed(bytes(MIB))[:-1]) for _ in range(400)]
-        if CHECK_MEMORY:
+        if not SANITIZED:
             self.assertLess(private_bytes(node.process.pid) - before, 300 * MIB)
         while sum(stream.status is None for stream in streams) > 200: # which ones are refused depends on timeouts
             channel.read_frame()

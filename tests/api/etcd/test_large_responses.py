@@ -8,10 +8,11 @@ import random
 import subprocess
 
 from support import grpc_client as g
-from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
+from support.cluster import (HANG_S, PATIENCE, PATIENT, PROGRAM, SANITIZED, Cluster, SharedCluster, env_int, main,
+                             wait_for)
 from support.commands import run
 from support.etcd_channels import WithChannels, under
-from support.hostile import CHECK_MEMORY, MIB, private_bytes
+from support.hostile import MIB, private_bytes
 
 KEYS = env_int("HOLDFAST_RANGE_KEYS", 30_000)
 NARROW = 65535 # the window of a client that has stopped reading
@@ -68,7 +69,7 @@ class Streaming(WithChannels):
         self.assertIsNone(next((i for i, each in enumerate(got) if each != wanted[i]), None), "the first difference")
 
     def assert_grew_less(self, before, limit):
-        if CHECK_MEMORY:
+        if not SANITIZED:
             self.assertLess(private_bytes(self.cluster.nodes[0].process.pid) - before, limit)
 
     def heap(self):
