@@ -10,7 +10,7 @@ import time
 import unittest
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENT, Cluster, SharedCluster, main, wait_for
 from support.etcd_auth import TABLE, by_gateway, by_grpc, call
 from support.grpc_client import KEEP, WATCH, Channel, Status
 
@@ -282,7 +282,7 @@ class AuditWithThreads(Audit):
 
 class SlowDisk(unittest.TestCase):
     def test_long_lines_do_not_crowd_out_others(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         path = os.path.join(cluster.directory, "audit.log")
         os.mkfifo(path)
         cluster.extra = (f"--audit-log={path}",)

@@ -3,7 +3,7 @@
 import contextlib
 import unittest
 
-from support.cluster import Cluster, Connection, main, wait_for
+from support.cluster import PATIENT, Cluster, Connection, main, wait_for
 from support.etcd_auth import call, login
 
 APP = "https://app.example.com"
@@ -12,7 +12,8 @@ APP = "https://app.example.com"
 class CrossOrigin(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(1, f"--allow-origin={APP}", "--allow-host=db.example.net,.cluster.local").__enter__()
+        cls.cluster = Cluster(1, f"--allow-origin={APP}", "--allow-host=db.example.net,.cluster.local",
+                              environment=PATIENT).__enter__()
         cls.node = cls.cluster.wait_ready()
 
     @classmethod
@@ -62,7 +63,7 @@ class CrossOrigin(unittest.TestCase):
         wait_for("the log names a flag", lambda: "with --allow-" in self.node.log())
 
     def test_monitoring_works_under_any_name_after_auth_enable(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         plain_port = cluster.ports.take()
         cluster.extra = [f"--http-plain=127.0.0.1:{plain_port}"]
         node = self.enterContext(cluster).wait_ready()

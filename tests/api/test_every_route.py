@@ -64,7 +64,7 @@ def grpc_reply(code, text):
 
 class Rest:
     def __init__(self, node, token):
-        self.http, self.used = node.connect(30).http, time.monotonic()
+        self.http, self.used = node.connect().http, time.monotonic()
         self.credential = {"Authorization": f"Bearer {token}"} if token else {}
 
     def close(self):

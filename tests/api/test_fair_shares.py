@@ -179,7 +179,7 @@ class Connections(Shares):
         stopping, served = threading.Event(), set()
 
         def keep_busy(number):
-            connection = http.client.HTTPConnection(self.node.host, self.node.http_port, 20, (OTHER, 0))
+            connection = http.client.HTTPConnection(self.node.host, self.node.http_port, HANG_S, (OTHER, 0))
             with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
                 while not stopping.wait(0.05):
                     connection.request("GET", "/kv/ready")
@@ -189,7 +189,7 @@ class Connections(Shares):
         for number in range(8):
             threading.Thread(target=keep_busy, args=(number,), daemon=True).start()
         wait_for("all connections are taken", lambda: len(served) == 8)
-        self.assertEqual(self.node.get("ready", timeout=20).status, 200)
+        self.assertEqual(self.node.get("ready").status, 200)
 
     @unittest.skipIf(resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 8192, "needs 8,192 descriptors")
     def test_the_default_limit_grows_with_memory(self):

@@ -76,7 +76,7 @@ class HttpThreads(unittest.TestCase):
             for thread in greedy:
                 thread.start()
             try:
-                connection = node.connect(timeout=5)
+                connection = node.connect()
                 for i in range(50):
                     self.assertEqual(connection.request("PUT", f"/kv/{i}", b'{"value":"1"}').status, 200)
                 self.assertEqual(node.stop(), 0)

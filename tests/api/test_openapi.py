@@ -106,7 +106,7 @@ class OpenApi(SharedCluster):
                               {"type": "delete_prefix", "prefix": "r/"}]})
         call("watch", from_revision=revision, wait="30s", previous=True)
         line = Validator(self.strict({"$ref": "#/components/schemas/WatchLine"}))
-        with Watch(self.node, timeout=60, initial=1) as watch:
+        with Watch(self.node, initial=1) as watch:
             call("deleteKey", key="a")
             for _ in range(3):
                 line.validate(watch.line())

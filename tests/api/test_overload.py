@@ -19,7 +19,7 @@ class Overload(SharedCluster):
 
     def test_overload_neither_starves_a_normal_client_nor_causes_an_election(self):
         leader = self.cluster.wait_leader()
-        connection = leader.connect(timeout=60)
+        connection = leader.connect()
         overload.fill(connection, overload.MANY, KEYS)
         connection.close()
         last = leader.status()["commit_index"]

@@ -61,7 +61,7 @@ class Writer(threading.Thread):
     def run(self):
         while not self.ends:
             try:
-                response = random.choice(self.nodes).request("PUT", f"/kv/app/{self.done % 100}", b"x", self.headers, 5)
+                response = random.choice(self.nodes).request("PUT", f"/kv/app/{self.done % 100}", b"x", self.headers)
             except (OSError, http.client.HTTPException):
                 time.sleep(0.01)
                 continue

@@ -83,7 +83,7 @@ class Auth(unittest.TestCase):
         first, second, third = sorted(cluster.nodes, key=[cluster.wait_leader()].count)
         watch = self.channel(second).open(WATCH).send(create_request=KEY)
         watch.receive()
-        feed = self.enterContext(contextlib.closing(third.connect(60))).http
+        feed = self.enterContext(contextlib.closing(third.connect())).http
         feed.request("GET", "/watch?prefix=k")
         feed = feed.getresponse()
         self.assertEqual(feed.status, 200)
@@ -161,7 +161,7 @@ class Auth(unittest.TestCase):
         node = start(self, 1, "--auth").nodes[0]
         call(node, "UserAdd", ROOT, name=b"the-name", password=b"the-password")
         secret = login(node, b"the-name", b"the-password")[20:].encode()
-        backup = node.request("GET", "/snapshot", timeout=60).body
+        backup = node.request("GET", "/snapshot").body
         self.assertTrue(b"the-name" in backup)
         for hidden in b"the-password", secret, base64.urlsafe_b64decode(secret + b"=")[:32]:
             self.assertFalse(hidden in backup)

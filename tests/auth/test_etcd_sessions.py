@@ -47,7 +47,7 @@ class Sessions(unittest.TestCase):
             return status.args
 
     def channel(self, **options):
-        return self.enterContext(contextlib.closing(Channel(("127.0.0.1", self.node.http_port), 120, **options)))
+        return self.enterContext(contextlib.closing(Channel(("127.0.0.1", self.node.http_port), **options)))
 
     def open_streams(self, token):
         """A watch on the key a/1, and keepalives for its lease."""
@@ -168,7 +168,7 @@ class Sessions(unittest.TestCase):
                    for channel in (self.channel(window=1000), self.channel())]
         for watch in watches:
             watch.receive()
-        gateway = self.enterContext(contextlib.closing(self.node.connect(120))).http
+        gateway = self.enterContext(contextlib.closing(self.node.connect())).http
         gateway.request("POST", "/v3/watch", '{"create_request":{"key":"aw=="}}', {"Authorization": ROOT})
         lines = gateway.getresponse()
         lines.readline()

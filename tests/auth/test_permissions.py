@@ -243,7 +243,7 @@ class Permissions(unittest.TestCase):
 
     def raw(self, text):
         context = ssl.create_default_context(cafile=f"{self.files}/ca.crt")
-        with socket.create_connection(("127.0.0.1", self.node.http_port), 30) as plain, \
+        with socket.create_connection(("127.0.0.1", self.node.http_port), HANG_S) as plain, \
                 context.wrap_socket(plain, server_hostname="127.0.0.1") as connection:
             connection.sendall(text.replace("\n", "\r\n").encode())
             return int(connection.recv(65536).split()[1])

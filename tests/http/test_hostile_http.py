@@ -204,7 +204,7 @@ class Limits(unittest.TestCase):
             node = bystander.node
             with bystander.watch(self, "the limit of connections", SECONDS), many(node.http_port, 150):
                 for _ in range(5):
-                    self.assertEqual(node.get("well/1", timeout=20).status, 200)
+                    self.assertEqual(node.get("well/1").status, 200)
                 self.assertLessEqual(node.request("GET", "/stats").json()["connections"]["open"], 64)
             bystander.close()
 

@@ -11,7 +11,7 @@ import unittest
 
 from support import ram_disk
 from support.chaos_cluster import ChaosCluster, seeded
-from support.cluster import SANITIZED, SEED, STABLE_LEADER, env_int, main, wait_for
+from support.cluster import HANG_S, SANITIZED, SEED, STABLE_LEADER, env_int, main, wait_for
 from support.hostile import MIB, Bystander, dial, drain, many, private_bytes, push, response_statuses, send_raw
 from support.load import Load
 from support.peer_protocol import (BODY_MAX, Body, checksum, damaged, exchange, handshake, recorded,
@@ -45,7 +45,7 @@ def replay(ports, exchanges, seed, stopping):
                         each.recv(1 << 20)
                     except BlockingIOError:
                         pass
-                    each.settimeout(5)
+                    each.settimeout(HANG_S)
         except OSError:
             if receiver in connections:
                 connections.pop(receiver).close()
@@ -130,7 +130,7 @@ class Peers(unittest.TestCase):
         good = next(Body(body) for receiver, _, body in self.exchanges if Body(body).receiver == self.own_id())
         for word in "replaced", "removed":
             with socket.create_server(("127.0.0.1", 0)) as server, dial(self.port) as connection:
-                server.settimeout(10)
+                server.settimeout(HANG_S)
                 head = good.signed(sender=random.getrandbits(62) | 1, n_frames=0, frames=b"")
                 connection.sendall(exchange(b"/raft/control", head, headers=(
                     b"Connection: Upgrade\r\nUpgrade: holdfast\r\nHoldfast-Raft-Addr: 127.0.0.1:%d\r\n"
@@ -258,7 +258,7 @@ class Peers(unittest.TestCase):
         finally:
             stopping.set()
             for each in replayers:
-                each.join(10)
+                each.join(HANG_S)
         load.verify(self)
         for key, n in counts.items():
             self.assertEqual(self.leader.get(key, "").json()["version"], n, "and nothing else writes")

@@ -8,7 +8,7 @@ import ssl
 import subprocess
 
 from support import grpc_client as g
-from support.cluster import Connection, Ports, wait_for
+from support.cluster import HANG_S, Connection, Ports, wait_for
 from support.secure_cluster import SecureCluster
 from support.watcher import Watch
 
@@ -41,8 +41,8 @@ class Balancer:
         self.process = subprocess.Popen([*command, path, *re.findall(r"--entrypoints\S+", text)],
                                         stdout=self.log, stderr=self.log, cwd=cluster.directory)
 
-    def connect(self, timeout=10.0):
-        return Connection(self.port, timeout, tls=self.cluster.tls)
+    def connect(self, timeout=None):
+        return Connection(self.port, timeout or HANG_S, tls=self.cluster.tls)
 
     def request(self, method, path, body=None, headers=None):
         connection = self.connect()
@@ -63,7 +63,7 @@ class Balancer:
             stream = channel.open(g.WATCH).send(create_request={"key": prefix, "start_revision": first})
             while "events" not in stream.receive():
                 pass
-            with Watch(self, key=prefix.decode(), timeout=30) as watch:
+            with Watch(self, key=prefix.decode()) as watch:
                 body = b'{"key":"%s"}' % base64.b64encode(prefix)
                 return watch.status == 200 and self.request("POST", "/v3/kv/put", body).status == 200 and (
                     len(stream.receive()["events"]), len(watch.next()[1]))

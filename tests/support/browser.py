@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 from support import npm
-from support.cluster import Connection, Ports, wait_for
+from support.cluster import HANG_S, Connection, Ports, wait_for
 
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 FOCUS = """const e = [...document.querySelectorAll(arguments[0])]
@@ -37,7 +37,7 @@ class Browser:
                      "--force-prefers-reduced-motion", "--disable-features=BackForwardCache",
                      f"--window-size={width},{height}", *(["--force-dark-mode"] if dark else [])]
             capabilities = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
-                            "goog:loggingPrefs": {"browser": "ALL"}, "timeouts": {"script": 120_000}}
+                            "goog:loggingPrefs": {"browser": "ALL"}, "timeouts": {"script": HANG_S * 1000}}
             made = self.command("POST", "session", {"capabilities": {"alwaysMatch": capabilities}})
             self.session = f"session/{made['sessionId']}"
         except BaseException:
@@ -57,7 +57,7 @@ class Browser:
             return False
 
     def command(self, method, path, body=None):
-        connection = Connection(self.port, timeout=120)
+        connection = Connection(self.port)
         try:
             response = connection.request(method, "/" + "/".join(part for part in (self.session, path) if part),
                                         None if method == "GET" else json.dumps(body or {}).encode())

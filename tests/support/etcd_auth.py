@@ -45,7 +45,7 @@ def as_json(type_name, value):
 def gateway(node, name, token, message):
     """The status, the first message, and the headers."""
     method, path = TABLE[name]
-    with contextlib.closing(node.connect(60)) as connection:
+    with contextlib.closing(node.connect()) as connection:
         connection.http.request("POST", "/v3" + path, json.dumps(as_json(method.request, message)),
                                 {"Authorization": token} if token else {})
         response = connection.http.getresponse()

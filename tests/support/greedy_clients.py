@@ -11,6 +11,7 @@ import socket
 import time
 import http.client
 
+from support.cluster import HANG_S
 from support.hostile import raise_descriptor_limit
 
 BIG, SIZE = "greedy", 1 << 20
@@ -118,7 +119,7 @@ def pool_of(node, n, request, pipelined=1, reads=True):
         yield
     finally:
         stopping.set()
-        process.join(10)
+        process.join(HANG_S)
 
 
 def readers(node, n):

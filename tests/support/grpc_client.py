@@ -13,7 +13,7 @@ import socket
 import struct
 import urllib.parse
 
-from support.cluster import PATIENCE
+from support.cluster import HANG_S
 
 Method = collections.namedtuple("Method", "path request response")
 RANGE = Method("/etcdserverpb.KV/Range", "RangeRequest", "RangeResponse")
@@ -184,8 +184,8 @@ class Channel:
     """One connection.  A stream gets `window` bytes, and more only after `widen`.  The server's own
     windows are ignored, unless `flow_control` is set."""
 
-    def __init__(self, address, timeout=30.0, window=WIDE, tls=None, flow_control=False):
-        self.socket = socket.create_connection(address, timeout * PATIENCE)
+    def __init__(self, address, timeout=HANG_S, window=WIDE, tls=None, flow_control=False):
+        self.socket = socket.create_connection(address, timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_hostname=address[0])

@@ -66,8 +66,8 @@ def cpu_seconds(pid):
 
 # ---- raw connections
 
-def dial(port, timeout=10.0):
-    return socket.create_connection(("127.0.0.1", port), timeout=timeout * PATIENCE)
+def dial(port):
+    return socket.create_connection(("127.0.0.1", port), timeout=HANG_S)
 
 
 def reset(connection):
@@ -82,7 +82,7 @@ def many(port, n):
     connections = []
     try:
         for _ in range(n):
-            connections.append(dial(port, 30))
+            connections.append(dial(port))
         yield connections
     finally:
         for connection in connections:
@@ -176,7 +176,7 @@ def run_bystander(pipe, node, pids):
         began = time.monotonic()
         try:
             if connection is None:
-                connection = node.connect(timeout=10)
+                connection = node.connect()
             for response in (connection.request("PUT", path_of(key), value,
                                               {"Content-Type": "application/octet-stream"}),
                            connection.request("GET", path_of(key) + "?raw")):
@@ -229,7 +229,7 @@ class Bystander:
 
     def close(self):
         self.pipe.send("end")
-        self.process.join(10)
+        self.process.join(HANG_S)
         for line in self.figures:
             print(line)
 

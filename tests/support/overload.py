@@ -45,7 +45,7 @@ def repeating(node, n, request):
     stopping = threading.Event()
 
     def repeat(number):
-        connection = node.connect(timeout=60)
+        connection = node.connect()
         while not stopping.is_set():
             try:
                 request(connection, number)

@@ -11,7 +11,7 @@ import threading
 import unittest
 
 from support import ram_disk
-from support.cluster import HANG_S, PATIENCE, STABLE_LEADER, Cluster, Connection, ask, main, wait_for
+from support.cluster import HANG_S, STABLE_LEADER, Cluster, Connection, ask, main, wait_for
 from support.commands import failed_start
 from support.disk_faults import block
 from support.grpc_client import RANGE, WATCH, Channel, Status
@@ -99,7 +99,7 @@ class Rolling(unittest.TestCase):
             if self.cluster.witness:
                 wait_redundant(self.cluster)
             self.assertEqual(node.stop(), 0)
-            self.command(f"put app/cli x --timeout={60 * PATIENCE:.0f}s")
+            self.command("put app/cli x --timeout=60s")
             meanwhile()
             node.start()
             self.cluster.wait_ready()
@@ -117,7 +117,7 @@ class Rolling(unittest.TestCase):
 
     def request(self, node, path, https, headers=None):
         tls = ssl.create_default_context(cafile=self.path("ca.crt")) if https else None
-        with contextlib.closing(Connection(node.http_port, 40, tls=tls)) as connection:
+        with contextlib.closing(Connection(node.http_port, tls=tls)) as connection:
             return connection.request("GET", path, headers=headers)
 
     def channel(self, node, https):

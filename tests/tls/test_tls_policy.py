@@ -9,7 +9,7 @@ import sys
 import unittest
 
 from support import ram_disk
-from support.cluster import HANG_S, PATIENCE, PATIENT, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENT, holdfast, main, wait_for
 from support.commands import failed_start, run
 from support.secure_cluster import SecureCluster
 
@@ -106,14 +106,15 @@ class Policy(unittest.TestCase):
                                   env=environment, capture_output=True, text=True, timeout=HANG_S, check=False)
 
         lenient = {**common, **self.policy("MinProtocol = TLSv1.2")}
-        self.assertEqual(run("put", "k", "v", f"--timeout={int(10 * PATIENCE)}s", env=lenient).returncode, 0)
-        self.assertEqual(python(lenient, 10 * PATIENCE).stderr, "")
+        self.assertEqual(run("put", "k", "v", "--timeout=60s", env=lenient).returncode, 0)
+        self.assertEqual(python(lenient, 60).stderr, "")
         self.assertEqual(run("cert", "show", address, env=lenient).returncode, 0)
         strict = {**common, **self.policy("MinProtocol = TLSv1.3")}
         if libcurl_obeys_min_protocol():
-            self.assertIn("accepts no version of TLS that this machine allows", run("get", "k", env=strict).stderr)
+            self.assertIn("accepts no version of TLS that this machine allows",
+                          run("get", "k", "--timeout=60s", env=strict).stderr)
         else: # docs/about/security.md names this exception
-            self.assertEqual(run("get", "k", env=strict).returncode, 0)
+            self.assertEqual(run("get", "k", "--timeout=60s", env=strict).returncode, 0)
         wait_for("Python reports the refusal", lambda: "PROTOCOL_VERSION" in python(strict, 0.5).stderr)
         self.assertIn("protocol version", run("cert", "show", address, env=strict).stderr)
 

@@ -28,7 +28,7 @@ class OneNode(WithChannels, SharedCluster):
         self.assertEqual((item["value"], item["revision"]), ("grpc", revision + 1))
 
     def test_large_ranges_and_revisions_are_delivered(self):
-        channel, connection = self.connect(), self.cluster.nodes[0].connect(60)
+        channel, connection = self.connect(), self.cluster.nodes[0].connect()
         overload.fill(connection, "big/", 101_000)
         connection.close()
         page = channel.call(g.RANGE, **under(b"big"), limit=1500, sort_order=2)

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support.etcd_programs import Etcdctl, real_etcd
 from support import ram_disk
-from support.cluster import PATIENCE, TOP, Cluster, main
+from support.cluster import TOP, Cluster, main
 from support.commands import run
 
 setUpModule = ram_disk.use_in_module
@@ -94,7 +94,7 @@ class Client(unittest.TestCase):
     def test_commands_notice_that_the_server_is_not_holdfast(self):
         with real_etcd() as url, ThreadPoolExecutor(10) as pool:
             Etcdctl(url).wait_ready()
-            for ran in pool.map(lambda line: run(*line.split(), f"--endpoints={url}", f"--timeout={2 * PATIENCE:.0f}s"),
+            for ran in pool.map(lambda line: run(*line.split(), f"--endpoints={url}", "--timeout=8s"),
                                 ("status", "health", "stats", "doctor", "member", "get k", "put k v", "watch", "lock k")):
                 with self.subTest(ran.args[1]):
                     self.assertNotEqual(ran.returncode, 0)

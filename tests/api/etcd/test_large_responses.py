@@ -8,8 +8,7 @@ import random
 import subprocess
 
 from support import grpc_client as g
-from support.cluster import (HANG_S, PATIENCE, PATIENT, PROGRAM, SANITIZED, Cluster, SharedCluster, env_int, main,
-                             wait_for)
+from support.cluster import HANG_S, PATIENT, PROGRAM, SANITIZED, Cluster, SharedCluster, env_int, main, wait_for
 from support.commands import run
 from support.etcd_channels import WithChannels, under
 from support.hostile import MIB, private_bytes
@@ -304,7 +303,7 @@ class Interruptions(Streaming):
 
     def test_without_memory_a_response_waits_until_its_deadline(self):
         # In memory: the writes have the same short deadline.
-        self.start(f"--timeout={1000 + 1000 * PATIENCE:.0f}ms", "--storage=memory").call(g.PUT, key=b"tail", value=bytes(MIB))
+        self.start("--timeout=5s", "--storage=memory").call(g.PUT, key=b"tail", value=bytes(MIB))
         channel, unread = self.connect(window=NARROW), []
         while len(unread) < 200 and begun(stream := channel.start(g.RANGE, key=b"tail")).status is None:
             unread.append(stream)

@@ -111,7 +111,7 @@ class Maintenance(unittest.TestCase):
         for token, status, rest_status in (admin, OK, 200), (guest, DENIED, 403):
             for name in "HashKV", "Defragment", "Snapshot":
                 self.assertEqual(by_grpc(survivor, name, token, {})[0], status, name)
-            backup = survivor.request("GET", "/snapshot?consistency=stale", None, {"Authorization": f"Bearer {token}"}, 60)
+            backup = survivor.request("GET", "/snapshot?consistency=stale", None, {"Authorization": f"Bearer {token}"})
             self.assertEqual(backup.status, rest_status)
 
         survivor.kill()
@@ -119,15 +119,16 @@ class Maintenance(unittest.TestCase):
         self.assertEqual(by_grpc(survivor, "Watch", admin[:20] + "A" * 43, LOCAL_CALLS["Watch"])[0], (14, "etcdserver: no leader"),
                          "a node that is behind cancels no watcher for a token that it does not know")
         path = "/snapshot?consistency=stale&timeout=1s"
-        self.assertIn(b"use the root token", survivor.request("GET", path, None, {"Authorization": f"Bearer {admin}"}, 60).body)
-        self.assertEqual(survivor.request("GET", "/snapshot?consistency=stale", timeout=60).status, 200)
+        self.assertIn(b"use the root token",
+                      survivor.request("GET", path, None, {"Authorization": f"Bearer {admin}"}).body)
+        self.assertEqual(survivor.request("GET", "/snapshot?consistency=stale").status, 200)
 
     def test_a_snapshot_is_restored_unless_it_is_corrupt(self):
         with single_node() as node, contextlib.closing(Cluster(1, "--timeout=60s")) as second:
             ctl, copy = Etcdctl(node.url), second.nodes[0]
             path = pathlib.Path(second.directory, "snapshot")
             for key in "abc":
-                self.assertEqual(node.put(key, os.urandom(700_000), timeout=60).status, 200)
+                self.assertEqual(node.put(key, os.urandom(700_000)).status, 200)
             ctl("snapshot", "save", path)
             saved, whole = hash_of(ctl), path.read_bytes()
             ctl("put", "c", "later")
@@ -152,7 +153,7 @@ class Maintenance(unittest.TestCase):
             watch = Program(None, *ctl.command, "watch", "k", "--rev=1")
             self.addCleanup(watch.end)
             for i in range(20):
-                self.assertEqual(node.put("k", f"lost{i}", timeout=60).status, 200)
+                self.assertEqual(node.put("k", f"lost{i}").status, 200)
             watch.prints("lost19")
             node.kill()
             shutil.rmtree(node.data)
@@ -201,7 +202,7 @@ class Maintenance(unittest.TestCase):
 
         for threads in 0, 1:
             with single_node(f"--http-threads={threads}") as node:
-                self.assertEqual(node.put("a", bytes(1 << 20), timeout=60).status, 200)
+                self.assertEqual(node.put("a", bytes(1 << 20)).status, 200)
                 for last in False, False, False, True:
                     with channel_to(node, window=100_000) as channel:
                         wait_for("a snapshot begins", lambda: begin(channel))
@@ -215,7 +216,7 @@ class Maintenance(unittest.TestCase):
             alarm = f"memberID:{ctl.json('member', 'list')['members'][0]['ID']} alarm:NOSPACE"
 
             def fill():
-                node.put(os.urandom(8).hex(), bytes(500_000), timeout=60)
+                node.put(os.urandom(8).hex(), bytes(500_000))
                 disarmed = node.request("POST", "/v3/maintenance/alarm", '{"action":"DEACTIVATE","alarm":"NOSPACE"}')
                 health = [node.request("GET", "/health?serializable" + more).status for more in ("", "&exclude=NOSPACE")]
                 return (alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status") and
@@ -230,8 +231,8 @@ class Maintenance(unittest.TestCase):
             ctl("user", "add", "root:secret")
             ctl("auth", "enable")
             self.assertIn(node.raft_addr, ctl("member", "list"))
-            self.assertEqual(node.request("GET", "/version", timeout=60).status, 200)
-            self.assertEqual(node.request("GET", "/status", timeout=60).status, 401)
+            self.assertEqual(node.request("GET", "/version").status, 200)
+            self.assertEqual(node.request("GET", "/status").status, 401)
             for command in "get a", "endpoint status", "member remove 1":
                 self.assertIn("user name is empty", ctl.run(*command.split()).stderr)
 

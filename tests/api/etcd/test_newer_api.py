@@ -30,7 +30,7 @@ def chunks_of(stream):
 
 
 def probe(node, path):
-    response = node.request("GET", path, timeout=60)
+    response = node.request("GET", path)
     return response.status, response.body.decode()
 
 

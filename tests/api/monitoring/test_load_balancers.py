@@ -2,12 +2,11 @@
 """The example configurations work: a cluster behind a real load balancer serves while its leader dies."""
 import http.client
 import shutil
-import time
 import unittest
 
 from support import ram_disk
 from support.balancer import Balancer, serve_with_tls
-from support.cluster import PATIENCE, STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 from support.watcher import Watch
 
 setUpModule = ram_disk.use_in_module
@@ -33,8 +32,8 @@ class LoadBalancers(unittest.TestCase):
             except (OSError, http.client.HTTPException):
                 return None
 
-        def serves():
-            response = put("first")
+        def serves(key="first"):
+            response = put(key)
             return response is not None and response.status == 200
         wait_for("a write passes the balancer", serves)
 
@@ -46,21 +45,17 @@ class LoadBalancers(unittest.TestCase):
             return wait_for("a read passes the balancer", answered)
 
         def watches():
-            with Watch(balancer, key="first", timeout=30) as watch:
+            with Watch(balancer, key="first") as watch:
                 return watch.status == 200 and serves() and watch.next()
         self.assertEqual(get("a%2Fb").status, 404)
         wait_for("a change passes the balancer at once", watches)
         acknowledged = ["first"]
-        killed, deadline = False, time.monotonic() + 60 * PATIENCE
-        while len(acknowledged) < 300 and time.monotonic() < deadline:
-            key = f"key{len(acknowledged)}"
-            response = put(key)
-            if response is not None and response.status == 200:
-                acknowledged.append(key)
-            if len(acknowledged) == 100 and not killed:
-                killed = True
+        for i in range(1, 300):
+            if i == 100:
                 leader.kill()
-        self.assertEqual(len(acknowledged), 300, "writes go on with the next leader")
+            key = f"key{i}"
+            wait_for(f"{key} is written", lambda: serves(key))
+            acknowledged.append(key)
         for key in acknowledged:
             response = get(key)
             self.assertEqual((response.status, response.body), (200, key.encode()))

@@ -16,7 +16,7 @@ import time
 import unittest
 import concurrent.futures
 
-from support.cluster import HANG_S, PATIENCE, PATIENT, Cluster, SharedCluster, ask, env_int, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, SharedCluster, ask, env_int, holdfast, main, wait_for
 from support.commands import output_of
 
 INCREMENTS = env_int("HOLDFAST_INCREMENTS", 1000)
@@ -74,9 +74,14 @@ class Counting(SharedCluster):
         return proxy_list
 
     def count(self, key, commands, expected, proxy_list):
-        for process in [start(self, *command, stdout=subprocess.DEVNULL) for command in commands]:
-            self.assertEqual(process.wait((200 + INCREMENTS / 20) * PATIENCE), 0)
-        found = int(ask(self.cluster.nodes[0], "GET", f"/kv/{key}?raw").body)
+        def counter():
+            response = ask(self.cluster.nodes[0], "GET", f"/kv/{key}?raw")
+            return 0 if response.status == 404 else int(response.body)
+        processes = [start(self, *command, stdout=subprocess.DEVNULL) for command in commands]
+        wait_for("the clients finish", lambda: None not in [each.poll() for each in processes],
+                 progress=lambda: min(counter(), expected))
+        self.assertEqual([each.returncode for each in processes], [0] * len(processes))
+        found = counter()
         cuts, replays = sum(c.cuts for c in proxy_list), sum(c.replays for c in proxy_list)
         print(f"{key}: counter {found} of {expected}, {cuts} cuts, {replays} answers replayed")
         self.assertEqual(found, expected)
@@ -142,7 +147,7 @@ class Counting(SharedCluster):
 
 class Renewing(unittest.TestCase):
     def test_a_lease_is_renewed_until_it_is_lost(self):
-        ttl_ms = int(8000 * PATIENCE)
+        ttl_ms = 15_000
         with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             first, second = (start(self, CLIENT, node.url, "hold", k, str(ttl_ms)) for k in "ab")

@@ -16,9 +16,10 @@ import sys
 import threading
 import unittest
 
-from support.cluster import PATIENCE, Cluster, env_int, main, wait_for
+from support.cluster import Cluster, env_int, main, wait_for
 
 WORKERS = 20
+TTL_S = 4
 WORKER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "fenced_worker.py")
 
 
@@ -64,7 +65,7 @@ class Counter(socketserver.ThreadingTCPServer):
 
 class Fencing(unittest.TestCase):
     def start_worker(self):
-        command = [sys.executable, WORKER, str(self.counter.server_address[1]), str(PATIENCE)]
+        command = [sys.executable, WORKER, str(self.counter.server_address[1]), str(TTL_S)]
         process = subprocess.Popen(command, env=self.cluster.client_environment())
         self.workers[process.pid] = process
 
@@ -76,7 +77,7 @@ class Fencing(unittest.TestCase):
 
     def progress(self):
         target = self.counter.value + WORKERS
-        wait_for("the counter grows", lambda: self.counter.value >= target)
+        wait_for("the counter grows", lambda: self.counter.value >= target, progress=lambda: self.counter.value)
 
     def pause_holder(self):
         """Stops a worker between its read and its write."""
@@ -121,7 +122,8 @@ class Fencing(unittest.TestCase):
             try:
                 for _ in range(WORKERS):
                     self.start_worker()
-                wait_for("each worker had the lock", lambda: len(counter.clients) == WORKERS, 180)
+                wait_for("each worker had the lock", lambda: len(counter.clients) == WORKERS,
+                         progress=lambda: len(counter.clients))
                 for i in range(env_int("HOLDFAST_FENCING_ROUNDS", 1)):
                     self.run_round(i)
             finally:

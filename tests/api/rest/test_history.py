@@ -208,7 +208,7 @@ class OneNode(unittest.TestCase):
             revision = db.put("k", "v")
             for dry_run in True, False:
                 body = json.dumps({"to": "now", "dry_run": dry_run})
-                expect_status(cluster.nodes[0].request("POST", "/compact?timeout=60s", body, timeout=120), 200)
+                expect_status(cluster.nodes[0].request("POST", "/compact?timeout=60s", body), 200)
             self.assertEqual(cluster.nodes[0].stop(), 0)
             with open(path, encoding="utf-8") as file:
                 lines = [line for line in map(json.loads, file) if line["action"] == "POST /compact"]

@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 
-from support.cluster import PROGRAM, SharedCluster, ask, main
+from support.cluster import HANG_S, PROGRAM, SharedCluster, ask, main
 from support.overload import fill, put_leased
 
 KEYS = int(os.environ.get("HOLDFAST_RANGE_KEYS", 101_000))
@@ -14,11 +14,11 @@ RANGES_MAX = 256
 
 
 def post(node, path, body, headers=None):
-    return node.request("POST", path + "?timeout=60s", json.dumps(body), headers, timeout=70)
+    return node.request("POST", path + "?timeout=60s", json.dumps(body), headers)
 
 
 def count(node, query):
-    return node.request("GET", f"/kv?count_only&timeout=60s&{query}", timeout=70).json()
+    return node.request("GET", f"/kv?count_only&timeout=60s&{query}").json()
 
 
 class LargeRanges(SharedCluster):
@@ -76,7 +76,7 @@ class LargeRanges(SharedCluster):
             self.assertEqual(entries(), before)
         for arguments, text in ((["get", "read"], ""), (["-"], json.dumps(batch))):
             subprocess.run([PROGRAM, "batch", *arguments, f"--endpoints={leader.url}", "--timeout=60s"], input=text,
-                           text=True, check=True, capture_output=True, timeout=70)
+                           text=True, check=True, capture_output=True, timeout=HANG_S)
         self.assertEqual(entries(), before)
 
         first = post(leader, "/batch", batch, {"Idempotency-Key": "read"}).json()

@@ -38,7 +38,7 @@ class Defaults(SharedCluster):
 
     def ask(self, method, path, body=None, status=200, **query):
         target = path + "?" * bool(query) + urllib.parse.urlencode(query, quote_via=urllib.parse.quote)
-        response = self.node.request(method, target, None if body is None else json.dumps(body), timeout=60)
+        response = self.node.request(method, target, None if body is None else json.dumps(body))
         self.assertEqual(response.status, status, response.body[:300])
         return response.json()
 
@@ -146,8 +146,8 @@ class Raised(unittest.TestCase):
             raised.start("--max-request-size=10MiB")
             cluster.wait_ready()
             self.assertEqual(leader.put(key, bytes(2 * MIB)).status, 413)
-            self.assertEqual(raised.put(key, value + b"x", timeout=60).status, 413)
-            revision = raised.put(key, value, timeout=60).json()["revision"]
+            self.assertEqual(raised.put(key, value + b"x").status, 413)
+            revision = raised.put(key, value).json()["revision"]
             self.assertTrue(cli(other, "get", key.decode()).startswith(value))
             with channel_to(other) as channel:
                 watch = channel.open(g.WATCH).send(create_request={"key": key, "start_revision": revision})
@@ -155,7 +155,7 @@ class Raised(unittest.TestCase):
                 self.assertTrue(watch.receive()["events"][0]["kv"]["value"] == value)
                 result = channel.call(g.TXN, success=[{"request_put": {"key": b"a"}}, {"request_range": {"key": key}}])
                 self.assertTrue(result["responses"][1]["response_range"]["kvs"][0]["value"] == value)
-            polled = other.request("GET", f"/watch?prefix=k&from_revision={revision}&wait=30s", timeout=60).json()
+            polled = other.request("GET", f"/watch?prefix=k&from_revision={revision}&wait=30s").json()
             self.assertTrue(polled["changes"][0]["events"][0]["value_b64"] == b64(value))
 
             missed = other.status()["commit_index"] + 100
@@ -168,8 +168,8 @@ class Raised(unittest.TestCase):
             other.start()
             cluster.wait_applied()
             self.assertIn("installed a snapshot", other.log())
-            self.assertTrue(other.get(key, "?raw&consistency=stale", timeout=60).body == value)
-            self.assertTrue(other.get("grpc", timeout=60).body == value[:-16])
+            self.assertTrue(other.get(key, "?raw&consistency=stale").body == value)
+            self.assertTrue(other.get("grpc").body == value[:-16])
 
 
 if __name__ == "__main__":

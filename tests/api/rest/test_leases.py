@@ -212,7 +212,7 @@ class Limit(unittest.TestCase):
         """Creates the leases by an import, which is much quicker than granting each one."""
         def step(action, items=b""):  # see src/wire/command/command_import.c
             command = struct.pack("<BB6xQQQ", 18, action, 1, 0, 1) + items
-            response = node.request("POST", "/import", json.dumps({"step_b64": base64.b64encode(command).decode()}), {}, 120)
+            response = node.request("POST", "/import", json.dumps({"step_b64": base64.b64encode(command).decode()}))
             self.assertEqual(response.status, 200, response)
         begin, append, set_leases, finish = 1, 4, 6, 7
         step(begin)

@@ -15,12 +15,13 @@ import unittest
 import urllib.parse
 
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main, wait_for
+from support.cluster import (HANG_S, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main,
+                             wait_for)
 
 
-def take(node, name, value, ttl="5m", wait=None, timeout=60):
+def take(node, name, value, ttl="5m", wait=None):
     query = f"?ttl={ttl}" + (f"&wait={wait}" if wait else "")
-    return node.request("POST", f"/locks/{urllib.parse.quote(name, '')}{query}", json.dumps({"value": value}), timeout=timeout)
+    return node.request("POST", f"/locks/{urllib.parse.quote(name, '')}{query}", json.dumps({"value": value}))
 
 
 def release(node, name, response):
@@ -58,7 +59,7 @@ class Locks(SharedCluster):
         """Returns a connection whose request has written its key."""
         def newest():
             return max((kv["revision"] for kv in node.request("GET", "/kv?prefix=both/").json()["kvs"]), default=0)
-        before, connection = newest(), node.connect(60)
+        before, connection = newest(), node.connect()
         self.addCleanup(connection.close)
         connection.http.request("POST", path, json.dumps(body), headers or {})
         wait_for("it is queued", lambda: newest() > before)
@@ -147,7 +148,8 @@ class Locks(SharedCluster):
     def test_a_copy_that_gives_up_leaves_the_lock_to_the_copy_that_got_it(self):
         """The later copy's node is paused, so it gives up before it sees the release."""
         leader, follower = self.cluster.wait_ready(), self.cluster.followers()[0]
-        lease, wait = etcd(leader, "lease/grant", TTL=600)["ID"], f"{int(1500 * PATIENCE)}ms"
+        lease = etcd(leader, "lease/grant", TTL=600)["ID"]
+        wait = "6s" # the node must be paused by then; a stall of this length would also cause an election
         for name, path, body in (("both/rest", "/locks/both/rest?ttl=5m&wait={}", {"value": ""}),
                                  ("both/etcd", "/v3/lock/lock", {"name": b64("both/etcd"), "lease": lease})):
             with self.subTest(name):
@@ -176,7 +178,7 @@ class Locks(SharedCluster):
         response = take(nodes[0], "queue", "first")
 
         def wait_and_pass_on(i):
-            own = take(nodes[i % 3], "queue", str(i), wait="5m", timeout=300)
+            own = take(nodes[i % 3], "queue", str(i), wait="5m")
             served.append((i, own.status, own.json().get("token")))
             release(nodes[(i + 1) % 3], "queue", own)
 
@@ -195,7 +197,7 @@ class Locks(SharedCluster):
 
     def test_a_long_queue_advances_past_a_disconnected_waiter(self):
         node = self.cluster.nodes[0]
-        holder, waiters = take(node, "long", "first", ttl="5m"), [node.connect(60) for _ in range(2)]
+        holder, waiters = take(node, "long", "first", ttl="5m"), [node.connect() for _ in range(2)]
         for i, waiter in enumerate(waiters):
             self.addCleanup(waiter.close)
             waiter.http.request("POST", "/locks/long?ttl=5m&wait=5m", json.dumps({"value": str(i)}))
@@ -210,7 +212,7 @@ class Locks(SharedCluster):
 
     def queue_up(self, node, name, value, queue):
         """A connection that waits, with its value as idempotency key."""
-        waiter = node.connect(60)
+        waiter = node.connect()
         self.addCleanup(waiter.close)
         waiter.http.request("POST", f"/locks/{name}?ttl=5m&wait=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
         wait_for("it waits", lambda: self.waiters(name) == queue)
@@ -445,7 +447,7 @@ class Failures(unittest.TestCase):
     def begin(self, node, path, body, size, headers=None):
         """Sends a request, and waits until it has written its key."""
         revision = node.request("GET", "/kv?count_only").json()["revision"]
-        connection = node.connect(60)
+        connection = node.connect()
         self.addCleanup(connection.close)
         connection.http.request("POST", path, json.dumps(body), headers or {})
         wait_for("it is queued", lambda: node.request("GET", "/kv?count_only").json()["revision"] > revision)
@@ -461,7 +463,7 @@ class Failures(unittest.TestCase):
             def is_answered():
                 return select.select([waiter.http.sock], [], [], 0)[0]
             wait_for("only the holder is there", lambda: node.status()["keys"] == 2) # and "ready"
-            waiter = node.connect(60)
+            waiter = node.connect()
             self.addCleanup(waiter.close)
             waiter.http.request("POST", path, json.dumps({"value": ""}))
             wait_for("it is queued", lambda: node.status()["keys"] == 3 or is_answered())

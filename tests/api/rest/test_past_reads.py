@@ -22,7 +22,7 @@ class PastReads(unittest.TestCase):
         cls.node = cluster.wait_ready()
 
     def ask(self, method, path, body=None):
-        response = self.node.request(method, path, body, timeout=60)
+        response = self.node.request(method, path, body)
         self.assertEqual(response.status, 200, response)
         return response.json()
 

@@ -7,7 +7,7 @@ import subprocess
 
 from support import grpc_client as g
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import PROGRAM, SEED, SharedCluster, ask, holdfast, main, wait_for
+from support.cluster import HANG_S, PROGRAM, SEED, SharedCluster, ask, holdfast, main, wait_for
 from support.commands import run
 
 op = holdfast.op
@@ -129,11 +129,12 @@ class Queues(SharedCluster):
         """
         environment = {**os.environ, "HOLDFAST_TOKEN": ROOT, "HOLDFAST_ENDPOINTS": self.node.url, "HOLDFAST_TIMEOUT": "60s",
                        "PATH": os.path.dirname(os.path.abspath(PROGRAM)) + os.pathsep + os.environ["PATH"]}
-        done = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=HANG_S,
+                              check=False)
         self.assertEqual(done.stdout.splitlines(), ["two dashes: 2", "1", "popped", "empty: 1"], done.stderr)
 
     def etcd(self, **txn):
-        channel = g.Channel((self.node.host, self.node.http_port), 120)
+        channel = g.Channel((self.node.host, self.node.http_port))
         self.addCleanup(channel.close)
 
         def call(**request):

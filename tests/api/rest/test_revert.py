@@ -3,10 +3,9 @@ import json
 import os
 import pty
 import subprocess
-import unittest
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import PATIENCE, PROGRAM, SharedCluster, ask, holdfast, main, wait_for
+from support.cluster import HANG_S, PROGRAM, SharedCluster, ask, holdfast, main, wait_for
 from support.commands import run
 
 
@@ -57,7 +56,7 @@ class Revert(SharedCluster):
         events = [("put", self.prefix + "changed"), ("delete", self.prefix + "created"), ("put", self.prefix + "deleted")]
         self.assertEqual(done.keys, events)
         with self.db.watch("", from_revision=latest + 1) as watch:
-            self.assertEqual([(event.type, event.key) for event in watch.next(60).events], events)
+            self.assertEqual([(event.type, event.key) for event in watch.next(HANG_S).events], events)
         again = self.db.revert(prefix=self.prefix, to=before)
         self.assertEqual((again.revision, *counts(again)), (done.revision, 0, 0, 0))
         self.db.revert(prefix=self.prefix, to=latest)
@@ -186,7 +185,7 @@ class Revert(SharedCluster):
         """Runs the command on a terminal; returns its exit status and what it printed after the question."""
         ours, its = pty.openpty()
         with open(ours, "r+b", buffering=0) as terminal, subprocess.Popen(
-                ["timeout", str(120 * PATIENCE), PROGRAM, "revert", *words, *self.connection], stdin=its, stdout=its,
+                ["timeout", str(HANG_S), PROGRAM, "revert", *words, *self.connection], stdin=its, stdout=its,
                 stderr=subprocess.PIPE) as process:
             os.close(its)
             question = b"Continue? [y/N] "

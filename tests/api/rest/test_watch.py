@@ -327,9 +327,9 @@ class Failover(unittest.TestCase):
             others = [other for other in cluster.nodes if other is not node]
             command = [PROGRAM, "watch", "cut", f"--from-revision={put(node, 'cut')}",
                        "--timeout=60s", "--endpoints=" + ",".join(n.url for n in [node, *others])]
-            with subprocess.Popen(["timeout", "120", *command], stdout=subprocess.PIPE) as moves, \
-                    Watch(node, timeout=60, key="x", from_revision=2) as ends, \
-                    Watch(node, timeout=60, key="cut", consistency="stale") as stays:
+            with subprocess.Popen(["timeout", str(HANG_S), *command], stdout=subprocess.PIPE) as moves, \
+                    Watch(node, key="x", from_revision=2) as ends, \
+                    Watch(node, key="cut", consistency="stale") as stays:
                 moves.stdout.readline()
                 cluster.isolate(node)
                 revision = put(others[0], "cut")

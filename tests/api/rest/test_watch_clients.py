@@ -16,7 +16,7 @@ import unittest
 from support import ram_disk
 from support.auth import ROOT, make_token, root_file, set_role
 from support.browser import Browser
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, wait_for
 from support.commands import Program, backup, restore
 from support.grpc_client import WATCH, Channel, Status
 from support.watcher import Watch
@@ -84,7 +84,7 @@ class Stream(Watcher):
     timeline = None
 
     def open(self, **more):
-        return Watch(self.node, prefix=PREFIX, from_revision=self.next, timeline=self.timeline, timeout=60, **more)
+        return Watch(self.node, prefix=PREFIX, from_revision=self.next, timeline=self.timeline, **more)
 
     def lines(self):
         with self.open() as watch:
@@ -116,7 +116,7 @@ class ServerSent(Stream):
 
     def lines(self):
         headers = {"Accept": "text/event-stream", **({"Last-Event-ID": self.last_id} if self.last_id else {})}
-        with Watch(self.node, headers, prefix=PREFIX, from_revision=None if self.last_id else self.next, timeout=60) as watch:
+        with Watch(self.node, headers, prefix=PREFIX, from_revision=None if self.last_id else self.next) as watch:
             if (watch.status, watch.headers["Content-Type"]) != (200, "text/event-stream"):
                 self.seen.append(f"status {watch.status}")
             for line in watch.response:
@@ -181,7 +181,7 @@ class Grpc(Watcher):
 
 class Gateway(Grpc):
     def responses(self):
-        with contextlib.closing(self.node.connect(60)) as connection:
+        with contextlib.closing(self.node.connect()) as connection:
             request = self.request(lambda key: base64.b64encode(key).decode())
             connection.http.request("POST", "/v3/watch", json.dumps({"create_request": request}))
             for line in map(json.loads, connection.http.getresponse()):
@@ -202,7 +202,7 @@ class Command(Program):
     def __init__(self, node, revision):
         # It outlasts this timeout by starting new watches.
         super().__init__(os.environ, PROGRAM, "watch", PREFIX, f"--from-revision={revision}", f"--endpoints={node.url}",
-                         "--only-endpoints", "--output=json", f"--timeout={2000 * PATIENCE:.0f}ms")
+                         "--only-endpoints", "--output=json", "--timeout=8s")
         self.close = self.end
 
     @property
