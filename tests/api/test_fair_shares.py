@@ -6,8 +6,10 @@ import contextlib
 import http.client
 import re
 import resource
+import select
 import socket
 import threading
+import time
 import unittest
 
 from support import auth, commands, grpc_client as g, ram_disk
@@ -155,7 +157,15 @@ class Strangers(Shares):
         streams = [self.channel().open(g.WATCH, token=auth.ROOT).send(create_request={"key": b"w"}) for _ in range(48)]
         for stream in streams:
             self.assertTrue(stream.receive()["created"])
-        for _ in range(800): # a minute, if each could stay until it is idle
+
+        def evicted_early():
+            """A connection counts as idle only after a second."""
+            began = time.monotonic()
+            with contextlib.ExitStack() as stack:
+                flood = [stack.enter_context(self.send_as_other(b"G")) for _ in range(40)]
+                return select.select(flood, [], [], 0.5)[0] and time.monotonic() - began < 0.5
+        wait_for("a flood is evicted before it is idle", evicted_early)
+        for _ in range(800):
             self.send_as_other(b"G")
         self.channel().open(g.PUT, token=auth.ROOT).send(key=b"w").end().receive()
         for stream in streams:

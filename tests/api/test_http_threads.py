@@ -170,8 +170,8 @@ class HttpThreads(unittest.TestCase):
         with Cluster(3, FLAG, environment=PATIENT) as cluster:
             leader = cluster.wait_announced()
             for node in cluster.nodes:
-                cluster.wait_applied() # /health waits only briefly for that
-                for path in ("/status", "/stats", "/cluster/info", "/cluster/members", "/health", "/livez",
+                wait_for("it is healthy", lambda: node.request("GET", "/health").status == 200) # its read has a second
+                for path in ("/status", "/stats", "/cluster/info", "/cluster/members", "/livez",
                              "/readyz?verbose", "/version", "/"):
                     response = node.request("GET", path)
                     self.assertEqual(response.status, 200, f"{path}: {response}")

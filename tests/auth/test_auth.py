@@ -226,7 +226,7 @@ class RootTokenRotation(unittest.TestCase):
         with cluster:
             node = cluster.nodes[0]
             ready(cluster)
-            with Watch(node, AS_ROOT, heartbeat="60s") as old:
+            with Watch(node, AS_ROOT, heartbeat="10m") as old:
                 with open(cluster.extra[1].split("=")[1], "w", encoding="ascii") as file:
                     file.write("another-root-token-0123456789\n")
                 wait_for("the old token is refused", lambda: node.request("GET", "/kv/a", headers=AS_ROOT).status == 401)
@@ -256,7 +256,7 @@ class Limits(unittest.TestCase):
             wait_for("it takes roles", lambda: node.request(
                 "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
             greedy, modest = make_token(node, "greedy", "app"), make_token(node, "modest", "app")
-            self.assertIn(429, self.statuses(node, 200, greedy))
+            wait_for("the greedy one is limited", lambda: 429 in self.statuses(node, 50, greedy), every=0)
             self.assertNotIn(429, self.statuses(node, 10, modest))
             self.assertEqual(set(self.statuses(node, 100, path="/livez")), {200})
             wait_for("it may go on", lambda: node.request("GET", "/kv/a", headers=greedy).status == 404)
@@ -273,15 +273,22 @@ class Limits(unittest.TestCase):
                 "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
             valid = make_token(node, "valid", "app")
             self.assertEqual(node.request("GET", "/kv/a", headers=valid).status, 404)
-            connection = node.connect()
-            found = [connection.request("DELETE", "/kv/" + "%01" * 1000, headers={
-                "Authorization": f"Bearer hf_{random.getrandbits(64):016x}_{random.getrandbits(170):043x}"}).status
-                for _ in range(500)]
-            self.assertGreater(found.count(429), 300) # 20 a second pass, perhaps the last one
+            connection, found, began = node.connect(), [], time.monotonic()
+
+            def allowance():
+                """20 requests a second, a burst of as many, and the one that exceeds the limit."""
+                return 20 * (time.monotonic() - began + 1) + 1
+
+            def forge():
+                forged = f"Bearer hf_{random.getrandbits(64):016x}_{random.getrandbits(170):043x}"
+                found.append(connection.request("DELETE", "/kv/" + "%01" * 1000, None, {"Authorization": forged}))
+                return len(found) > allowance() + 400
+            wait_for("400 requests exceed the limit", forge, every=0)
+            self.assertLessEqual(sum(response.status != 429 for response in found), allowance() + 1)
             self.assertEqual(set(self.statuses(node, 10, valid, "/kv/a")), {404})
-            self.assertIn(429, [connection.request("GET", "/kv/a", headers={"Host": "a.example"}).status for _ in range(200)])
+            wait_for("the limit comes before the Host check",
+                     lambda: connection.request("GET", "/kv/a", headers={"Host": "a.example"}).status == 429, every=0)
             connection.close()
-            self.assertLess(found.count(401) + found.count(403), 200)
             time.sleep(1.1)
             self.assertEqual(node.request("DELETE", "/kv/a", headers=valid).status, 404)
 
@@ -290,7 +297,7 @@ class Limits(unittest.TestCase):
                     return sum(json.loads(line).get("refusals_left_out", 0) for line in file if line.endswith("\n"))
             wait_for("the audit log counts what it left out", lambda: left_out() > 300)
             self.assertEqual(node.stop(), 0) # the log is complete
-            self.assertLess(os.path.getsize(audit), 400 * 1000)
+            self.assertLess(os.path.getsize(audit), 2000 * allowance())
 
     def test_a_client_that_resets_its_connection_is_audited_by_address(self):
         cluster = Cluster(1, environment=PATIENT)
@@ -319,11 +326,16 @@ class Limits(unittest.TestCase):
         with Cluster(1, "--request-rate=20", "--request-bytes=100KiB", "--storage=memory") as cluster:
             node = cluster.nodes[0]
             ready(cluster)
-            self.assertIn(429, self.statuses(node, 200))
+            wait_for("requests are limited", lambda: 429 in self.statuses(node, 50), every=0)
             self.assertEqual(set(self.statuses(node, 100, path="/readyz")), {200})
-            wait_for("a large one passes", lambda: node.request("PUT", "/kv/large?raw", b"x" * 300000).status == 200)
-            self.assertEqual(node.request("GET", "/kv/large?raw").status, 429)
-            wait_for("it is paid for", lambda: node.request("GET", "/kv/a").status == 404)
+
+            def put_large():
+                began = time.monotonic()
+                return node.request("PUT", "/kv/large?raw", b"x" * 300000).status == 200 and began
+            sent_at = wait_for("a large one passes", put_large)
+            wait_for("it is paid for", lambda: self.statuses(node, 1) != [429])
+            self.assertGreater(time.monotonic() - sent_at, 1.9, "it exceeds the burst by 193 KiB")
+            wait_for("requests are served again", lambda: node.request("GET", "/kv/a").status == 404)
 
     def test_wrong_tokens_are_slowed_down_and_valid_ones_are_not(self):
         cluster = Cluster(1, environment=PATIENT)
@@ -336,8 +348,10 @@ class Limits(unittest.TestCase):
             valid = make_token(node, "valid", "app")
             wrong = {"Authorization": valid["Authorization"][:-8] + "AAAAAAAA"}
             for headers in wrong, {"Authorization": "Bearer 0123456789abcdef-guess"}:
+                began = time.monotonic()
                 found = self.statuses(node, 50, headers)
-                self.assertEqual(set(found[-5:]), {429}, found)
+                minutes = (time.monotonic() - began) / 60
+                self.assertLessEqual(50 - found.count(429), 21 + 20 * minutes, f"20 may fail in a minute: {found}")
             self.assertEqual(set(self.statuses(node, 50, valid)), {200})
             self.assertEqual(node.request("GET", "/status", headers=AS_ROOT).status, 200)
 

@@ -222,9 +222,10 @@ class Peers(unittest.TestCase):
                 time.sleep(SECONDS)
 
     def test_slow_and_idle_connections_are_tolerated(self):
+        """The idle ones alone exceed the limit of 256, and would time out only after ten minutes."""
         with self.watch("500 connections", 500), many(self.port, 500) as connections:
             for i, connection in enumerate(connections):
-                push(connection, (b"", b"POST /raft", exchange(b"/raft/bulk", b"", 10000))[i % 3])
+                push(connection, (b"", b"", b"", b"POST /raft", exchange(b"/raft/bulk", b"", 10000))[i % 5])
             follower = self.cluster.followers()[0]
             # A peer can reconnect although anonymous connections fill the limit.
             for other in self.cluster.nodes:

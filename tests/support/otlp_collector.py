@@ -13,6 +13,7 @@ class Collector(http.server.ThreadingHTTPServer):
     def __init__(self):
         self.spans, self.wrong, self.status = [], [], 200
         self.resources = []
+        self.started_at = time.time()
         collector = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -54,7 +55,7 @@ class Collector(http.server.ThreadingHTTPServer):
                                          "endTimeUnixNano", "attributes", "status"}, span
                     assert re.fullmatch("[0-9a-f]{32}", span["traceId"]) and re.fullmatch("[0-9a-f]{16}", span["spanId"])
                     begin, end = int(span["startTimeUnixNano"]), int(span["endTimeUnixNano"])
-                    assert begin <= end and abs(end / 1e9 - time.time()) < 60, span
+                    assert begin <= end and self.started_at - 10 < end / 1e9 < time.time() + 10, span
                     span["attributes"] = self.attributes(span.get("attributes", []))
                     span["node"] = about["service.instance.id"]
                     self.spans.append(span)

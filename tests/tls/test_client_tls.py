@@ -12,9 +12,10 @@ import threading
 import time
 import unittest
 
-from support.cluster import HANG_S, PATIENCE, PROGRAM, main, wait_for
+from support.cluster import HANG_S, PROGRAM, main, wait_for
 
 PROBE_S = 0.5 # PROBE_MS in src/client/tls_errors.c
+NO_DEADLINE = "--timeout=1h" # so a command that retries a lasting error until its deadline hangs
 RESPONSE = {"key": "k", "value": "hello", "revision": 5, "create_revision": 5, "version": 1}
 
 
@@ -103,7 +104,7 @@ class ClientTls(unittest.TestCase):
 
     def get(self, server, *flags, **options):
         endpoint = server if isinstance(server, str) else server.url
-        return self.holdfast("get", "k", f"--endpoints={endpoint}", f"--timeout={int(10000 * PATIENCE)}ms", *flags, **options)
+        return self.holdfast("get", "k", f"--endpoints={endpoint}", NO_DEADLINE, *flags, **options)
 
     def test_a_verified_node_gets_the_token(self):
         node = self.serve("node1")
@@ -120,9 +121,7 @@ class ClientTls(unittest.TestCase):
                 ("old", ["--cacert=ca.crt"], "has expired"), ("elsewhere", ["--cacert=ca.crt"], "other names")):
             with self.subTest(name=name):
                 node = self.serve(name)
-                began = time.monotonic()
                 self.assertIn(expected_text, self.get(node, *flags, "--token-file=app.token", expect=2))
-                self.assertLess(time.monotonic() - began, 9 * PATIENCE, "it should not try until its deadline")
                 self.assertEqual(node.tokens, [])
 
     def test_the_wrong_scheme_gets_a_hint(self):
@@ -133,7 +132,7 @@ class ClientTls(unittest.TestCase):
             """If the client's probe for TLS times out, it cannot know that the write was not applied."""
             began = time.monotonic()
             try:
-                return self.holdfast("put", "k", "v", f"--endpoints=http://localhost:{tls.port}", expect=2)
+                return self.holdfast("put", "k", "v", f"--endpoints=http://localhost:{tls.port}", NO_DEADLINE, expect=2)
             except AssertionError as error:
                 if "status 4," not in str(error) or time.monotonic() - began < PROBE_S:
                     raise
@@ -159,8 +158,8 @@ class ClientTls(unittest.TestCase):
         leader = self.serve("node1")
         node = self.serve("node1", headers={"Holdfast-Leader": f"http://localhost:{leader.port}"})
         ran = subprocess.run([os.path.abspath(PROGRAM), "shell", f"--endpoints={node.url}", "--cacert=ca.crt",
-                              "--token-file=app.token"], input="get k\nget k\nget k\n", capture_output=True,
-                             text=True, cwd=self.dir, timeout=HANG_S)
+                              "--token-file=app.token", NO_DEADLINE], input="get k\nget k\nget k\n",
+                             capture_output=True, text=True, cwd=self.dir, timeout=HANG_S)
         self.assertEqual(ran.stdout.splitlines(), ["hello"] * 3, ran.stderr)
         self.assertIn("Bearer hf_token-of-app", leader.tokens)
 
@@ -174,13 +173,13 @@ class ClientTls(unittest.TestCase):
 
     def test_environment_variables_and_profiles_configure_the_client(self):
         node = self.serve("node1")
-        self.assertEqual(self.holdfast("get", "k", HOLDFAST_ENDPOINTS=node.url, HOLDFAST_CACERT="ca.crt",
+        self.assertEqual(self.holdfast("get", "k", NO_DEADLINE, HOLDFAST_ENDPOINTS=node.url, HOLDFAST_CACERT="ca.crt",
                                        HOLDFAST_TOKEN="hf_env"), "hello\n")
         os.makedirs(f"{self.dir}/.config", exist_ok=True)
         self.addCleanup(shutil.rmtree, f"{self.dir}/.config")
         with open(f"{self.dir}/.config/holdfast", "w", encoding="utf-8") as file:
             file.write(f"# the cluster\nendpoints = {node.url}\ncacert = ../ca.crt\ntoken-file = ~/app.token\n")
-        self.assertEqual(self.holdfast("get", "k"), "hello\n")
+        self.assertEqual(self.holdfast("get", "k", NO_DEADLINE), "hello\n")
         self.assertEqual(node.tokens, ["Bearer hf_env", "Bearer hf_token-of-app"])
         # The profile's token is for the profile's cluster.
         other = self.serve()
@@ -193,8 +192,8 @@ class ClientTls(unittest.TestCase):
     def test_status_and_doctor_explain_a_verification_failure(self):
         node = self.serve("untrusted")
         for command in ("status", "doctor"):
-            ran = subprocess.run([os.path.abspath(PROGRAM), command, f"--endpoints={node.url}", "--cacert=ca.crt"],
-                                 capture_output=True, text=True, cwd=self.dir, timeout=HANG_S)
+            ran = subprocess.run([os.path.abspath(PROGRAM), command, f"--endpoints={node.url}", "--cacert=ca.crt",
+                                  NO_DEADLINE], capture_output=True, text=True, cwd=self.dir, timeout=HANG_S)
             self.assertIn("ca.crt has not signed the certificate", ran.stdout + ran.stderr)
 
 

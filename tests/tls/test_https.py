@@ -1,4 +1,5 @@
 """HTTPS for clients: reloading certificates, client certificates, and the plain port for probes."""
+import contextlib
 import http.client
 import os
 import select
@@ -6,11 +7,14 @@ import signal
 import socket
 import ssl
 import subprocess
+import time
 import unittest
 
 from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
 from support.commands import failed_start
 from support.secure_cluster import RELOADED, SecureCluster
+
+PROBE_EVICT_AFTER_S = 0.05 # as in src/api/http_worker.c
 
 
 def own(node):
@@ -40,8 +44,17 @@ class Https(unittest.TestCase):
 
     def plain(self, path):
         connection = http.client.HTTPConnection("127.0.0.1", self.cluster.plain_port, timeout=HANG_S)
+
+        def send():
+            """This port may close a connection whose request does not follow at once."""
+            connection.close()
+            began = time.monotonic()
+            connection.connect()
+            with contextlib.suppress(ConnectionError):
+                connection.request("GET", path)
+            return time.monotonic() - began < PROBE_EVICT_AFTER_S
         try:
-            connection.request("GET", path)
+            wait_for("the test sends a probe without stalling", send)
             response = connection.getresponse()
             response.text = response.read().decode()
             return response
@@ -103,9 +116,20 @@ class Https(unittest.TestCase):
         self.assertIn("refused tls-cert: ", ran.stdout)
         self.assertEqual(self.ask(self.connect(), "PUT", "/kv/a?raw", b"1")[0], 200)
 
+    def connect_with_expiring_certificate(self):
+        """Returns a connection that has been served.  A slow machine needs a longer lifetime for that."""
+        for seconds in 3, 12, HANG_S:
+            valid_until = time.monotonic() + seconds - 1 # certificates have whole seconds
+            self.issue("short", f"--ttl={seconds}s")
+            with contextlib.suppress(http.client.HTTPException, OSError):
+                connection = self.connect("short")
+                self.assertEqual(self.ask(connection, "GET", "/kv/a")[0], 404)
+                return connection
+            self.assertGreater(time.monotonic(), valid_until, "a valid certificate is refused")
+        raise AssertionError("each certificate expired before its first request")
+
     def test_a_connection_ends_when_its_certificate_expires(self):
-        self.issue("short", "--ttl=8s")
-        short, alice = self.connect("short"), self.connect("alice")
+        alice, short = self.connect("alice"), self.connect_with_expiring_certificate()
 
         def ended():
             try:
@@ -113,7 +137,6 @@ class Https(unittest.TestCase):
             except (http.client.HTTPException, OSError):
                 return True
         short.auto_open = 0
-        self.assertFalse(ended())
         wait_for("it ends", ended, every=0.5)
         self.assertEqual(self.ask(alice, "GET", "/kv/a")[0], 404)
 

@@ -359,7 +359,7 @@ class Keys(Page, SharedCluster):
         ask(self.node, "POST", "/v3/lease/grant", {"ID": -7, "TTL": 3600})
         self.db.put("of/etcd/-7", "candidate", lease=f"{2**64 - 7:x}")
         with ThreadPoolExecutor() as pool:
-            waiter = pool.submit(ask, self.node, "POST", "/locks/nightly?ttl=1h&wait=100s", {"value": "worker-2"})
+            waiter = pool.submit(ask, self.node, "POST", "/locks/nightly?ttl=1h&wait=10m", {"value": "worker-2"})
             self.open("leases")
             self.see("#locks", "nightly", "worker-1", str(holder["token"]), "worker-2", "of/etcd", "candidate")
             self.see("#leases", lease, "workers/7", "30 min")

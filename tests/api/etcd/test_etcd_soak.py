@@ -6,7 +6,7 @@ import random
 import time
 import unittest
 
-from support.cluster import SANITIZED, Cluster, env_int, main
+from support.cluster import PATIENT, SANITIZED, Cluster, env_int, main
 from support.grpc_client import GRANT, KEEP, PUT, RANGE, REVOKE, WATCH, Channel
 from support.hostile import MIB, private_bytes
 
@@ -35,8 +35,8 @@ class Soak(unittest.TestCase):
             call.receive()
 
     def test_no_acknowledged_write_is_lost_in_a_soak_test(self):
-        election = "9000-10000ms" if LONG else "2000-3000ms"
-        with Cluster(3, f"--election-timeout={election}", "--timeout=30s") as cluster:
+        flags = ["--election-timeout=9000-10000ms"] if LONG else []
+        with Cluster(3, *flags, environment=PATIENT) as cluster:
             cluster.wait_ready()
             channels = [Channel(("127.0.0.1", node.http_port)) for node in cluster.nodes]
             for channel in channels:
@@ -47,8 +47,8 @@ class Soak(unittest.TestCase):
                 self.watch.send(create_request={"key": b"%d/" % i, "range_end": b"%d0" % i}).receive()
             for first in range(0, LEASES, AT_A_TIME):
                 self.write(range(first, first + AT_A_TIME))
-            end, slots = time.monotonic() + SECONDS, itertools.cycle(range(LEASES))
-            while time.monotonic() < end:
+            slots = itertools.cycle(range(LEASES))
+            for _ in range(2 * SECONDS):
                 for slot in itertools.islice(slots, AT_A_TIME):
                     keep.send(ID=self.leases[slot])
                 self.assertEqual({keep.receive().get("TTL") for _ in range(AT_A_TIME)}, {TTL_S})

@@ -5,7 +5,7 @@ import time
 
 from support import grpc_client as g
 from support import ram_disk
-from support.cluster import PATIENCE, PATIENT, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENT, Cluster, SharedCluster, main, wait_for
 from support.etcd_auth import call, gateway
 from support.etcd_channels import WithChannels, under
 
@@ -92,11 +92,13 @@ class OneNode(WithChannels, SharedCluster):
             watch.cancel()
 
     def test_progress_is_notified_at_the_configured_interval(self):
-        watch = self.watch(self.connect(), {"key": b"idle", "progress_notify": 1})
-        began = time.monotonic()
-        for _ in range(8):
-            self.assertEqual(list(watch.receive()), ["header"])
-        self.assertLess(time.monotonic() - began, 7 * 5, "the default interval takes longer")
+        def beats_the_default():
+            began = time.monotonic()
+            watch = self.watch(self.connect(), {"key": b"idle", "progress_notify": 1})
+            for _ in range(8):
+                self.assertEqual(list(watch.receive()), ["header"])
+            return time.monotonic() - began < 7 * 5
+        wait_for("notifications come more often than every 5 s", beats_the_default)
 
     def test_a_stream_that_requires_a_leader_takes_its_first_message_later(self):
         channel = self.connect()
@@ -169,24 +171,21 @@ class Auth(WithChannels):
 
 class Leaders(WithChannels):
     def test_a_stopping_leader_hands_over_and_a_lost_one_ends_unused_streams(self):
-        with Cluster(3, "--timeout=5s", environment=PATIENT) as cluster:
+        with Cluster(3, "--timeout=5s", "--stop-timeout=1h", environment=PATIENT) as cluster:
             old = cluster.wait_ready()
             cluster.wait_applied()
             survivor, other = (node for node in cluster.nodes if node is not old)
             channel, term = self.connect(survivor), old.status()["term"]
             watch = self.watch(self.connect(old), {"key": b"a"}, hasleader="true")
-            # Only on a very slow machine does an election outlast the time that is allowed for it.
-            slow_at = time.monotonic() + PATIENCE
             old.process.send_signal(signal.SIGTERM)
-            try:
-                self.assert_ends(watch, 14, "server stopped")
-                self.assertGreater(survivor.status()["term"] + other.status()["term"], 2 * term, "it has handed over")
-                while old.running():
-                    self.watch(channel, {"key": b"a"}, hasleader="true").cancel()
-            except (AssertionError, g.Status):
-                if time.monotonic() < slow_at:
-                    raise
-            self.assertEqual(old.process.wait(60), 0)
+            self.assert_ends(watch, 14, "server stopped")
+            self.assertGreater(survivor.status()["term"] + other.status()["term"], 2 * term, "it has handed over")
+
+            def has_stopped():
+                self.watch(channel, {"key": b"a"}, hasleader="true").cancel()
+                return not old.running()
+            wait_for("the old leader stops", has_stopped, every=0)
+            self.assertEqual(old.process.returncode, 0)
 
             cluster.wait_leader()
             unused = [channel.open(method, hasleader="true") for method in (g.WATCH, g.KEEP)]

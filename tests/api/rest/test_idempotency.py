@@ -94,7 +94,7 @@ class Repetitions(SharedCluster):
     def test_retries_of_a_lock_request_share_one_queue_position(self):
         nodes = self.cluster.nodes
         holder = ask(nodes[0], "POST", "/locks/q?ttl=1h", {"value": "first"}, "holder").json()
-        request = "POST", "/locks/q?ttl=1h&wait=100s", {"value": "second"}, "waiter"
+        request = "POST", "/locks/q?ttl=1h&wait=10m", {"value": "second"}, "waiter"
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
             copies = [pool.submit(ask, node, *request) for node in nodes]
             waiters = wait_for("it waits", lambda: ask(nodes[0], "GET", "/locks/q").json()["waiters"])

@@ -245,9 +245,15 @@ class Locks(SharedCluster):
 
     def test_an_expired_holder_loses_the_lock(self):
         nodes = self.cluster.nodes
-        begun = time.monotonic()
-        first = take(nodes[0], "gone", "first", ttl="1s")
-        second = take(nodes[1], "gone", "second", wait="30s")
+
+        def take_briefly():
+            """The request may fail if it takes longer than the ttl."""
+            began = time.monotonic()
+            response = take(nodes[0], "gone", "first", ttl="1s", wait="5m")
+            self.assertTrue(response.status == 200 or time.monotonic() - began > 0.99, response)
+            return response.status == 200 and (began, response)
+        begun, first = wait_for("the lock is granted within its ttl", take_briefly)
+        second = take(nodes[1], "gone", "second", wait="5m")
         self.assertEqual(second.status, 200)
         self.assertGreaterEqual(time.monotonic() - begun, 1.0)
         self.assertGreater(second.json()["token"], first.json()["token"])
@@ -425,11 +431,11 @@ class Locks(SharedCluster):
         self.assertEqual(self.run_command("lease", "revoke", lease).returncode, 0)
 
     def test_lease_subcommands_work(self):
-        lease = self.run_command("lease", "grant", "30s").stdout.strip()
-        self.assertIn("30", self.run_command("lease", "keepalive", lease).stdout)
+        lease = self.run_command("lease", "grant", "30m").stdout.strip()
+        self.assertIn("30m", self.run_command("lease", "keepalive", lease).stdout)
         self.assertEqual(self.run_command("put", "by-lease", "1", "--lease=" + lease).returncode, 0)
         self.assertEqual(self.run_command("put", "by-time", "1", "--ttl=1h").returncode, 0)
-        self.assertGreater(self.cluster.nodes[0].get("by-time", "").json()["ttl_ms"], 3500 * 1000)
+        self.assertEqual(self.cluster.nodes[0].get("by-time", "").json()["lease_ttl_ms"], 3600_000)
         self.assertIn(lease, self.run_command("lease", "list").stdout)
         self.assertEqual(self.run_command("lease", "revoke", lease).stdout, "revoked, with 1 key\n")
         self.assertEqual(self.run_command("lease", "keepalive", lease).returncode, 1)

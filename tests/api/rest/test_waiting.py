@@ -3,13 +3,14 @@
 
 tests/node/requests/test_waiters.c has the order, the cost and the races."""
 import concurrent.futures
+import contextlib
 import json
 import os
 import socket
 import subprocess
 
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import HANG_S, PATIENT, PROGRAM, SharedCluster, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, SharedCluster, ask, holdfast, main, wait_for
 
 op = holdfast.op
 
@@ -63,17 +64,24 @@ class Waiting(SharedCluster):
         self.assertEqual(waiter.result().results[0].text, "now")
 
     def test_when_the_time_is_up_else_is_applied_and_the_request_was_not_slow(self):
-        slow = self.node.log().count("slow request")
-        late = self.db.txn([op.compare("never", exists=True)], [], [op.put("gave up", "")], wait=0.6)
-        self.assertEqual((bool(late), self.db.get("gave up").revision), (False, late.revision))
-        self.assertIsNone(self.db.pop("empty/", wait=0.01))
-        self.assertEqual(self.node.log().count("slow request"), slow)
+        def is_not_logged():
+            """A stall can make a request slow.  If its wait counted, every one would be."""
+            slow = self.node.log().count("slow request")
+            late = self.db.txn([op.compare("never", exists=True)], [], [op.put("gave up", "")], wait=0.6)
+            self.assertEqual((bool(late), self.db.get("gave up").revision), (False, late.revision))
+            self.assertIsNone(self.db.pop("empty/", wait=0.01))
+            return self.node.log().count("slow request") == slow
+        wait_for("a request that has waited is not logged as slow", is_not_logged)
 
     def test_the_wait_is_not_part_of_any_timeout(self):
-        response = self.node.request("POST", "/batch?wait=1500ms&timeout=1s", pop("empty/"))
+        """A stall can make a request time out.  If its wait counted, every one would."""
+        response = ask(self.node, "POST", "/batch?wait=1500ms&timeout=1s", {"operations": [op.pop("empty/")]})
         self.assertIs(response.json()["results"][0]["found"], False, response)
-        with self.node.client(timeout=1) as db:
-            self.assertIsNone(db.pop("empty/", wait=1.5))
+
+        def finds_nothing():
+            with self.node.client(timeout=1) as db, contextlib.suppress(holdfast.Error):
+                return db.pop("empty/", wait=1.5) is None
+        wait_for("the client waits longer than its timeout", finds_nothing)
 
     def test_a_request_without_anything_to_wait_for_is_applied_at_once(self):
         self.assertTrue(self.db.batch([op.put("plain", "")], wait=600).revision)
@@ -142,8 +150,9 @@ class Waiting(SharedCluster):
         self.assertEqual([json.loads(line)["status"] for line in wait_for("the line is written", lines)], [200])
 
     def test_the_command_line_waits_longer_than_its_timeout(self):
-        self.assertEqual(self.command("txn", "--wait=1500ms", "--timeout=1s", "if", "never", "exists", "then", "get", "a").returncode, 1)
-        waiter = self.begin(self.node, self.command, "batch", "--wait=10m", "pop", "shell/")
+        words = "txn --wait=1500ms --timeout=1s if never exists then get a".split()
+        wait_for("the comparison fails, and not the request", lambda: self.command(*words).returncode == 1)
+        waiter = self.begin(self.node, self.command, "batch", "--wait=10m", "--timeout=60s", "pop", "shell/")
         self.db.append("shell/", "the job")
         self.assertIn("the job", waiter.result().stdout)
 
@@ -177,12 +186,13 @@ class Waiting(SharedCluster):
 
     def test_the_limit_of_a_lock_without_waiting(self):
         def take(limit):
-            return self.node.request("POST", f"/locks/now?limit={limit}").status
+            return self.node.request("POST", f"/locks/now?ttl=1h&limit={limit}").status
         self.assertEqual([take(limit) for limit in (2, 2, 2, 256, 257, 0)], [200, 200, 409, 200, 400, 400])
         for method, limit in ("POST", 0), ("POST", 257), ("POST", 1001), ("GET", 0):
             self.assertIn("from 1 to 256", self.node.request(method, f"/locks/now?limit={limit}").json()["error"]["message"])
         for limit, status in (3, 1), (4, 0):
-            self.assertEqual(subprocess.run([PROGRAM, "lock", "now", f"--limit={limit}", "--wait=0", "--", "true"], check=False,
+            command = [PROGRAM, "lock", "now", f"--limit={limit}", "--wait=0", "--timeout=60s", "--", "true"]
+            self.assertEqual(subprocess.run(command, check=False,
                                             env={**self.cluster.client_environment(), "HOLDFAST_TOKEN": ROOT},
                                             capture_output=True).returncode != 0, bool(status))
 
@@ -194,7 +204,8 @@ class Failover(SharedCluster):
                 node = self.cluster.wait_announced()
                 db.put("learn", "the leader")
                 python = threads.submit(db.pop, "python/", wait=600)
-                shell = threads.submit(subprocess.run, [PROGRAM, "batch", "--wait=10m", "pop", "shell/"], text=True,
+                command = [PROGRAM, "batch", "--wait=10m", "--timeout=60s", "pop", "shell/"]
+                shell = threads.submit(subprocess.run, command, text=True,
                                        capture_output=True, env={**os.environ, "HOLDFAST_ENDPOINTS": ",".join(
                                            each.url for each in [node, *self.cluster.followers()])})
                 wait_for("both wait on the leader", lambda: waiting_on(node) == 2)

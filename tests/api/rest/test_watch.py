@@ -93,13 +93,13 @@ class Watching(SharedCluster):
     def test_a_long_poll_returns_the_first_changes(self):
         node = self.cluster.nodes[2]
         revision = put(node, "poll/a")
-        response = poll(node, prefix="poll/", from_revision=revision, wait="30s").json()
+        response = poll(node, prefix="poll/", from_revision=revision, wait="10m").json()
         self.assertEqual(names((c["revision"], c["events"]) for c in response["changes"]), [(revision, [("put", "poll/a")])])
         following = response["revision"] + 1
         self.assertEqual(poll(node, prefix="poll/", from_revision=following, wait="100ms").json()["changes"], [])
         responses = []
         waiting = threading.Thread(target=lambda: responses.append(
-            poll(node, prefix="poll/", from_revision=following, wait="30s").json()))
+            poll(node, prefix="poll/", from_revision=following, wait="10m").json()))
         waiting.start()
         revision = put(node, "poll/b")
         waiting.join()
@@ -120,7 +120,7 @@ class Watching(SharedCluster):
             keys = [event["key"] for line in lines for event in line.get("events", [])]
             self.assertEqual(keys, [f"many/{i:05}-{'k' * 100}" for i in range(20000)])
             self.assertEqual(one.next(), (revision, [{"type": "delete", "key": f"many/00007-{'k' * 100}"}]))
-        response = poll(node, prefix="many/", from_revision=revision, wait="5s").json()
+        response = poll(node, prefix="many/", from_revision=revision, wait="10m").json()
         self.assertEqual([len(change["events"]) for change in response["changes"]], [20000])
 
     def test_a_reader_that_stops_reading_costs_no_memory_and_misses_nothing(self):
@@ -232,7 +232,7 @@ class Watching(SharedCluster):
     def test_http_1_0_clients_get_an_unchunked_stream(self):
         node = self.cluster.nodes[0]
         with socket.create_connection(("127.0.0.1", node.http_port), HANG_S) as connection:
-            connection.sendall(b"GET /watch?key=old HTTP/1.0\r\n\r\n")
+            connection.sendall(b"GET /watch?key=old&heartbeat=10m HTTP/1.0\r\n\r\n")
             file = connection.makefile("rb")
             headers = b"".join(iter(file.readline, b"\r\n"))
             self.assertNotIn(b"chunked", headers)
@@ -383,7 +383,7 @@ class Termination(unittest.TestCase):
         with Cluster(1, "--http-threads=1", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             for _ in range(200):
-                Watch(node, key="a").close()
+                Watch(node, key="a", heartbeat="10m").close() # so no failed write reveals the end
             wait_for("only this connection is open",
                      lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 1)
             put(node, "a")
@@ -424,7 +424,7 @@ class Permissions(unittest.TestCase):
 
     def expiring_watch(self, revision):
         """It has delivered the revision, and its token expires soon.  A short token may expire before that."""
-        for seconds in 1, 4, 16:
+        for seconds in 1, 4, 16, 64:
             watch = self.watch(f"brief{seconds}", "app/", revision, ttl=f"{seconds}s")
             if isinstance(change := watch.next(), tuple):
                 self.assertEqual(change[0], revision)
