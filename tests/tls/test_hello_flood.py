@@ -6,7 +6,7 @@ import unittest
 
 from support import ram_disk
 from support.cluster import PATIENT, Connection, main, wait_for
-from support.hostile import descriptors, many
+from support.hostile import descriptors, many, push
 from support.secure_cluster import SecureCluster
 
 HELLOS = 100
@@ -27,9 +27,12 @@ def expensive_hello():
 
 
 def answered_at(connection):
-    """Waits for an answer, and returns the time at which the kernel received it."""
-    _, ((_, _, timeval),), _, _ = connection.recvmsg(1, 64)
-    return struct.unpack("ll", timeval)
+    """Waits for an answer, and returns the time at which the kernel received it.  None: the connection ended."""
+    try:
+        data, stamps, _, _ = connection.recvmsg(1, 64)
+    except ConnectionResetError:
+        return None
+    return struct.unpack("ll", stamps[0][2]) if data else None
 
 
 def certificates(node):
@@ -61,12 +64,15 @@ class HelloFlood(unittest.TestCase):
                 stranger.sendall(hello[:1]) # where TLS is optional, the first byte starts the handshake
             self.assertEqual(client.request("GET", "/livez").status, 200)
             node.pause()
+            wait_for("it is paused", node.may_hang)
             for stranger in strangers:
                 stranger.sendall(hello[1:])
             client.http.request("GET", "/livez")
             node.resume()
             client_time = answered_at(client.http.sock)
-            earlier = sum(answered_at(stranger) < client_time for stranger in strangers)
+            times = list(filter(None, map(answered_at, strangers))) # the last ones may time out in the queue
+            self.assertTrue(times, "hellos are answered")
+            earlier = sum(each < client_time for each in times)
             self.assertLess(earlier, HELLOS // 4, "hellos that were answered before the client's request")
 
     def test_a_client_goes_before_hellos_on_the_raft_port(self):
@@ -83,7 +89,7 @@ class HelloFlood(unittest.TestCase):
         follower.kill()
         with many(leader.raft_port, 300) as strangers:
             for stranger in strangers:
-                stranger.sendall(hello)
+                push(stranger, hello) # it may have been evicted already
             follower.start()
             self.cluster.wait_ready()
             self.assertEqual(follower.put("after", b"1").status, 200)

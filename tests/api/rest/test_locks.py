@@ -36,6 +36,11 @@ def b64(text):
     return base64.b64encode(text.encode()).decode()
 
 
+def newest(node, prefix):
+    """The highest revision of its keys.  Each request for a lock writes its key, also a repeated one."""
+    return max((kv["revision"] for kv in node.request("GET", f"/kv?prefix={prefix}").json()["kvs"]), default=0)
+
+
 class Locks(SharedCluster):
     def waiters(self, name):
         return [waiter["value"] for waiter in self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["waiters"]]
@@ -57,12 +62,10 @@ class Locks(SharedCluster):
 
     def send(self, node, path, body, headers=None):
         """Returns a connection whose request has written its key."""
-        def newest():
-            return max((kv["revision"] for kv in node.request("GET", "/kv?prefix=both/").json()["kvs"]), default=0)
-        before, connection = newest(), node.connect()
+        before, connection = newest(node, "both/"), node.connect()
         self.addCleanup(connection.close)
         connection.http.request("POST", path, json.dumps(body), headers or {})
-        wait_for("it is queued", lambda: newest() > before)
+        wait_for("it is queued", lambda: newest(node, "both/") > before)
         return connection.http
 
     def test_both_apis_share_one_queue(self):
@@ -212,10 +215,10 @@ class Locks(SharedCluster):
 
     def queue_up(self, node, name, value, queue):
         """A connection that waits, with its value as idempotency key."""
-        waiter = node.connect()
+        waiter, before = node.connect(), newest(node, name + "/")
         self.addCleanup(waiter.close)
         waiter.http.request("POST", f"/locks/{name}?ttl=5m&wait=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
-        wait_for("it waits", lambda: self.waiters(name) == queue)
+        wait_for("it waits", lambda: newest(node, name + "/") > before and self.waiters(name) == queue)
         return waiter
 
     def test_a_disconnected_waiter_keeps_its_position_only_if_it_retries(self):

@@ -202,6 +202,8 @@ class Watching(SharedCluster):
                 written[f"sync/{i:04}"] = str(put(node, f"sync/{i:04}", str(len(written))))
         writer = threading.Thread(target=write)
         writer.start()
+        self.addCleanup(stop.set)
+        wait_for("the writer has begun", lambda: written)
         with Watch(self.cluster.nodes[2], prefix="sync/", initial="") as watch:
             line = watch.line()
             while not line.get("synced"):
