@@ -14,9 +14,12 @@ import unittest
 import http.client
 
 from rest_permission_table import ALLOWED, EVERYBODY, INVALID, ROLES
+from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Response, main, wait_for
 
 ROOT = "0123456789abcdef0123456789abcdef"
+
+setUpModule = ram_disk.use_in_module
 
 
 class Permissions(unittest.TestCase):

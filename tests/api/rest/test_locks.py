@@ -14,9 +14,12 @@ import time
 import unittest
 import urllib.parse
 
+from support import ram_disk
 from support.auth import ROOT, make_token, root_file, set_role
 from support.cluster import (HANG_S, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main,
                              wait_for)
+
+setUpModule = ram_disk.use_in_module
 
 
 def take(node, name, value, ttl="5m", wait=None):
