@@ -12,7 +12,7 @@ import unittest
 
 from support.cluster import HANG_S, PATIENT, Cluster, main, wait_for
 from support.commands import failed_start
-from support.hostile import dial, drain, many, push, raise_descriptor_limit
+from support.hostile import affordable, dial, drain, many, push
 from support.load import Load
 
 THREADS = 3
@@ -87,11 +87,10 @@ class HttpThreads(unittest.TestCase):
 
     def test_http_workers_respond_correctly_during_shutdown(self):
         """Data that workers read must outlive them; MALLOC_PERTURB_ overwrites freed memory."""
-        raise_descriptor_limit()
         with Cluster(1, FLAG, environment={"MALLOC_PERTURB_": "165"}) as cluster:
             for _ in range(3):
                 node = cluster.wait_ready()
-                with many(node.http_port, 1000) as waiting:
+                with many(node.http_port, affordable(1000)) as waiting:
                     for connection in waiting:
                         push(connection, b"GET /version HTTP/1.1\r\nHost: a\r\n")
                     node.process.ended_by_us = True

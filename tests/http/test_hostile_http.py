@@ -10,10 +10,10 @@ import unittest
 
 from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, SharedCluster, env_int, main
-from support.hostile import (BODY_MAX, MIB, Bystander, cpu_seconds, descriptors, dial, drain, many, push,
+from support.hostile import (BODY_MAX, MIB, Bystander, affordable, cpu_seconds, descriptors, dial, drain, many, push,
                              reset, response_statuses, send_raw, with_descriptors)
 
-N = env_int("HOLDFAST_HOSTILE_CONNECTIONS", 2000)
+N = affordable(env_int("HOLDFAST_HOSTILE_CONNECTIONS", 2000))
 SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 1)
 HOST = b"Host: a\r\n"
 GET = b"GET /kv/well/1?raw HTTP/1.1\r\n" + HOST + b"\r\n"

@@ -12,7 +12,7 @@ import time
 import http.client
 
 from support.cluster import HANG_S
-from support.hostile import raise_descriptor_limit
+from support.hostile import affordable
 
 BIG, SIZE = "greedy", 1 << 20
 
@@ -104,9 +104,8 @@ class ClientPool:
 
 
 def run_pool(port, n, request, pipelined, reads, stopping):
-    raise_descriptor_limit()
     pool = ClientPool(port)
-    pool.run([Client(pool, request, pipelined, reads) for _ in range(n)], stopping)
+    pool.run([Client(pool, request, pipelined, reads) for _ in range(affordable(n))], stopping)
 
 
 @contextlib.contextmanager

@@ -39,6 +39,15 @@ def raise_descriptor_limit():
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
+def affordable(connections):
+    """That many, or as many as the hard limit of file descriptors allows."""
+    raise_descriptor_limit()
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1] - 200 # for files, pipes and other clients
+    if connections > most:
+        print(f"ulimit -n allows only {most} of {connections} connections")
+    return min(connections, most)
+
+
 def with_descriptors(n):
     """A command prefix that limits file descriptors to n."""
     return ["sh", "-c", f'ulimit -n {n}; exec "$@"', "sh"]
