@@ -85,9 +85,8 @@ class Attacks(SharedCluster):
 
     def endless(self, name, first, again, status):
         """Sends until the node rejects the request, which must use little memory."""
-        until = time.monotonic() + SECONDS / 4
         with self.watch(name):
-            while time.monotonic() < until:
+            for _ in range(5 * SECONDS):
                 with dial(self.port) as connection:
                     sent = 0
                     try:

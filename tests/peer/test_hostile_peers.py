@@ -248,7 +248,7 @@ class Peers(unittest.TestCase):
         try:
             with self.watch("replayed bodies", 6), Load(self.cluster, writers=3) as load:
                 until = time.monotonic() + SECONDS * 2
-                while time.monotonic() < until:
+                while time.monotonic() < until or min(counts.values()) < 10:
                     key = random.choice(list(counts))
                     counts[key] += 1
                     response = self.cluster.nodes[counts[key] % 3].put(key, b"%d" % counts[key])

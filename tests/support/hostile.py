@@ -15,8 +15,9 @@ import resource
 import socket
 import struct
 import time
+import unittest
 
-from support.cluster import HANG_S, PATIENCE, SANITIZED, path_of, wait_for
+from support.cluster import HANG_S, PATIENT, SANITIZED, Cluster, path_of, wait_for
 
 # The limits in holdfast-server(8), MEMORY: the baseline, large requests in flight, and each connection.
 MIB = 1 << 20
@@ -25,8 +26,8 @@ HTTP_BYTES = 128 * MIB
 CONNECTION_BYTES = 64 * 1024
 BODY_MAX = 1536 * 1024 # of the largest raw value
 
-# A busy machine can exceed ten times the usual p99, so latencies below one election timeout always pass.
-NOISE_S = 1.0 * PATIENCE # the longest election timeout of STABLE_LEADER
+# An attack may add this much to the latency that the machine explains.
+DELAY_MAX_S = 1.0
 
 
 def memory_bound(connections):
@@ -163,14 +164,15 @@ def percentile99(latencies):
     return sorted(latencies)[math.ceil(len(latencies) * 0.99) - 1]
 
 
-def run_bystander(pipe, node, pids):
+def run_client(pipe, node, pids, pause_s):
     """Sends requests in sequence on one connection, and reports its measurements on demand."""
     connection, errors, latencies = None, [], []
     peak, sampled_at, i = {pid: 0 for pid in pids}, 0.0, 0
     while True:
-        if pipe.poll(0.002):
+        if pipe.poll(pause_s):
             if pipe.recv() == "end":
-                connection.close()
+                if connection is not None:
+                    connection.close()
                 return
             pipe.send((latencies, errors, peak))
             errors, latencies, peak = [], [], {pid: 0 for pid in pids}
@@ -186,9 +188,9 @@ def run_bystander(pipe, node, pids):
         try:
             if connection is None:
                 connection = node.connect()
-            for response in (connection.request("PUT", path_of(key), value,
+            for response in (connection.request("PUT", path_of(key) + "?timeout=60s", value,
                                               {"Content-Type": "application/octet-stream"}),
-                           connection.request("GET", path_of(key) + "?raw")):
+                           connection.request("GET", path_of(key) + "?raw&timeout=60s")):
                 if response.status != 200:
                     errors.append(str(response))
             if response.body != value:
@@ -201,8 +203,30 @@ def run_bystander(pipe, node, pids):
         latencies.append(time.monotonic() - began)
 
 
+class MeasuringClient:
+    """Runs run_client in a process of its own."""
+
+    def __init__(self, node, pids, pause_s):
+        self.pipe, other = multiprocessing.Pipe()
+        self.process = multiprocessing.Process(target=run_client, daemon=True, args=(other, node, pids, pause_s))
+        self.process.start()
+
+    def collect(self):
+        """The latencies, the errors and each node's peak memory since the last call."""
+        self.pipe.send("report")
+        if not self.pipe.poll(HANG_S):
+            raise AssertionError("the well-behaved client hangs")
+        return self.pipe.recv()
+
+    def close(self):
+        self.pipe.send("end")
+        self.process.join(HANG_S)
+
+
 class Bystander:
-    """A well-behaved client of the attacked node, which is the leader by default."""
+    """A well-behaved client of the attacked node, which is the leader by default.
+
+    A second client, the control, uses a node that nobody attacks.  It measures how the machine stalls meanwhile."""
 
     def __init__(self, cluster, node=None, usual_s=2.0):
         self.cluster = cluster
@@ -210,17 +234,17 @@ class Bystander:
         self.node = node or self.leader
         self.pids = [each.process.pid for each in cluster.nodes]
         raise_descriptor_limit()
-        self.pipe, other = multiprocessing.Pipe()
-        self.process = multiprocessing.Process(target=run_bystander, daemon=True,
-                                               args=(other, self.node, self.pids))
-        self.process.start()
+        self.spared = Cluster(1, environment=PATIENT)
+        unittest.addModuleCleanup(self.spared.close)
+        self.control = MeasuringClient(self.spared.start().wait_ready(), [], pause_s=0.02)
+        self.client = MeasuringClient(self.node, self.pids, pause_s=0.002)
         time.sleep(0.2)
-        self.collect()
+        self.client.collect()
         latencies = []
 
         def sampled():
             time.sleep(usual_s) # the length of a sample; a slow machine takes several
-            more, errors, _ = self.collect()
+            more, errors, _ = self.client.collect()
             latencies.extend(more)
             if errors:
                 raise AssertionError(f"requests fail before the attack: {errors[:3]}")
@@ -230,15 +254,10 @@ class Bystander:
         self.own = private_bytes(self.node.process.pid)
         self.figures = []
 
-    def collect(self):
-        self.pipe.send("report")
-        if not self.pipe.poll(HANG_S):
-            raise AssertionError("the well-behaved client hangs")
-        return self.pipe.recv()
-
     def close(self):
-        self.pipe.send("end")
-        self.process.join(HANG_S)
+        self.client.close()
+        self.control.close()
+        self.spared.close()
         for line in self.figures:
             print(line)
 
@@ -247,11 +266,12 @@ class Bystander:
         """Measures an attack for at least `seconds`. `connections` is how many the attack holds at once."""
         ours = descriptors(self.node.process.pid)
         term = wait_for("the leader reports its term", self.leader.status)["term"]
-        self.collect()
+        self.control.collect()
+        self.client.collect()
         began = time.monotonic()
         yield
         time.sleep(max(0.0, began + seconds - time.monotonic()))
-        latencies, errors, peak = self.collect()
+        latencies, errors, peak = self.client.collect()
         self.check(test, name, latencies, errors, peak, bound or memory_bound(connections))
         status = wait_for("the leader reports its state", self.leader.status)
         test.assertEqual((status["state"], status["term"]), ("leader", term),
@@ -264,12 +284,12 @@ class Bystander:
         test.assertEqual(errors[:3], [], f"{name}: {len(errors)} of {len(latencies)} requests of "
                                            "the well-behaved client failed")
         test.assertGreater(len(latencies), 0, name)
-        now = percentile99(latencies)
+        now, stall = percentile99(latencies), max(self.control.collect()[0])
         self.figures.append(
             f"{name}: p99 {now * 1e3:.1f} ms ({now / self.usual:.1f} times the usual "
-            f"{self.usual * 1e3:.1f} ms) of {len(latencies)}, private memory at most "
-            f"{max(peak.values()) / MIB:.0f} MiB of {bound / MIB:.0f} MiB allowed")
-        test.assertLessEqual(now, max(10 * self.usual, NOISE_S), self.figures[-1])
+            f"{self.usual * 1e3:.1f} ms) of {len(latencies)}, control at most {stall * 1e3:.1f} ms, "
+            f"private memory at most {max(peak.values()) / MIB:.0f} MiB of {bound / MIB:.0f} MiB allowed")
+        test.assertLessEqual(now, max(10 * self.usual, 10 * stall + DELAY_MAX_S), self.figures[-1])
         if not SANITIZED:
             test.assertLessEqual(max(peak.values()), bound, self.figures[-1])
 
