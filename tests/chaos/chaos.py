@@ -16,6 +16,7 @@ import argparse
 import bisect
 import collections
 import contextlib
+import dataclasses
 import itertools
 import json
 import math
@@ -478,31 +479,43 @@ def choose_log_keep(kinds, seed):
     return rng.choice((50, 100, 300)) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
 
 
+def possible(kinds, cluster):
+    """The faults that can be injected into this cluster.  Prints the others."""
+    reasons = {kind: kind.why_not(cluster) for kind in kinds}
+    for kind, reason in reasons.items():
+        if reason:
+            print(f"without the fault '{kind.name}': {reason}")
+    return tuple(kind for kind in kinds if not reasons[kind])
+
+
 def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None,
             witness=False, rate=0, backup=False):
     """Runs one chaos test and returns its problems."""
     log_keep = choose_log_keep(kinds, seed)
-    if not log_keep:
-        kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
-    why_not = namespaces.Firewall.why_not() if network is namespaces.Namespaces else "they need --namespaces"
-    if why_not and set(kinds) & set(chaos_firewall.FIREWALL):
-        print(f"without the faults of a firewall: {why_not}")
-        kinds = tuple(kind for kind in kinds if kind not in chaos_firewall.FIREWALL) or (chaos_faults.OneLink,)
     kinds += chaos_witness.WITNESS * witness
     slots = nodes + witness + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
     options = chaos_options.draw(seed) if options is None else options
     # Half a minute allows commits of 10 ms, five minutes of a second, and ten minutes the slowest machine.
     # With a rate, the machine must be fast enough for it.
     machine = machine or machines.draw(seeded(seed, "machine"), min((seconds / 300) ** 2, 1 / rate if rate else math.inf))
+    if network is not Proxy:
+        print("the machine's round trip and bandwidth do not apply: only the proxy can slow a link")
+        machine = dataclasses.replace(machine, round_trip_ms=0, link_kb_s=0)
     log_keep = math.ceil(log_keep / max(machine.request_scale, slowdown(rate)))
     print(f"chaos: {nodes} nodes{' and a witness' * witness}, {seconds} s, seed {seed}, network: {network.kind}, "
           f"log-keep: {log_keep}, options: {','.join(options) or 'none'}, {machine}", flush=True)
     cluster = cluster_for(nodes, slots, log_keep, network, machine, witness)
-    if chaos_faults.Freeze in kinds and not cluster.use_volume():
-        print("SKIPPED: frozen file systems: a loop device cannot be mounted here")
-        kinds = tuple(kind for kind in kinds if kind is not chaos_faults.Freeze) or (chaos_faults.SlowDisk,)
+    if chaos_faults.Freeze in kinds:
+        cluster.use_volume()
+
+    def new_run(cluster):
+        return Run(cluster, seconds, seed, kinds, log_keep > 0, lying, rate, backup)
     with chaos_options.applied(cluster, options):
-        return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying, rate, backup), keep)
+        kinds = possible(kinds, cluster)
+        if not kinds:
+            cluster.close()
+            sys.exit("none of these faults can be injected here")
+        return execute_on(cluster, new_run, keep)
 
 
 def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None, witness=False):

@@ -2,8 +2,10 @@
 
 All random choices come from the run's seed.  Timing does not, so a seed repeats the faults, not the run."""
 import contextlib
+import functools
 import signal
 import time
+import types
 
 from support import disk_faults as disk, overload
 from support.chaos_cluster import shuffled, some_of
@@ -17,6 +19,10 @@ def minority(cluster):
     return (len(cluster.nodes) - 1) // 2
 
 
+def needs_proxy(cluster):
+    return None if cluster.network.kind == "proxy" else "only the proxy can do that, and --namespaces has none"
+
+
 class Fault:
     name = ""
     is_static = False # it only kills nodes or blocks links, once: see chaos_firewall.expect_writes
@@ -25,6 +31,10 @@ class Fault:
     def __init__(self, run):
         self.run, self.cluster, self.rng = run, run.cluster, run.rng
         self.targets = []
+
+    @staticmethod
+    def why_not(_cluster):
+        """Why the fault cannot be injected into this cluster, or None."""
 
     def leader_or_any(self, chance=0.6, among=None):
         leader = self.cluster.leader() if self.rng.random() < chance else None
@@ -184,26 +194,34 @@ class OneWay(Fault):
 
 
 class Flapping(Fault):
-    name = "flapping"
+    name, reset_chance = "flapping", 0
 
     def begin(self):
         self.links = some_of(self.rng, self.cluster.pairs(), self.rng.choice((2, 4)))
         self.cut = False
+        self.tick()
 
     def tick(self):
         self.cut = not self.cut
         for a, b in self.links:
             if self.cut:
                 self.cluster.network.cut(a, b)
-                if self.rng.random() < 0.3:
+                if self.rng.random() < self.reset_chance:
                     self.cluster.network.drop(a, b)
             else:
                 self.cluster.network.heal(a, b)
 
 
+class Resets(Flapping):
+    """Links flap, and their connections are reset."""
+    name, reset_chance = "resets", 0.5
+    why_not = staticmethod(needs_proxy)
+
+
 class Latency(Fault):
     """Adds enough latency that several messages are in flight."""
     name, is_steady = "far away", True
+    why_not = staticmethod(needs_proxy)
 
     def begin(self):
         nodes = some_of(self.rng, self.cluster.nodes, self.rng.choice((1, len(self.cluster.nodes) // 2 + 1)))
@@ -231,6 +249,10 @@ class SlowDisk(Fault):
 class Freeze(Fault):
     """fsfreeze on the volume that all nodes share.  It ends by itself, because other faults may wait for the disk."""
     name = "freeze"
+
+    @staticmethod
+    def why_not(cluster):
+        return None if cluster.volume else "it needs root, and a loop device"
 
     def begin(self):
         self.end() # a round may draw two
@@ -284,26 +306,59 @@ class WallClock(Fault):
 
 # ---- clients
 
+class Attacker:
+    """A connection that sends the clients' token.  Without it, a node with authentication would do no work."""
+
+    def __init__(self, node, timeout=None):
+        self.connection, self.headers = node.connect(timeout), node.cluster.client_headers
+        self.close = self.connection.close
+
+    def request(self, method, path, body=None):
+        return self.connection.request(method, path, body, self.headers)
+
+
 class Overload(Fault):
-    """All that test_overload.py does, each with a sixteenth of the connections and few keys."""
+    """The expensive requests of test_overload.py, each with a sixteenth of the connections and few keys."""
     name = "overload"
     KEYS = 2000
+    GREEDY = overload.large_reads, overload.unread, overload.large_batches, overload.waits
 
     def begin(self):
         node = self.leader_or_any(among=self.cluster.data_nodes())
         self.add_targets(node)
         self.attacks = contextlib.ExitStack()
+        self.attack(node)
+
+    def attack(self, node):
+        target = types.SimpleNamespace(connect=functools.partial(Attacker, node))
         self.attacks.enter_context(overload.repeating(
-            node, 1, lambda connection, _: overload.fill(connection, overload.MANY, self.KEYS)))
+            target, 1, lambda connection, _: overload.fill(connection, overload.MANY, self.KEYS)))
+        self.start(target, greedy=False)
+
+    def start(self, target, greedy):
         for attack, connections in overload.ATTACKS.values():
-            self.attacks.enter_context(attack(node, connections // 16 + 1, self.KEYS))
+            if (attack in self.GREEDY) == greedy:
+                self.attacks.enter_context(attack(target, connections // 16 + 1, self.KEYS))
 
     def finish(self):
         """Only after healing, because a paused node does not respond."""
         self.attacks.close()
 
 
+class GreedyClients(Overload):
+    """The other attacks of test_overload.py: many connections that wait, or ask for large responses."""
+    name = "greedy clients"
+
+    @staticmethod
+    def why_not(cluster):
+        is_plain = cluster.network.kind == "proxy" and not cluster.tls and not cluster.token
+        return None if is_plain else "they speak only plain HTTP on loopback, without a token"
+
+    def attack(self, node):
+        self.start(node, greedy=True)
+
+
 PROCESS = (KillOne, KillMajority, KillAll, PowerOne, PowerAll, Restart, Pause, Pause)
-NETWORK = (IsolateLeader, IsolateLeader, Split, OneLink, OneWay, OneWay, Flapping, Latency)
+NETWORK = (IsolateLeader, IsolateLeader, Split, OneLink, OneWay, OneWay, Flapping, Resets, Latency)
 DISK = (SlowDisk, Freeze, FailingDisk, FullDisk)
-ALL = PROCESS + NETWORK + DISK + (WallClock, Overload)
+ALL = PROCESS + NETWORK + DISK + (WallClock, Overload, GreedyClients)

@@ -20,6 +20,10 @@ class FirewallFault(Fault):
         super().__init__(run)
         self.firewall, self.is_first = self.cluster.network.firewall, not run.counts[self.name]
 
+    @staticmethod
+    def why_not(cluster):
+        return cluster.network.firewall.why_not() if cluster.network.kind == "namespaces" else "it needs --namespaces"
+
     def end(self):
         self.firewall.clear()
 

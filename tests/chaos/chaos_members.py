@@ -371,6 +371,10 @@ class SnapshotCut(Background):
     """A follower misses more than the log keeps, and while it fetches the state it or the sender dies."""
     name = "snapshot cut short"
 
+    @staticmethod
+    def why_not(cluster):
+        return None if set(SNAPSHOT_FLAGS) <= set(cluster.extra) else "this run keeps the whole log"
+
     def wait(self, condition, seconds):
         end = time.monotonic() + seconds * PATIENCE
         while not self.stopping.is_set() and time.monotonic() < end:

@@ -115,7 +115,8 @@ class ChaosCluster(Cluster):
         for number, node in enumerate(self.slots):
             self.add_faults(node, number)
         self.network = network(self.slots)
-        self.network.shape(self.slots, self.machine)
+        if self.machine.round_trip_ms or self.machine.link_kb_s:
+            self.network.shape(self.slots, self.machine)
         self.nodes = self.slots[:n]
         self.nodes[-1].witness = witness
         for node in self.nodes:

@@ -19,7 +19,7 @@ def enter():
     tried = subprocess.run(["unshare", "--net", "ip", "rule", "add", "from", "10.0.0.1", "blackhole"],
                            capture_output=True, text=True, check=False)
     if tried.returncode != 0:
-        return tried.stderr.strip() or "unshare --net failed"
+        return f"they need root ({tried.stderr.strip()})"
     os.environ[INSIDE] = "1"
     sys.stdout.flush()
     os.execvp("unshare", ["unshare", "--net", sys.executable] + sys.argv)
@@ -97,6 +97,7 @@ class Firewall:
 
 
 class Namespaces:
+    """Loses packets.  Unlike the proxy, it neither resets connections nor slows links: some kernels lack netem."""
     kind = "namespaces"
 
     def __init__(self, nodes):
@@ -146,15 +147,6 @@ class Namespaces:
         ways = (a, b), (b, a)
         return not any((x.number, y.number) in self.cuts or (x.host, y.host) in self.firewall.size_limits for x, y in ways) \
             and not all((x.host, y.host, y.raft_port) in self.firewall.no_dial for x, y in ways)
-
-    def drop(self, a, b):
-        """Connections are not reset here: packets only get lost."""
-
-    def delay(self, a, b, ms):
-        """Not implemented: some kernels lack netem."""
-
-    def shape(self, nodes, machine):
-        """The same."""
 
     def close(self, nodes=()):
         for node in nodes:
