@@ -250,8 +250,9 @@ class Run:
         return True
 
     def run_clients(self, cluster):
-        with (ClientPool(cluster, self.seed, self.rate) as pool, Locks(cluster, self.seed, slowdown(self.rate)) as locks,
-              Queues(cluster, self.seed, slowdown(self.rate)) as queues):
+        with (ClientPool(cluster, self.seed, self.rate) as pool,
+              Locks(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as locks,
+              Queues(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as queues):
             self.pool, pool.shared.uses_queues = pool, True
             wait_for("enough requests are answered before the first fault",
                      lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale)

@@ -1,6 +1,7 @@
 """The base of the checkers that run in the background of a chaos run."""
 import threading
 
+from support.chaos_cluster import rest
 from support.cluster import HANG_S
 
 
@@ -9,6 +10,10 @@ class Checker:
 
     def __init__(self, cluster):
         self.cluster, self.ended, self.threads = cluster, threading.Event(), []
+
+    def goes_on_after(self, seconds):
+        rest(seconds)
+        return not self.ended.is_set()
 
     def __enter__(self):
         for thread in self.threads:

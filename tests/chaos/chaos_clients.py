@@ -8,10 +8,10 @@ import threading
 import time
 
 from support import grpc_client
-from support.chaos_cluster import seeded
-from support.cluster import PATIENCE
+from support.chaos_cluster import rest, seeded
+from support.cluster import HANG_S
 
-TIMEOUT_S, STRETCH_MAX = 0.2, 10
+TIMEOUT_S, STRETCH_MAX = 0.2, 50
 KEYS = 10
 CLAIMS = "claims/" # they must stay until all clients have stopped
 CLIENTS, PAUSE_S = 8, 0.004
@@ -100,11 +100,16 @@ class Shared:
         self.in_epoch = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.outcomes = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.kinds = {}
+        self.latency_s = 0 # a moving average of the answered requests
         self.uses_queues = False # also bounded counters and touches
         self.problems = []
 
     def answered(self):
         return self.outcomes["ok"] + self.outcomes["condition"]
+
+    def request_s(self):
+        """How long a request takes at present."""
+        return max(self.cluster.commit_s, self.latency_s)
 
     def pause_s(self):
         """A client's mean pause.  With a rate, the clients catch up after an outage, at ten times that rate."""
@@ -113,8 +118,10 @@ class Shared:
         is_behind = self.answered() < self.rate * (time.monotonic() - self.started)
         return CLIENTS / self.rate / (10 if is_behind else 1)
 
-    def count(self, kind, outcome):
+    def count(self, kind, outcome, took_s):
         with self.lock:
+            if outcome in ("ok", "condition"):
+                self.latency_s += (took_s - self.latency_s) / 20
             self.in_epoch[outcome] += 1
             if sum(self.in_epoch.values()) >= OPS_PER_EPOCH or self.in_epoch["unknown"] >= UNKNOWN_PER_EPOCH:
                 self.in_epoch = dict.fromkeys(self.in_epoch, 0)
@@ -146,7 +153,7 @@ class Client(threading.Thread):
                 except Exception as error: # pylint: disable=broad-except
                     self.shared.problems.append(f"client {self.number}: {error!r}")
                     raise
-                time.sleep(self.rng.random() * 2 * self.shared.pause_s())
+                rest(self.rng.random() * 2 * self.shared.pause_s())
             for key in sorted(self.expiring): # or the lease clock would keep the log from coming to rest
                 self.write({"op": "delete", "key": key})
         for connection in self.connections:
@@ -193,7 +200,7 @@ class Client(threading.Thread):
             self.txn()
 
     def timeout_s(self):
-        return self.stretch * TIMEOUT_S * PATIENCE + 5 * self.shared.cluster.commit_s
+        return self.stretch * TIMEOUT_S + 5 * self.shared.request_s()
 
     def adapt_timeout(self, took_s):
         """It grows while most requests are slow, but not for one node in three.  Each timeout costs a new connection, so
@@ -226,10 +233,11 @@ class Client(threading.Thread):
         except OSError:
             record["outcome"] = "failed" if method == "GET" else "unknown"
             record["return"] = time.monotonic_ns()
-        self.adapt_timeout((record["return"] - record["call"]) / 1e9)
+        took_s = (record["return"] - record["call"]) / 1e9
+        self.adapt_timeout(took_s)
         if record["outcome"] == "unknown":
             record.pop("return", None)
-        self.shared.count(record["op"], record["outcome"])
+        self.shared.count(record["op"], record["outcome"], took_s)
         self.file.write(json.dumps(record, separators=(",", ":")) + "\n")
 
     def error(self, record, status, response):
@@ -471,7 +479,8 @@ class GrpcConnection(HttpConnection):
         if self.socket is not None and self.socket.going_away:
             self.close()
         try:
-            self.socket = self.socket or grpc_client.Channel(self.address, timeout_s / PATIENCE, tls=self.tls)
+            self.socket = self.socket or grpc_client.Channel(self.address, timeout_s, tls=self.tls)
+            self.socket.socket.settimeout(timeout_s)
         except OSError as error:
             raise NotSent(str(error)) from error
         try:
@@ -538,7 +547,7 @@ class ClientPool:
     def __exit__(self, *_):
         self.shared.stopping.set()
         for client in self.clients:
-            client.join(30)
+            client.join(HANG_S)
 
     def answered(self):
         return self.shared.answered()

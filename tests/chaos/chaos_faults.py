@@ -8,7 +8,7 @@ import time
 import types
 
 from support import disk_faults as disk, overload
-from support.chaos_cluster import shuffled, some_of
+from support.chaos_cluster import rest, shuffled, some_of
 from support.cluster import PATIENCE
 
 ELECTION_S = 0.3
@@ -314,6 +314,7 @@ class Attacker:
         self.close = self.connection.close
 
     def request(self, method, path, body=None):
+        rest(0.01)
         return self.connection.request(method, path, body, self.headers)
 
 

@@ -8,15 +8,15 @@ import contextlib
 import http.client
 import itertools
 import json
-import math
 import threading
 import time
 
 from chaos_checker import Checker
 from support.chaos_cluster import seeded
-from support.cluster import PATIENCE, wait_for
+from support.cluster import HANG_S, wait_for
 
 NAME = "leased/lock" # the run waits until the keys under leased/ have expired
+TTL_MAX_S = 60
 Hold = collections.namedtuple("Hold", "begin end token api")
 
 
@@ -29,17 +29,44 @@ class Failed(Exception):
 
 
 class LeaseHolder(threading.Thread):
+    """Calls `attempt` again and again.  Its leases and timeouts grow with the time that requests take."""
+
     def __init__(self, pool, rng):
         super().__init__(daemon=True)
-        self.pool, self.rng = pool, rng
-        self.ttl = math.ceil(2 * PATIENCE + 20 * pool.cluster.commit_s)
+        self.pool, self.rng, self.ttl = pool, rng, None
+        self.connections = {} # by slot
+
+    def attempt(self):
+        raise NotImplementedError
+
+    def run(self):
+        while self.pool.goes_on_after(self.pool.pause_s):
+            self.ttl = min(round(2 + 20 * self.pool.request_s()), TTL_MAX_S)
+            with contextlib.suppress(Failed):
+                self.attempt()
+        for connection in self.connections.values():
+            connection.close()
+
+    def request(self, node, *request):
+        """Keeps the connection, because a TLS handshake costs much more than a request.  None: no response."""
+        connection = self.connections.pop(node.number, None) or node.connect()
+        connection.http.timeout = self.rng.uniform(0.1, 0.5) * self.ttl
+        if connection.http.sock:
+            connection.http.sock.settimeout(connection.http.timeout)
+        try:
+            response = connection.request(*request)
+        except (OSError, http.client.HTTPException):
+            connection.close()
+            return None
+        self.connections[node.number] = connection
+        return response
 
     def send(self, method, path, body=None, headers=None):
         cluster = self.pool.cluster
         for _ in range(3):
-            with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(
-                    self.rng.choice(cluster.data_nodes()).connect(self.rng.uniform(0.1, 0.5) * self.ttl)) as connection:
-                response = connection.request(method, path, body and json.dumps(body), {**cluster.client_headers, **(headers or {})})
+            response = self.request(self.rng.choice(cluster.data_nodes()), method, path, body and json.dumps(body),
+                                    {**cluster.client_headers, **(headers or {})})
+            if response is not None:
                 if response.status < 300:
                     return response.json()
                 if response.status < 500:
@@ -81,7 +108,7 @@ class Contender(LeaseHolder):
     def recipe(self):
         key = self.grant()
         self.etcd("kv/put", key=key, lease=str(self.lease))
-        while not self.pool.ended.wait(0.05):
+        while self.pool.goes_on_after(0.05):
             kvs = self.etcd("kv/range", key=b64(NAME + "/"), range_end=b64(NAME + "0")).get("kvs", ())
             positions = {kv["key"]: int(kv["create_revision"]) for kv in kvs}
             if key not in positions:
@@ -96,28 +123,28 @@ class Contender(LeaseHolder):
         self.pool.ended.wait(self.rng.uniform(0, 0.2))
         self.pool.holds.append(Hold(begin, min(time.monotonic(), begin + self.ttl), token, self.api))
 
-    def run(self):
-        while not self.pool.ended.wait(self.pool.pause_s):
-            self.lease = None
-            with contextlib.suppress(Failed):
-                self.hold()
-            if self.lease is not None:
-                with contextlib.suppress(Failed):
-                    self.send("DELETE", f"/leases/{self.lease:016x}")
+    def attempt(self):
+        self.lease = None
+        with contextlib.suppress(Failed):
+            self.hold()
+        if self.lease is not None:
+            self.send("DELETE", f"/leases/{self.lease:016x}")
 
 
 class Locks(Checker):
-    """with Locks(cluster, seed, slowdown) as locks: ...; locks.problems()"""
+    """with Locks(cluster, seed, slowdown, request_s) as locks: ...; locks.problems()"""
     APIS = "rest", "rest", "service", "recipe"
 
-    def __init__(self, cluster, seed, slowdown):
+    def __init__(self, cluster, seed, slowdown, request_s):
         super().__init__(cluster)
-        self.holds, self.pause_s = [], 0.02 * slowdown
+        self.holds, self.pause_s, self.request_s = [], 0.02 * slowdown, request_s
         self.threads = [Contender(self, api, seeded(seed, f"contender {i}")) for i, api in enumerate(self.APIS)]
 
     def wait_for_each_api(self, since):
-        wait_for("each API gets the lock after healing", lambda: {hold.api for hold in self.holds if hold.begin > since} == set(self.APIS),
-                 60 + 200 * self.cluster.commit_s)
+        def served():
+            return {hold.api for hold in self.holds if hold.begin > since}
+        wait_for("each API gets the lock after healing", lambda: served() == set(self.APIS),
+                 HANG_S + 200 * self.cluster.commit_s, progress=served)
 
     def problems(self):
         for earlier, later in itertools.pairwise(sorted(self.holds)):

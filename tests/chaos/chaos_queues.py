@@ -2,14 +2,13 @@
 
 A worker holds a slot from the response until it sends the release, but no longer than the ttl from when it asked.  No more
 than SLOTS such times may overlap.  Finishing a job counts it; in the end, each submitted job must have the count 1."""
-import contextlib
 import itertools
 import time
 
 from chaos_checker import Checker
-from chaos_locks import Failed, LeaseHolder
+from chaos_locks import LeaseHolder
 from support.chaos_cluster import seeded
-from support.cluster import wait_for
+from support.cluster import HANG_S, wait_for
 
 WORKERS, SLOTS = 3, 2
 JOBS, DONE = "jobs/waiting/", "jobs/done/"
@@ -59,28 +58,27 @@ class Worker(LeaseHolder):
         self.pool.holds.append((begin, min(time.monotonic(), asked + self.ttl)))
         self.txn([], {"type": "delete", "key": slot["key"]})
 
-    def run(self):
-        while not self.pool.ended.wait(self.pool.pause_s):
-            with contextlib.suppress(Failed):
-                self.work()
-                if not self.pool.draining:
-                    self.submit()
-                    self.hold_slot()
+    def attempt(self):
+        self.work()
+        if not self.pool.draining:
+            self.submit()
+            self.hold_slot()
 
 
 class Queues(Checker):
-    """with Queues(cluster, seed, slowdown) as queues: ...; queues.draining = True; ...; queues.problems()"""
+    """with Queues(...) as queues: ...; queues.draining = True; ...; queues.problems()"""
 
-    def __init__(self, cluster, seed, slowdown):
+    def __init__(self, cluster, seed, slowdown, request_s):
         super().__init__(cluster)
         self.names, self.submitted, self.holds = itertools.count(), set(), []
-        self.draining, self.pause_s = False, 0.1 * slowdown
+        self.draining, self.pause_s, self.request_s = False, 0.1 * slowdown, request_s
         self.threads = [Worker(self, seeded(seed, f"worker {i}")) for i in range(WORKERS)]
 
     def problems(self, listing):
         """`listing(query)` reads keys.  A job that is submitted after the queue was empty is not counted."""
         submitted = set(self.submitted)
-        wait_for("all jobs are finished", lambda: not listing("&prefix=" + JOBS), 60 + 200 * self.cluster.commit_s, 0.1)
+        wait_for("all jobs are finished", lambda: not listing("&prefix=" + JOBS), HANG_S + 200 * self.cluster.commit_s,
+                 progress=lambda: len(listing("&prefix=" + JOBS)))
         counts = {key.removeprefix(DONE): kv["value"] for key, kv in listing("&prefix=" + DONE).items()}
         for name in submitted | counts.keys():
             if counts.get(name) != "1":

@@ -24,9 +24,9 @@ class Revisions(Checker):
         self.threads = [threading.Thread(target=self.observe, args=(node,), daemon=True) for node in cluster.slots]
 
     def observe(self, node):
-        connection, highest = node.connect(timeout=0.3), 0
+        connection, highest = node.connect(), 0
         for path, method, body, revision_of in itertools.cycle(REQUESTS):
-            if self.ended.wait(self.pause_s):
+            if not self.goes_on_after(self.pause_s):
                 break
             asked = self.cluster.slots[node.number]
             try:

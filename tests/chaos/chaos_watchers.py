@@ -1,5 +1,6 @@
 """Clients that watch all keys during chaos, and move between nodes. Each must receive every revision once, in order,
 with the same events."""
+import contextlib
 import http.client
 import json
 import threading
@@ -35,8 +36,8 @@ class Watcher(threading.Thread):
         self.next = revision + 1
 
     def follow(self, node):
-        until = time.monotonic() + self.rng.uniform(0, HOP_S)
-        with Watch(node, self.pool.cluster.client_headers, from_revision=self.next, heartbeat="200ms", timeout=3) as watch:
+        with Watch(node, self.pool.cluster.client_headers, from_revision=self.next, heartbeat="200ms") as watch:
+            until = time.monotonic() + self.rng.uniform(0, HOP_S)
             if watch.status == 410:
                 self.pool.compacted += 1
                 self.next = json.loads(watch.response.read())["error"]["oldest_revision"]
@@ -51,13 +52,11 @@ class Watcher(threading.Thread):
                     part = []
 
     def run(self):
-        while not self.pool.ended.is_set():
+        while self.pool.goes_on_after(0.05):
             node = self.rng.choice(self.pool.cluster.data_nodes())
             self.hops += 1
-            try:
+            with contextlib.suppress(OSError, http.client.HTTPException, ValueError):
                 self.follow(node)
-            except (OSError, http.client.HTTPException, ValueError):
-                time.sleep(0.05)
 
 
 class Watchers(Checker):
@@ -78,4 +77,5 @@ class Watchers(Checker):
         revision = wait_for("the leader reports its revision",
                             lambda: (self.cluster.wait_leader().status() or {}).get("revision"))
         wait_for("the watchers have seen everything",
-                 lambda: self.problems or all(watcher.next > revision for watcher in self.threads))
+                 lambda: self.problems or all(watcher.next > revision for watcher in self.threads),
+                 progress=lambda: min(watcher.next for watcher in self.threads))

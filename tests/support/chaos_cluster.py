@@ -3,6 +3,7 @@ import os
 import random
 import subprocess
 import threading
+import time
 
 from support import disk_faults
 from support.cluster import Cluster, Node
@@ -50,7 +51,7 @@ class Proxy:
     distance_ms = 0 # one way, without faults
 
     def __init__(self, nodes):
-        self.lock = threading.Lock()
+        self.lock, self.faulty = threading.RLock(), set()
         self.process = subprocess.Popen([disk_faults.PROXY], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True, bufsize=1)
         for a in nodes:
@@ -68,14 +69,21 @@ class Proxy:
         return response
 
     def cut(self, a, b):
-        self.command(f"cut {a.number} {b.number}")
+        with self.lock:
+            self.faulty.add((a.number, b.number))
+            self.command(f"cut {a.number} {b.number}")
 
     def heal(self, a, b):
-        self.command(f"heal {a.number} {b.number}")
-        self.delay(a, b, 0)
+        with self.lock:
+            if (a.number, b.number) in self.faulty:
+                self.command(f"heal {a.number} {b.number}")
+                self.delay(a, b, 0)
+                self.faulty.remove((a.number, b.number))
 
     def delay(self, a, b, ms):
-        self.command(f"delay {a.number} {b.number} {self.distance_ms + ms}")
+        with self.lock:
+            self.faulty.add((a.number, b.number))
+            self.command(f"delay {a.number} {b.number} {self.distance_ms + ms}")
 
     def shape(self, nodes, machine):
         self.distance_ms = machine.round_trip_ms // 2
@@ -220,6 +228,14 @@ class ChaosCluster(Cluster):
 
     def isolate(self, node):
         self.cut_between([node], [other for other in self.slots if other.number != node.number])
+
+
+def rest(seconds):
+    """The pause of a thread that generates load.  If it wakes late, it has waited for a processor or for Python's
+    global lock.  It then rests longer, and leaves those to the nodes and to the thread that injects the faults."""
+    due = time.monotonic() + seconds
+    time.sleep(seconds)
+    time.sleep(min(4 * max(0, time.monotonic() - due), 1))
 
 
 def shuffled(rng, items):
