@@ -1,6 +1,6 @@
 """Injects faults into a cluster of real nodes under load, and checks that it stays correct.
 
-    tests/run tests/chaos/chaos.py [--nodes N] [--witness] [--seconds N] [--rate N] [--seed N]
+    tests/run tests/chaos/chaos.py [--nodes N] [--witness] [--rounds N] [--rate N] [--seed N]
         [--faults NAME,...] [--options NAME,...] [--namespaces] [--machine FIELD=N,...] [--backup]
 
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
@@ -8,8 +8,9 @@ all nodes must have the same content, and holdfast-linear must find the history 
 watch (chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semaphore and jobs (chaos_queues.py), and no node's revision may go backwards
 (chaos_revisions.py).  While the faults stay unchanged, a node that passes /readyz must serve a read (chaos_readiness.py).  The seed also chooses
 the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
-be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
-little happened fails: see `Run.check_coverage`.  A run with drills ends with a real recovery or restore (chaos_split.py).
+be.  After healing, writes must commit, leases must end and the term must stop growing.  A run goes on until
+each kind of event has happened (`Run.lacking`), and fails if its progress stops.
+A run with drills ends with a real recovery or restore (chaos_split.py).
 With --backup, random moments of a continuous backup must match the recorded changes (chaos_backup.py).
 The seed is printed; after a failure all logs and the history are kept."""
 import argparse
@@ -37,20 +38,22 @@ import chaos_split
 import chaos_wipes
 import chaos_witness
 from chaos_backup import Backup
-from chaos_clients import CLAIMS, ClientPool
+from chaos_clients import CLAIMS, CLIENTS, ClientPool
 from chaos_locks import Locks
 from chaos_queues import Queues
 from chaos_revisions import Revisions
 from chaos_watchers import Watchers
 from support import disk_faults as disk, machine as machines, namespaces
 from support.chaos_cluster import ChaosCluster, Proxy, seeded
-from support.cluster import HANG_S, PATIENCE, SEED, ask, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, HANG_S, SEED, ask, wait_for
 
 LINEAR = os.environ.get("HOLDFAST_LINEAR", os.path.join(disk.BUILD, "tests", "linear", "holdfast-linear"))
-BEFORE_FIRST_FAULT = 300
 WATCHERS = int(os.environ.get("HOLDFAST_WATCHERS", 5))
-ROUNDS_MIN = 8 # in half a minute; slow machines and instrumented nodes get up to four times as long
-HEAL_S, HEAL_SAMPLES = 4.0, 5
+ROUNDS = 10
+# Numbers of answered requests.  Mostly the cluster recovers between two rounds, sometimes not.
+BEFORE_FIRST_FAULT, BETWEEN_ROUNDS, AFTER_HEALING, PER_ROUND = 300, (0, 100, 300), 100, 150
+STABLE_S = 4 # after healing, a term must last at least this long
+FRUITLESS_ROUNDS_MAX = 3 # in a row, each with a fault that is meant to cause a lacking event
 SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that raise an alarm
 FULL_RATE = 400 # about the requests a second without --rate, for which the other figures are chosen
 LEASED = "leased/"
@@ -62,17 +65,24 @@ def slowdown(rate):
     return max(1, FULL_RATE / rate) if rate else 1
 
 
+class Aborted(Exception):
+    """The run has recorded a problem, and waits no longer."""
+
+
 class Run:
-    def __init__(self, cluster, seconds, seed, kinds, short_log=False, lying=False, rate=0, backup=False):
+    def __init__(self, cluster, rounds, seed, kinds, short_log=False, lying=False, rate=0, backup=False):
         self.backup = Backup(cluster, seed) if backup else None
-        self.cluster, self.seconds, self.kinds = cluster, seconds, kinds
+        self.cluster, self.kinds, self.pool = cluster, kinds, None
         self.seed, self.short_log, self.lying, self.rate = seed, short_log, lying, rate
         self.rng = seeded(seed, "faults")
         # On a slow machine, rounds of faults take this many times as long, and so do requests.
         self.round_scale = 1 + cluster.commit_s / 0.2
         self.request_scale = max(cluster.machine.request_scale, slowdown(rate))
+        self.planned_rounds = math.ceil(rounds / self.round_scale)
+        self.step_s = HANG_S + 100 * cluster.commit_s
         self.counts = collections.Counter()
         self.problems = []
+        self.checkers = [] # each has its own list `problems`
         self.freezes = contextlib.ExitStack()
         self.rounds, self.upcoming = 0, self.initial_order()
         self.membership = chaos_members.Membership(self, len(cluster.nodes))
@@ -85,13 +95,28 @@ class Run:
         self.problems.append(what)
         self.log("PROBLEM: " + what)
 
+    def all_problems(self):
+        return self.problems + [problem for checker in self.checkers for problem in checker.problems[:5]]
+
     def log(self, what):
         print(f"{time.monotonic() - self.started:8.2f} {what}", flush=True)
 
-    # ---- faults
+    def wait(self, what, condition, progress=lambda: None):
+        """Like wait_for, but ends at the run's first problem."""
+        def checked():
+            self.check_processes()
+            if self.all_problems():
+                raise Aborted
+            return condition()
+        wait_for(what, checked, self.step_s, progress=progress)
 
-    def changes_members(self):
-        return any(kind in chaos_members.FINISHED for kind in self.kinds)
+    def wait_count(self, what, count, target):
+        self.wait(what, lambda: count() >= target, count)
+
+    def wait_answers(self, n):
+        self.wait_count("requests are answered", self.pool.answered, self.pool.answered() + n / self.request_scale)
+
+    # ---- faults
 
     def wipes_disks(self):
         return any(kind in chaos_wipes.WIPES for kind in self.kinds)
@@ -165,12 +190,16 @@ class Run:
                 time.sleep(self.rng.uniform(0, 0.3))
         self.log(" + ".join(map(repr, faults)))
         self.count("alone" if len(faults) == 1 else "mixed")
-        end = time.monotonic() + chaos_faults.ELECTION_S * PATIENCE * self.round_scale * 10 ** self.rng.uniform(-0.5, 1)
+        ended = self.pool and self.pool.ended()
+        end = time.monotonic() + chaos_faults.ELECTION_S * self.round_scale * 10 ** self.rng.uniform(-0.5, 1)
         while time.monotonic() < end:
             time.sleep(self.rng.uniform(0.02, 0.15))
             for fault in faults:
                 fault.tick()
             self.check_processes()
+        if self.pool: # not `wait`: the faults must be undone even after a problem
+            wait_for("requests end during the faults",
+                     lambda: self.pool.ended() >= ended + 2 * CLIENTS or self.all_problems(), progress=self.pool.ended)
         if self.cluster.network.kind == "namespaces" and all(fault.is_static for fault in faults):
             chaos_firewall.expect_writes(self)
         if all(fault.is_static or fault.is_steady for fault in faults):
@@ -178,11 +207,9 @@ class Run:
         for fault in faults:
             fault.end()
         self.heal()
-        for fault in faults:
+        for fault in sorted(faults, key=lambda fault: isinstance(fault, chaos_members.Background)): # attacks end first
             fault.finish()
         self.rounds += 1
-        # Mostly it recovers before the next round, sometimes not.
-        time.sleep(self.rng.choice((0.05, 0.5, 1.5)) * PATIENCE * self.round_scale)
         self.check_processes()
 
     # ---- the run
@@ -190,38 +217,65 @@ class Run:
     def inject_faults(self):
         """Injects rounds of faults while the clients run."""
         for kind in chaos_firewall.FIREWALL: # each alone first, so that even a short run checks that writes resume
-            if kind in self.kinds and not self.problems:
-                self.round(kind)
-        begun = time.monotonic()
-        min_rounds = max(min(ROUNDS_MIN, self.seconds / 4), self.seconds / 8 / PATIENCE) / self.round_scale
-        while not self.problems and not self.pool.shared.problems:
-            passed = time.monotonic() - begun
-            if passed > self.seconds and self.rounds >= min_rounds and (self.enough_leaders() or passed > 4 * self.seconds):
-                return
+            if kind in self.kinds:
+                self.round_alone(kind)
+        for _ in range(self.planned_rounds):
             self.abandon_lease()
             if self.backup:
                 self.backup.maybe_kill()
             self.round()
+            self.wait_answers(self.rng.choice(BETWEEN_ROUNDS))
+        self.cause_lacking_events()
 
-    def enough_leaders(self):
-        """The faults are random: many in a row may spare the leader."""
-        return self.terms() >= 1 + self.rounds / 5
+    def round_alone(self, kind):
+        """One fault on a cluster that works."""
+        self.wait("all nodes are ready", lambda: all(map(chaos_readiness.is_ready, self.cluster.data_nodes())))
+        self.round(kind)
+        self.wait_answers(AFTER_HEALING)
+
+    def lacking(self):
+        """The first event that is still too rare, its count, and a fault that causes it; or None."""
+        counts, kinds = self.counts, self.kinds
+        # Each has the fault, the event, its count, and the count that is needed.
+        events = [(kind, what, counts[what], needed) for kind in kinds for causes, what, needed in (
+            (chaos_members.FINISHED, "changes of the members finished", 1),
+            (chaos_wipes.WIPES, "disks wiped", 2), # the first is wiped before the clients write
+            ((chaos_witness.SiteLost,), chaos_witness.MARKED, 1),
+            ((chaos_faults.Freeze, chaos_split.Drill), kind.name, 1)) if kind in causes]
+        if self.planned_rounds >= len(kinds): # each kind has been drawn
+            events += [(sure, what, counts[what], 1) for kind, sure, what in (
+                (chaos_faults.PowerAll, chaos_faults.PowerDuringFlush, "of them lost"),
+                (chaos_faults.FailingDisk, chaos_faults.FatalDisk, "ended with status 74")) if kind in kinds]
+        outcomes = self.pool.snapshot()
+        events += [(chaos_members.FallsBehind, "snapshots installed", self.snapshots_installed(), int(self.short_log)),
+                   (chaos_faults.KillAll, "leaders", self.terms(), 1 + self.planned_rounds / 5),
+                   (chaos_faults.KillAll, "requests that met a fault", outcomes["unknown"] + outcomes["failed"], 1)]
+        return next(((what, count, kind) for kind, what, count, needed in events if count < needed), None)
+
+    def cause_lacking_events(self):
+        """The faults are random, so they may all have spared the leader, for example."""
+        rounds = collections.Counter()
+        while lack := self.lacking():
+            what, count, kind = lack
+            rounds[lack] += 1
+            assert rounds[lack] <= FRUITLESS_ROUNDS_MAX, f"'{kind.name}' has no effect on the count '{what}'"
+            self.log(f"too few so far: {count} {what}")
+            self.round_alone(kind)
 
     def abandon_lease(self):
         """Puts a key with a lease that is never renewed, if the cluster happens to work."""
         with contextlib.suppress(OSError, http.client.HTTPException):
-            response = self.rng.choice(self.cluster.data_nodes()).put(f"{LEASED}{self.rounds}", b"", "?ttl=2s",
-                                                                      timeout=0.2 + 4 * self.cluster.commit_s)
+            node = self.rng.choice(self.cluster.data_nodes())
+            response = node.put(f"{LEASED}{self.rounds}", b"", "?ttl=2s", 0.2 + 4 * self.pool.shared.request_s())
             self.count("leases abandoned", int(response.status == 200))
 
     def leases_end(self):
         def ended():
-            response = self.cluster.data_nodes()[0].request("GET", f"/kv?prefix={LEASED}", timeout=30)
+            response = self.cluster.data_nodes()[0].request("GET", f"/kv?prefix={LEASED}")
             return response.status == 200 and not response.json()["kvs"]
-        wait_for("the leases that were not renewed have ended", ended, 30 + 10 * self.cluster.commit_s, 0.1)
+        wait_for("the leases that were not renewed have ended", ended, self.step_s)
 
     def execute(self):
-        """Runs the test. Returns False if it has already failed."""
         cluster = self.cluster
         if self.wipes_disks():
             chaos_wipes.wipe_at_first_start(self)
@@ -233,65 +287,57 @@ class Run:
             chaos_members.write_large_values(cluster.wait_leader())
         with (Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster, slowdown(self.rate)) as revisions,
               self.backup or contextlib.nullcontext()):
-            if not self.run_clients(cluster):
-                return False
+            self.checkers = [watchers, revisions]
+            self.run_clients(cluster)
+            self.wait_count("the nodes report their revisions", lambda: revisions.observed, 100)
             self.leases_end()
             self.last_write()
             watchers.catch_up()
             if self.backup and not watchers.problems:
                 self.backup.finish(max(watchers.truth))
                 self.problems += self.backup.check(watchers.truth, self.log)
-        self.problems += watchers.problems[:5] + revisions.problems[:5]
         self.count("revisions observed", revisions.observed)
         self.log(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, which changed nodes "
                  f"{sum(watcher.hops for watcher in watchers.threads)} times")
         self.converge()
         self.read_all()
-        return True
 
     def run_clients(self, cluster):
         with (ClientPool(cluster, self.seed, self.rate) as pool,
               Locks(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as locks,
               Queues(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as queues):
             self.pool, pool.shared.uses_queues = pool, True
-            wait_for("enough requests are answered before the first fault",
-                     lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale)
+            self.checkers.append(pool.shared)
+            self.wait_answers(BEFORE_FIRST_FAULT)
             self.log(f"{pool.answered()} requests were answered, the faults begin")
             self.inject_faults()
             self.log("all is healed")
-            if self.problems:
-                return False
             healed, queues.draining = time.monotonic(), True
             cluster.wait_ready()
-            self.sample_after_healing()
-            chaos_readiness.expect_ready_nodes_to_read(self)
+            self.wait("after healing, most requests are answered and the term stops growing", self.is_stable)
+            self.wait_count("requests succeed", lambda: pool.snapshot()["ok"],
+                            PER_ROUND * self.rounds / self.request_scale)
+            self.wait("a condition fails", lambda: pool.snapshot()["condition"])
+            self.wait("a ready node serves a read", lambda: chaos_readiness.expect_ready_nodes_to_read(self))
             locks.wait_for_each_api(healed)
             self.problems += [*queues.problems(lambda query: self.listing(cluster.data_nodes()[0], query))][:5]
-        self.problems += pool.shared.problems[:5] + [*locks.problems()][:5]
+        self.problems += [*locks.problems()][:5]
         self.count("locks held", len(locks.holds))
         self.count("slots held", len(queues.holds))
         self.count("jobs finished", len(queues.submitted))
-        return True
 
-    def sample_after_healing(self):
-        """Measures the clients' success rate after healing; a busy machine may need several samples."""
-        for _ in range(HEAL_SAMPLES):
-            before, term = self.pool.snapshot(), self.highest_term()
-            time.sleep(HEAL_S * PATIENCE + 10 * self.cluster.commit_s)
-            after = self.pool.snapshot()
-            healed = {name: after[name] - before[name] for name in after}
-            self.healed, self.all_healed = healed["ok"] + healed["condition"], sum(healed.values())
-            stable = self.highest_term() == term
-            if stable and self.serves():
-                return
-        if not stable:
-            self.problem("the term keeps growing after all is healed")
+    def is_stable(self):
+        """Takes one sample of the clients' requests."""
+        term, answered, ended = self.highest_term(), self.pool.answered(), self.pool.ended()
+        time.sleep(STABLE_S + 10 * self.cluster.commit_s)
+        self.wait_count("requests are answered", self.pool.answered, answered + AFTER_HEALING / self.request_scale)
+        answered, ended = self.pool.answered() - answered, self.pool.ended() - ended
+        terms = self.highest_term() - term
+        self.log(f"after healing {answered} of {ended} requests were answered, and the term grew by {terms}")
+        return terms == 0 and answered >= 0.8 * ended
 
     def highest_term(self):
         return max((node.status() or {"term": 0})["term"] for node in self.cluster.nodes)
-
-    def serves(self):
-        return self.healed >= 0.8 * self.all_healed and self.healed >= 100 / self.request_scale
 
     def last_write(self):
         ask(self.cluster.data_nodes()[0], "DELETE", "/kv?prefix=" + CLAIMS) # so that the lease clock comes to rest
@@ -326,10 +372,14 @@ class Run:
             lasting.add("certificate_expires")
         if self.cluster.machine.flush_ms > SLOW_FLUSH_MS:
             lasting.add("disk_slow")
-        with contextlib.suppress(AssertionError): # they are reported below
-            wait_for("the alarms of the faults end", lambda: all(
-                set((node.status() or {}).get("alarms", ())) <= lasting for node in self.cluster.nodes), 0.2)
-        statuses = wait_for("all nodes have applied the same entries", same_index)
+
+        def without_alarms():
+            statuses = same_index()
+            return statuses and all(set(status["alarms"]) <= lasting for status in statuses) and statuses
+        try:
+            statuses = wait_for("the alarms of the faults end", without_alarms)
+        except AssertionError: # the alarms are reported below
+            statuses = wait_for("all nodes have applied the same entries", same_index)
         if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
             self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
                          f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")
@@ -418,7 +468,7 @@ class Run:
         return sum(node.log().count("installed a snapshot") for node in self.cluster.all_nodes if node.process)
 
     def check_coverage(self):
-        """A run in which nothing happened proves nothing."""
+        """Prints what has happened, and checks that the tools for faults were in effect."""
         outcomes = self.pool.shared.outcomes
         counters = {name: sum(node.faults.get(slot) for node in self.cluster.all_nodes)
                     for name, slot in (("flushes", disk.SYNCS), ("refused by the disk", disk.FAILED),
@@ -431,34 +481,13 @@ class Run:
         self.log(f"{installed} snapshots installed; {len(self.cluster.nodes)} members at the end: "
                  f"{' '.join(node.name for node in self.cluster.nodes)}")
         self.log(f"{terms} leaders; {counters}; {self.keys} keys at the end")
-        self.log(f"after healing {self.healed} of {self.all_healed} requests were answered")
         wanted = [
-            (self.rounds >= self.seconds / 8 / PATIENCE / self.round_scale, "enough rounds of faults"),
-            (outcomes["ok"] >= 40 * self.seconds / PATIENCE / self.request_scale, "enough requests are answered"),
-            (self.enough_leaders(), "enough leader changes"),
-            (self.serves(), "most requests are answered after healing"),
-            (outcomes["unknown"] + outcomes["failed"] > 0, "some requests meet a fault"),
-            (outcomes["condition"] > 0, "some conditions fail"),
-            (self.counts["revisions observed"] > 100, "the nodes report their revisions"),
-            (self.counts[chaos_readiness.SERVED] > 0, "ready nodes serve reads"),
-            (counters["flushes"] > 100, "disk calls are intercepted"),
+            (counters["flushes"] > 0, "disk calls are intercepted"),
             (self.cluster.network.kind != "proxy" or counters["connections led through the proxy"] > 0,
              "peer traffic passes the proxy"),
-            (not self.short_log or installed > 0, "a snapshot is installed"),
-            (not self.changes_members() or self.counts["changes of the members finished"] > 0,
-             "a membership change completes"),
-            (not self.wipes_disks() or self.counts["disks wiped"] > 1, "a disk is lost while clients write"),
-            (chaos_faults.Freeze not in self.kinds or self.counts["freeze"] > 0, "a file system is frozen"),
-            (chaos_split.Drill not in self.kinds or self.counts["drill"] > 0, "a drill is run"),
-            (not self.membership.has_witness or self.counts[chaos_witness.MARKED] > 0, "marks commit writes"),
             (self.counts[chaos_firewall.RESUMED] >= len(set(self.kinds) & set(chaos_firewall.FIREWALL)),
              "writes resume behind each firewall"),
         ]
-        if self.rounds > 3 * len(self.kinds): # long enough for all
-            wanted += [(self.counts[kind.name] > 0, f"'{kind.name}' happens") for kind in self.kinds]
-            wanted += [(not self.counts["all lose power"] or self.counts["of them lost"] > 0, "writes get lost"),
-                       (not self.counts["failing disk"] or self.counts["ended with status 74"] > 0,
-                        "nodes exit on disk errors")]
         for good, what in wanted:
             if not good:
                 self.problem(f"this run proves nothing, it lacks: {what}")
@@ -467,7 +496,7 @@ class Run:
         self.linearizable()
         self.revisions()
         self.check_coverage()
-        if chaos_split.Drill in self.kinds and not self.problems:
+        if chaos_split.Drill in self.kinds and not self.all_problems():
             chaos_split.supersede(self)
 
 
@@ -477,7 +506,7 @@ def choose_log_keep(kinds, seed):
     if not any(kind in chaos_members.SNAPSHOTS for kind in kinds):
         return 0
     rng = seeded(seed, "log-keep")
-    return rng.choice((50, 100, 300)) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
+    return rng.choice(chaos_members.LOG_KEEPS) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
 
 
 def possible(kinds, cluster):
@@ -489,28 +518,29 @@ def possible(kinds, cluster):
     return tuple(kind for kind in kinds if not reasons[kind])
 
 
-def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None,
+def execute(nodes, rounds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None,
             witness=False, rate=0, backup=False):
     """Runs one chaos test and returns its problems."""
     log_keep = choose_log_keep(kinds, seed)
     kinds += chaos_witness.WITNESS * witness
     slots = nodes + witness + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
     options = chaos_options.draw(seed) if options is None else options
-    # Half a minute allows commits of 10 ms, five minutes of a second, and ten minutes the slowest machine.
+    # Ten rounds allow commits of 10 ms, 100 rounds of a second, and 200 rounds the slowest machine.
     # With a rate, the machine must be fast enough for it.
-    machine = machine or machines.draw(seeded(seed, "machine"), min((seconds / 300) ** 2, 1 / rate if rate else math.inf))
+    machine = machine or machines.draw(seeded(seed, "machine"),
+                                       min((rounds / 100) ** 2, 1 / rate if rate else math.inf))
     if network is not Proxy:
         print("the machine's round trip and bandwidth do not apply: only the proxy can slow a link")
         machine = dataclasses.replace(machine, round_trip_ms=0, link_kb_s=0)
     log_keep = math.ceil(log_keep / max(machine.request_scale, slowdown(rate)))
-    print(f"chaos: {nodes} nodes{' and a witness' * witness}, {seconds} s, seed {seed}, network: {network.kind}, "
+    print(f"chaos: {nodes} nodes{' and a witness' * witness}, {rounds} rounds, seed {seed}, network: {network.kind}, "
           f"log-keep: {log_keep}, options: {','.join(options) or 'none'}, {machine}", flush=True)
     cluster = cluster_for(nodes, slots, log_keep, network, machine, witness)
     if chaos_faults.Freeze in kinds:
         cluster.use_volume()
 
     def new_run(cluster):
-        return Run(cluster, seconds, seed, kinds, log_keep > 0, lying, rate, backup)
+        return Run(cluster, rounds, seed, kinds, log_keep > 0, lying, rate, backup)
     with chaos_options.applied(cluster, options):
         kinds = possible(kinds, cluster)
         if not kinds:
@@ -522,26 +552,29 @@ def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Pro
 def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None, witness=False):
     flags = (f"--log-keep={log_keep}", *chaos_members.SNAPSHOT_FLAGS) if log_keep else ()
     return ChaosCluster(nodes, "--log-level=info", *flags, *chaos_damage.FLAGS, network=network, slots=slots,
-                        machine=machine, witness=witness)
+                        machine=machine, witness=witness, environment=DEFAULT_TIMEOUTS)
 
 
 def execute_on(cluster, new_run, keep=True):
     with cluster:
         run = new_run(cluster)
         try:
-            if run.execute():
-                run.check()
+            run.execute()
+            run.check()
+        except Aborted:
+            pass
         except (AssertionError, OSError, http.client.HTTPException) as error:
             run.check_processes()
             run.problem(repr(error))
         run.membership.over.set()
-        if run.problems and keep:
+        problems = run.all_problems()
+        if problems and keep:
             cluster.keep = True
             cluster.print_logs()
             print(f"FAILED: {len(cluster.nodes)} nodes, seed {run.seed}, kept in {cluster.directory}")
-            for problem in run.problems[:10]:
+            for problem in problems[:10]:
                 print("  " + problem)
-    return run.problems
+    return problems
 
 
 def named(text):
@@ -559,7 +592,7 @@ def main():
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--witness", action="store_true", help="adds a witness, and the faults of chaos_witness.py")
     parser.add_argument("--rate", type=int, default=0, help="limits the answered requests a second, on average")
-    parser.add_argument("--seconds", type=int, default=30)
+    parser.add_argument("--rounds", type=int, default=ROUNDS, help="of random faults; a slow --machine gets fewer")
     parser.add_argument("--seed", type=int, default=SEED)
     parser.add_argument("--faults", default="", help="only these, by their names")
     parser.add_argument("--options", type=chaos_options.named,
@@ -579,7 +612,7 @@ def main():
         if why_not:
             print(f"SKIPPED: no network namespaces here: {why_not}")
             return 77
-    problems = execute(options.nodes, options.seconds, options.seed, named(options.faults),
+    problems = execute(options.nodes, options.rounds, options.seed, named(options.faults),
                     lying=options.lying_disks, options=options.options, machine=options.machine,
                     witness=options.witness, rate=options.rate, backup=options.backup,
                     network=namespaces.Namespaces if options.namespaces else Proxy)

@@ -552,5 +552,9 @@ class ClientPool:
     def answered(self):
         return self.shared.answered()
 
+    def ended(self):
+        """The number of requests with any outcome."""
+        return sum(self.shared.outcomes.values())
+
     def snapshot(self):
         return dict(self.shared.outcomes)

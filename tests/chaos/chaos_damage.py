@@ -4,7 +4,6 @@ import os
 import time
 
 from chaos_members import Background
-from support.cluster import PATIENCE
 from support.disk_faults import flip
 
 FLAGS = ("--scrub-interval=2s",)
@@ -34,7 +33,7 @@ class BitsFlip(Background):
             again = 0
             while (status := self.status(node))["repairs"] == before:
                 if time.monotonic() > again and "state_damaged" not in status["alarms"] and self.damage(node, texts):
-                    again = time.monotonic() + AGAIN_S * PATIENCE
+                    again = time.monotonic() + AGAIN_S
                     if rng.random() < 0.5: # otherwise the scrub or a restart finds it
                         self.read(node, key, value)
                 members.pause()

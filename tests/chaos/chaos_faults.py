@@ -4,14 +4,14 @@ All random choices come from the run's seed.  Timing does not, so a seed repeats
 import contextlib
 import functools
 import signal
+import threading
 import time
 import types
 
 from support import disk_faults as disk, overload
 from support.chaos_cluster import rest, shuffled, some_of
-from support.cluster import PATIENCE
 
-ELECTION_S = 0.3
+ELECTION_S = 0.3 # of DEFAULT_TIMEOUTS, which the nodes get
 STATUS_IO, STATUS_START = 74, 75
 
 
@@ -112,6 +112,17 @@ class PowerAll(KillAll):
     name, power = "all lose power", True
 
 
+class PowerDuringFlush(PowerAll):
+    """Waits for a write that is not flushed yet, and loses it."""
+
+    def begin(self):
+        node = self.cluster.wait_leader()
+        node.faults.set(disk.SYNC_DELAY_MS, 5000)
+        self.run.wait("a write is not flushed yet", lambda: node.faults.records("log"))
+        self.run.count("of them lost", node.lose_power(self.rng, 1.0)[1])
+        super().begin()
+
+
 class Restart(Fault):
     name, is_steady = "orderly restart", True
 
@@ -127,7 +138,7 @@ class Restart(Fault):
 
 
 class Pause(Fault):
-    """SIGSTOP for 0.1 to 10 election timeouts."""
+    """SIGSTOP for 0.1 to 10 election timeouts.  It ends by itself, because other faults may wait for a paused node."""
     name = "pause"
 
     def begin(self):
@@ -135,17 +146,18 @@ class Pause(Fault):
         if self.rng.random() < 0.6:
             nodes[0] = self.leader_or_any(1.0)
         self.paused = set(nodes)
-        self.until = time.monotonic() + ELECTION_S * PATIENCE * 10 ** self.rng.uniform(-1, 1)
+        self.timer = threading.Timer(ELECTION_S * 10 ** self.rng.uniform(-1, 1), self.end)
         self.add_targets(*self.paused)
         for node in self.paused:
             if node.running():
                 node.pause()
+        self.timer.start()
 
-    def tick(self):
-        if time.monotonic() > self.until:
-            for node in self.paused:
-                if node.running():
-                    node.resume()
+    def end(self):
+        self.timer.cancel()
+        for node in self.paused:
+            if node.running():
+                node.resume()
 
 
 # ---- network
@@ -256,7 +268,7 @@ class Freeze(Fault):
 
     def begin(self):
         self.end() # a round may draw two
-        self.run.freezes.enter_context(self.cluster.volume.frozen(ELECTION_S * PATIENCE * self.rng.uniform(1, 10)))
+        self.run.freezes.enter_context(self.cluster.volume.frozen(ELECTION_S * self.rng.uniform(1, 10)))
 
     def end(self):
         self.run.freezes.close()
@@ -269,8 +281,11 @@ class BadDisk(Fault):
     def break_disk(self, node):
         raise NotImplementedError
 
+    def victims(self):
+        return [self.leader_or_any()] if self.rng.random() < 0.8 else self.cluster.nodes
+
     def begin(self):
-        nodes = {self.leader_or_any()} if self.rng.random() < 0.8 else set(self.cluster.nodes)
+        nodes = self.victims()
         self.add_targets(*nodes)
         for node in nodes:
             node.expected_status = (STATUS_IO, STATUS_START)
@@ -284,6 +299,17 @@ class FailingDisk(BadDisk):
         calls = self.rng.choice((disk.CALL_SYNC, disk.CALL_PAGES, disk.CALL_META))
         files = self.rng.choice((disk.FILE_LOG, disk.FILE_STATE, disk.FILE_LOG | disk.FILE_STATE))
         node.faults.fail(calls, files, skip=self.rng.randrange(20), short=self.rng.random() < 0.2)
+
+
+class FatalDisk(FailingDisk):
+    """Lasts until the node has exited."""
+
+    def break_disk(self, node):
+        node.faults.fail(disk.CALL_SYNC, disk.FILE_LOG)
+        self.run.wait(f"{node.name} exits, because its disk fails", lambda: not node.running())
+
+    def victims(self):
+        return [self.rng.choice(self.cluster.data_nodes())]
 
 
 class FullDisk(BadDisk):

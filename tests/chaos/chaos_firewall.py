@@ -6,10 +6,8 @@ import time
 
 from chaos_faults import Fault
 from support.chaos_cluster import shuffled
-from support.cluster import PATIENCE
 
 RESUMED = "writes resumed during a fault"
-RESUME_S = 30 # a node needs 5 s to give up a silent connection, and that may happen several times in a row
 VALUE = b"v" * 4000 # larger than any packet
 
 
@@ -90,10 +88,10 @@ def must_commit(cluster):
         all(any(node in group for group in majorities) for node in cluster.data_nodes())
 
 
-def failure_to_write(node):
-    seconds = 2 + 8 * node.cluster.commit_s
+def failure_to_write(node, waited_s):
+    seconds = 2 + 8 * node.cluster.commit_s + waited_s / 10
     try:
-        response = node.put("probe", VALUE, f"?timeout={seconds * PATIENCE:.1f}s", timeout=seconds + 1)
+        response = node.put("probe", VALUE, f"?timeout={seconds:.1f}s", timeout=seconds + 1)
         return None if response.status == 200 else f"{node.name}: {response}"
     except (OSError, http.client.HTTPException) as error:
         return f"{node.name}: {error!r}"
@@ -110,10 +108,10 @@ def expect_writes(run):
               if all(cluster.network.carries_entries(node, other) for other in running if other is not node)]
     for group in groups or [nodes]:
         for node in itertools.cycle(group):
-            failure = failure_to_write(node)
+            failure = failure_to_write(node, time.monotonic() - begun)
             if failure is None:
                 break
-            if time.monotonic() - begun > RESUME_S * PATIENCE + 20 * cluster.commit_s:
+            if time.monotonic() - begun > run.step_s:
                 run.problem(f"a majority can exchange entries, but for {time.monotonic() - begun:.0f} s no write "
                             f"succeeded through {' or '.join(each.name for each in group)}; last {failure}")
                 return

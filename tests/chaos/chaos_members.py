@@ -1,21 +1,24 @@
 """Faults that change the membership or interrupt snapshot transfers.
 
 Each runs in its own thread, concurrently with other faults.  A change is retried until it takes effect,
-and must complete within a bounded time after healing."""
+and must make progress after healing."""
 import faulthandler
 import http.client
+import itertools
 import json
 import random
 import threading
 import time
 
 from chaos_faults import Fault
-from support.cluster import PATIENCE, ask, wait_for
+from support.cluster import ask, wait_for
 
 REMOVED_STATUSES = (0, 77) # removed while running; or restarted after its removal
-FINISH_S, TAKE_OVER_S = 60.0, 3.0
+ATTEMPT_S = 15 # after this time, a request is repeated on another node
+TAKE_OVER_S = 3
 VOTING = ("leader", "voter", "witness")
 LARGE_KEYS, LARGE_VALUE_SIZE = 24, 128 * 1024
+LOG_KEEPS = (50, 100, 300)
 SNAPSHOT_FLAGS = ("--flush-interval=100ms", "--snapshot-rate=4MiB")
 
 
@@ -35,6 +38,7 @@ class Membership:
         self.has_witness = self.cluster.witness is not None
         self.lock = threading.Lock()
         self.over = threading.Event()
+        self.steps = 0 # completed calls of `until`
         self.last = None # the last request and its result
 
     def send(self, rng, method, path, body=None):
@@ -45,7 +49,7 @@ class Membership:
         node = rng.choice(running)
         try:
             response = node.request(method, path, json.dumps(body) if body else None,
-                                    timeout=4.0 + 8 * self.cluster.commit_s)
+                                    timeout=ATTEMPT_S + 8 * self.cluster.commit_s)
             self.last = f"{method} {path} of {node.name}: {response}"
             return response
         except (OSError, http.client.HTTPException) as error:
@@ -56,7 +60,7 @@ class Membership:
         """The leader's member list; None without a leader, or during a change."""
         for node in self.cluster.running():
             try:
-                response = node.request("GET", "/cluster/members", timeout=2.0)
+                response = node.request("GET", "/cluster/members", timeout=ATTEMPT_S)
                 reply = response.json() if response.status == 200 else {}
             except (OSError, http.client.HTTPException, ValueError):
                 continue
@@ -78,13 +82,27 @@ class Membership:
     def until(self, condition):
         while not condition():
             self.pause()
+        self.steps += 1
+
+    def wait_done(self, what, thread):
+        """After healing: waits for the thread of a change."""
+        def done():
+            is_done = not thread.is_alive()
+            self.cluster.heal_all() # the thread may have isolated a node just now
+            return is_done
+        try:
+            self.run.wait(f"'{what}' completes after healing", done, lambda: self.steps)
+        except AssertionError as error:
+            faulthandler.dump_traceback() # shows what the thread waits for
+            raise AssertionError(f"{error}; members: {self.roles()}; last request: {self.last}") from None
+
+    def is_settled(self, rng):
+        """Whether the last change is committed: only then is a no-op promotion confirmed."""
+        response = self.send(rng, "POST", f"/cluster/members/{rng.choice(self.cluster.data_nodes()).raft_addr}/promote")
+        return response is not None and response.status == 200
 
     def settle(self, rng):
-        """Waits until the last change is committed: only then is a no-op promotion confirmed."""
-        def confirmed():
-            response = self.send(rng, "POST", f"/cluster/members/{rng.choice(self.cluster.data_nodes()).raft_addr}/promote")
-            return response is not None and response.status == 200
-        self.until(confirmed)
+        self.until(lambda: self.is_settled(rng))
 
     def commits(self, rng):
         response = self.send(rng, "PUT", "/kv/probe", {"value": ""})
@@ -100,10 +118,11 @@ class Membership:
     def fail_over(self, rng, nodes):
         """Takes the nodes down while writes have all their copies.  Another fault may intervene between the check and
         the kill, so only a commit without the nodes proves that the others have every write."""
-        while True:
-            self.until(self.has_all_copies)
+        for attempt in itertools.count(1):
+            while not self.has_all_copies(): # not `until`: another attempt is no progress
+                self.pause()
             self.cluster.take_down(nodes)
-            end = time.monotonic() + TAKE_OVER_S * PATIENCE + 20 * self.cluster.commit_s
+            end = time.monotonic() + attempt * TAKE_OVER_S + 20 * self.cluster.commit_s
             while time.monotonic() < end:
                 if self.commits(rng):
                     return
@@ -223,16 +242,7 @@ class Background(Fault):
     def finish(self):
         """After all is healed."""
         self.healed = True
-        end = time.monotonic() + FINISH_S * PATIENCE + 100 * self.cluster.commit_s
-        while self.thread.is_alive() and time.monotonic() < end and not self.run.problems:
-            self.thread.join(0.2)
-            self.cluster.heal_all() # the thread may have isolated a node just now
-            self.run.check_processes()
-        if self.thread.is_alive():
-            faulthandler.dump_traceback() # shows what it waits for
-            self.run.membership.over.set()
-            self.run.problem(f"'{self!r}' has not completed after healing; "
-                             f"members: {self.run.membership.roles()}")
+        self.run.membership.wait_done(repr(self), self.thread)
 
 
 # ---- members
@@ -376,7 +386,7 @@ class SnapshotCut(Background):
         return None if set(SNAPSHOT_FLAGS) <= set(cluster.extra) else "this run keeps the whole log"
 
     def wait(self, condition, seconds):
-        end = time.monotonic() + seconds * PATIENCE
+        end = time.monotonic() + seconds
         while not self.stopping.is_set() and time.monotonic() < end:
             if condition():
                 return True
@@ -408,9 +418,34 @@ class SnapshotCut(Background):
     def end(self):
         """The run is about to start the dead."""
         # Give the transfer some seconds to get under way.
-        self.thread.join(8 * PATIENCE)
+        self.thread.join(8)
         self.stopping.set()
         self.thread.join()
+
+
+class FallsBehind(Fault):
+    """A follower stays down until it needs a snapshot, and then installs it."""
+    name = "follower falls behind"
+
+    def begin(self):
+        self.installed = self.run.snapshots_installed()
+        node = self.rng.choice(self.cluster.followers())
+        self.add_targets(node)
+        node.kill()
+        wait_log_dropped(self.run)
+
+    def finish(self):
+        self.run.wait("a snapshot is installed", lambda: self.run.snapshots_installed() > self.installed)
+
+
+def wait_log_dropped(run):
+    """Waits until the running nodes have dropped all entries that they have now, and the next one."""
+    def indexes(name):
+        return [wait_for(f"{node.name} answers", node.status)[name]
+                for node in run.cluster.data_nodes() if node.running()]
+    last = max(indexes("log_last_index"))
+    run.wait(f"the logs drop entry {last + 1}", lambda: min(indexes("log_first_index")) > last + 1,
+             lambda: min(*indexes("log_last_index"), last + 2 * max(LOG_KEEPS)))
 
 
 def write_large_values(node):

@@ -5,18 +5,18 @@ import os
 import shutil
 import time
 
-from chaos_members import Background
+from chaos_members import ATTEMPT_S, Background
 from support import advice
 from support.chaos_cluster import seeded, shuffled
 from support.cluster import Node, ask, wait_for
 from support.commands import run as command
-from support.members import wait_fenced
+from support.members import health_code
 
 
 def save_backup(cluster, node, path):
     """False: the node has not sent one."""
     try:
-        response = node.request("GET", "/snapshot", timeout=10 + 8 * cluster.commit_s)
+        response = node.request("GET", "/snapshot", timeout=ATTEMPT_S + 8 * cluster.commit_s)
     except (OSError, http.client.HTTPException):
         return False
     with open(path, "wb") as file:
@@ -63,7 +63,7 @@ def lasting_keys(run, node):
 def found_cluster(run, rng, survivor):
     """Takes all nodes down, and makes `survivor` a cluster of its own."""
     cluster, backup = run.cluster, os.path.join(run.cluster.directory, "last.backup")
-    wait_for("a backup is made", lambda: save_backup(cluster, survivor, backup), 0.1)
+    wait_for("a backup is made", lambda: save_backup(cluster, survivor, backup))
     cluster.take_down(cluster.nodes + cluster.leaving)
     survivor.line = [flag for flag in survivor.flags() if flag.split("=")[0] in
                      ("--id", "--raft-addr", "--http-addr", "--data-dir", "--insecure")]
@@ -100,7 +100,7 @@ def supersede(run):
         for node in old:
             if again:
                 node.start()
-            wait_fenced(node, 60 + 40 * cluster.commit_s)
+            wait_for(f"{node.name} is fenced", lambda node=node: health_code(node) == "fenced", run.step_s)
         for node in old:
             node.stop()
         if not again:

@@ -13,7 +13,7 @@ import time
 from chaos_faults import ELECTION_S, minority
 from chaos_members import VOTING, Change
 from support.chaos_cluster import shuffled, some_of
-from support.cluster import PATIENCE, wait_for
+from support.cluster import wait_for
 
 # There is nothing to move if the node has refused to create a directory next to former data.
 COMMAND = re.compile(r'(mv [^"\n]* && |(?<=fetch the data from them command="))holdfast server ([^"\n]*)')
@@ -118,12 +118,12 @@ def bring_back(run, wiped):
 
 def wipe_at_first_start(run):
     """Wipes a node during or just after bootstrap."""
-    time.sleep(run.rng.uniform(0, 1) * PATIENCE)
+    time.sleep(run.rng.uniform(0, 1))
     wiped = wipe(run, run.rng, [run.cluster.witness or run.rng.choice(run.cluster.nodes)])
     run.log(f"{wiped[0].node.name} loses its disk at its first start")
     wiped[0].start()
-    wait_for("the node that lost its disk is a member again", wiped[0].is_back, 0.05)
-    run.membership.settle(run.rng)
+    wait_for("the node that lost its disk is a member again", wiped[0].is_back)
+    wait_for("its return is committed", lambda: run.membership.is_settled(run.rng))
 
 
 class DiskWiped(Change):
@@ -158,13 +158,13 @@ class DiskWiped(Change):
         others.sort(key=lambda node: not node.witness) # so less than half of the nodes with data are wiped
         holders, lagging = others[:len(nodes) // 2], others[len(nodes) // 2:]
         self.cluster.take_down(lagging)
-        time.sleep(rng.uniform(0.5, 2) * ELECTION_S * PATIENCE)
+        time.sleep(rng.uniform(0.5, 2) * ELECTION_S)
         wiped = self.lose(rng, holders[:minority(self.cluster)])
         self.cluster.take_down([leader])
         for one in wiped:
             one.start()
         self.cluster.bring_up(lagging)
-        time.sleep(rng.uniform(2, 8) * ELECTION_S * PATIENCE)
+        time.sleep(rng.uniform(2, 8) * ELECTION_S)
         self.cluster.bring_up([leader])
         self.run.count("only copies wiped")
         return wiped
@@ -175,7 +175,7 @@ class DiskWiped(Change):
             members.leave(rng, self.any_member(rng, 0))
         node = members.start_joiner(rng)
         members.until(node.status)
-        time.sleep(rng.uniform(0, 4) * ELECTION_S * PATIENCE)
+        time.sleep(rng.uniform(0, 4) * ELECTION_S)
         wiped = self.lose(rng, [node])
         wiped[0].start()
         return wiped

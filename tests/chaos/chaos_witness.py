@@ -4,7 +4,6 @@ import time
 from chaos_faults import ELECTION_S, PowerOne
 from chaos_members import Background
 from support.chaos_cluster import shuffled
-from support.cluster import PATIENCE
 
 MARKED = "commits that needed a mark"
 
@@ -31,7 +30,7 @@ class SiteLost(Background):
             cluster.bring_up(nodes)
 
     def let_clients_run(self):
-        time.sleep(self.own.uniform(2, 6) * ELECTION_S * PATIENCE)
+        time.sleep(self.own.uniform(2, 6) * ELECTION_S)
 
 
 class WitnessLosesPower(PowerOne):

@@ -3,8 +3,8 @@ killed and links are cut.  The history must be linearizable, and the cluster as 
 
 HOLDFAST_MEMBER_ROUNDS: rounds of add, promote, remove (3; 100 in the long form).
 HOLDFAST_MEMBER_REPLACEMENTS: dead nodes that are replaced by one command (2; 20)."""
+import contextlib
 import http.client
-import itertools
 import json
 import os
 import threading
@@ -12,29 +12,33 @@ import time
 import unittest
 
 import chaos
-from chaos_members import addresses
+from chaos_members import ATTEMPT_S, addresses, wait_log_dropped
 from support import ram_disk
 from support.chaos_cluster import seeded, some_of
-from support.cluster import PATIENCE, SEED, env_int, main, wait_for
+from support.cluster import SEED, env_int, main, wait_for
 
 ROUNDS = env_int("HOLDFAST_MEMBER_ROUNDS", 3)
 REPLACEMENTS = env_int("HOLDFAST_MEMBER_REPLACEMENTS", 2)
 LOG_KEEP = 300
-FINISH_S = 60.0
+ANSWERS_PER_STEP = 300
 
 setUpModule = ram_disk.use_in_module
 
 
 class Disruptor(threading.Thread):
-    """A context manager that kills nodes and cuts links, and heals everything on exit."""
+    """A context manager that kills nodes and cuts links, and heals everything on exit.  A change may be complete
+    before the first fault; but with `at_once`, the block begins only during that fault."""
 
-    def __init__(self, run, rng):
+    def __init__(self, run, rng, at_once):
         super().__init__(daemon=True)
         self.run_of_chaos, self.cluster, self.rng = run, run.cluster, rng
-        self.stopping = threading.Event()
+        self.stopping, self.at_once = threading.Event(), at_once
 
     def __enter__(self):
+        faults = self.run_of_chaos.faults()
         self.start()
+        if self.at_once:
+            wait_for("a fault begins", lambda: self.run_of_chaos.faults() > faults, every=0.01)
         return self
 
     def __exit__(self, *_):
@@ -42,13 +46,13 @@ class Disruptor(threading.Thread):
         self.join()
 
     def run(self):
-        while not self.stopping.wait(self.rng.uniform(0, 0.5) * PATIENCE):
+        while not self.stopping.wait(self.rng.uniform(0, 0.5)):
             if self.rng.random() < 0.5:
                 self.kill_one()
             else:
                 self.cut_one()
             # Leave time for the change to complete.
-            self.stopping.wait(self.rng.uniform(0.5, 2) * PATIENCE)
+            self.stopping.wait(self.rng.uniform(0.5, 2))
 
     def kill_one(self):
         leader = self.cluster.leader() if self.rng.random() < 0.4 else None
@@ -56,7 +60,7 @@ class Disruptor(threading.Thread):
         if node.running():
             node.kill()
             self.run_of_chaos.count("nodes killed")
-        self.stopping.wait(self.rng.uniform(0, 0.7) * PATIENCE)
+        self.stopping.wait(self.rng.uniform(0, 0.7))
         self.cluster.revive(node)
 
     def cut_one(self):
@@ -66,7 +70,7 @@ class Disruptor(threading.Thread):
         else:
             self.cluster.cut_between([a], [b])
         self.run_of_chaos.count("links cut")
-        self.stopping.wait(self.rng.uniform(0.1, 1) * PATIENCE)
+        self.stopping.wait(self.rng.uniform(0.1, 1))
         self.cluster.heal_all()
 
 
@@ -93,7 +97,7 @@ class VoterSampler(threading.Thread):
         while not self.stopping.wait(0.01):
             for node in self.membership.cluster.running():
                 try:
-                    reply = node.request("GET", "/cluster/members", timeout=2.0).json()
+                    reply = node.request("GET", "/cluster/members", timeout=ATTEMPT_S).json()
                 except (OSError, http.client.HTTPException, ValueError):
                     continue
                 if reply.get("from_leader"):
@@ -107,39 +111,31 @@ class Rounds(chaos.Run):
         # Replacements come among the rounds.
         order = ["round"] * ROUNDS + ["replacement"] * REPLACEMENTS
         self.rng.shuffle(order)
-        # A change may be complete before its first fault.
-        more = ("round" for _ in range(10) if not self.enough_faults() or not self.enough_requests())
-        for what in itertools.chain(order, more):
+        wait_log_dropped(self) # so each new member needs a snapshot
+        for step, what in enumerate(order, 1):
             begun = time.monotonic()
             getattr(self, what)()
             self.count(what + "s")
             self.log(f"{what} {self.counts[what + 's']}: {time.monotonic() - begun:.1f} s, now "
                      f"{' '.join(node.name for node in self.cluster.nodes)}")
-            if self.problems or self.pool.shared.problems:
-                return
+            self.wait_count("requests succeed", lambda: self.pool.snapshot()["ok"], step * ANSWERS_PER_STEP)
 
-    def enough_faults(self):
-        return self.counts["nodes killed"] + self.counts["links cut"] >= 1 + ROUNDS // 2
+    def faults(self):
+        return self.counts["nodes killed"] + self.counts["links cut"]
 
-    def enough_requests(self):
-        return self.pool.shared.outcomes["ok"] >= 300 * (ROUNDS + REPLACEMENTS) / PATIENCE
-
-    def guarded(self, change, *arguments):
-        """Runs a change under faults. It must complete after they are healed."""
+    def guarded(self, change, *arguments, with_faults=True):
+        """Runs a change, which must complete after the faults are healed."""
         def work():
             try:
                 change(self.rng, *arguments)
             except Exception as error: # pylint: disable=broad-except
                 self.problem(f"{change.__name__}: {error!r}")
         thread = threading.Thread(target=work, daemon=True)
-        with Disruptor(self, seeded(self.rng.random())):
+        lacks_faults = self.faults() < 1 + (self.counts["rounds"] + 1) // 2
+        with Disruptor(self, seeded(self.rng.random()), lacks_faults) if with_faults else contextlib.nullcontext():
             thread.start()
-            thread.join(4 * PATIENCE)
-        thread.join(FINISH_S * PATIENCE)
-        if thread.is_alive():
-            raise AssertionError(f"{change.__name__} has not completed after healing; "
-                                 f"members: {self.membership.roles()}")
-        self.check_processes()
+            thread.join(4)
+        self.membership.wait_done(change.__name__, thread)
 
     def round(self):
         self.guarded(self.add)
@@ -148,36 +144,40 @@ class Rounds(chaos.Run):
             self.guarded(self.membership.leave, leader)
             self.count("leaders removed")
         else:
-            self.one_of_two()
+            self.wait("of two changes at once, one is accepted", self.one_of_two)
 
     def add(self, rng):
         by_hand = rng.random() < 0.4
         self.membership.join(rng, how=("--learner",) if by_hand else (), promote=by_hand)
 
     def one_of_two(self):
-        """Two clients remove one member each, at the same moment: one is refused."""
-        for _ in range(10): # both are refused while the previous change is in progress
-            leader = self.cluster.wait_ready()
-            self.membership.check()
-            both = some_of(self.rng, [node for node in self.cluster.nodes if node is not leader], 2)
-            accepted = self.remove_at_once(leader, both)
-            if accepted:
-                break
-            time.sleep(0.2 * PATIENCE)
-        if len(accepted) != 1:
-            self.problem(f"of two changes at once {len(accepted)} were accepted")
+        """Two clients remove one member each, at the same moment: one is refused.  False if the two did not compete:
+        both are refused while the previous change is in progress, and a new leader may get one after the other."""
+        leader = self.cluster.wait_ready()
+        term = leader.status()["term"]
+        self.membership.check()
+        both = some_of(self.rng, [node for node in self.cluster.nodes if node is not leader], 2)
+        accepted = self.remove_at_once(leader, both)
+        if len(accepted) == 2 and self.still_leads(leader, term):
+            self.problem("of two changes at once both were accepted")
         for node in accepted:
-            self.membership.leave(self.rng, node)
+            self.membership.mark_leaving(node) # it may have exited already
+        for node in accepted:
+            self.guarded(self.membership.leave, node, with_faults=False)
+        if len(accepted) == 2:
+            for _ in accepted:
+                self.guarded(self.add, with_faults=False)
         self.count("one of two changes refused", len(accepted) == 1)
+        return len(accepted) == 1
 
     def remove_at_once(self, leader, nodes):
         """Those whose removal was accepted."""
-        connections = [leader.connect(timeout=20) for _ in nodes]
+        connections = [leader.connect() for _ in nodes]
         before = [connection.request("GET", "/status").json() for connection in connections][0]
         leader.pause() # or the first change could be complete before the second is sent
         os.waitid(os.P_PID, leader.process.pid, os.WSTOPPED)
         for connection, node in zip(connections, nodes):
-            connection.http.request("DELETE", f"/cluster/members/{node.raft_addr}?timeout=15s")
+            connection.http.request("DELETE", f"/cluster/members/{node.raft_addr}?timeout=60s")
         leader.resume()
         accepted, interrupted = [], []
         for connection, node in zip(connections, nodes):
@@ -191,7 +191,7 @@ class Rounds(chaos.Run):
             elif (response.status, reply["error"]["code"]) != (409, "change_under_way"):
                 self.problem(f"of two changes one was answered {response.status} {reply}")
         if interrupted:
-            self.membership.settle(self.rng)
+            wait_for("the change is committed", lambda: self.membership.is_settled(self.rng))
             members = addresses(wait_for("the members are known", self.membership.roles))
             accepted += [node for node in interrupted if node.raft_addr not in members]
         return accepted
@@ -205,10 +205,7 @@ class Rounds(chaos.Run):
         """The voters are those before, then both in one joint step, then those after: never fewer."""
         victim = self.rng.choice(self.cluster.nodes)
         with VoterSampler(self.membership) as sampler:
-            if self.rng.random() < 0.5:
-                self.guarded(self.membership.replace, victim)
-            else:
-                self.membership.replace(self.rng, victim)
+            self.guarded(self.membership.replace, victim, with_faults=self.rng.random() < 0.5)
         for seen in sampler.seen:
             if sum(not leaving for _, leaving in seen) != len(self.cluster.nodes):
                 self.problem(f"while {victim.name} was replaced the voters were {sorted(seen)}")
@@ -218,20 +215,16 @@ class Rounds(chaos.Run):
         outcomes = self.pool.shared.outcomes
         self.log(f"{sum(outcomes.values())} operations: {outcomes}")
         self.log(f"{dict(self.counts)}; {self.snapshots_installed()} snapshots installed")
-        for good, what in ((self.counts["rounds"] >= ROUNDS, "all rounds"),
-                           (self.counts["replacements"] == REPLACEMENTS, "all replacements"),
-                           (self.serves(), "requests answered after healing"),
-                           (self.enough_requests(), "enough requests"),
-                           (self.enough_faults(), "faults"),
-                           (self.snapshots_installed() > 0, "a snapshot")):
+        for good, what in (self.faults() >= 1 + ROUNDS // 2, "faults"), (self.snapshots_installed() > 0, "a snapshot"):
             if not good:
                 self.problem(f"this run proves nothing, it lacks: {what}")
 
 
 class MembershipRounds(unittest.TestCase):
     def test_membership_changes_stay_linearizable_under_kills_and_partitions(self):
-        problems = chaos.execute_on(chaos.cluster_for(3, 6, LOG_KEEP),
-                                 lambda cluster: Rounds(cluster, 0, SEED, (), short_log=True))
+        cluster = chaos.cluster_for(3, 6, LOG_KEEP)
+        cluster.extra += ("--http-threads=0",) # a thread that waits for a processor would separate two changes at once
+        problems = chaos.execute_on(cluster, lambda cluster: Rounds(cluster, 0, SEED, (), short_log=True))
         self.assertEqual(problems, [])
 
 
