@@ -239,9 +239,30 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
     stranger_queue_add(&connection->server->strangers, &connection->stranger);
 }
 
+bool connection_begins_with_tls(int fd)
+{
+    const unsigned char handshake_record_type = 22;
+    unsigned char first = 0;
+    (void)!recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT);
+    return first == handshake_record_type;
+}
+
+/* Returns true if the client has hung up while its TLS hello waited.  That handshake can never
+ * finish.  Answering it would delay the next hellos until their clients give up too, and their
+ * retries would keep the queue that long forever. */
+static bool is_hello_abandoned(const struct connection *connection)
+{
+    return connection->secure && connection->stranger_reads == 0 &&
+           connection_has_hung_up(connection) && connection_begins_with_tls(connection->fd);
+}
+
 void connection_read_queued(void *arg)
 {
     struct connection *connection = arg;
+    if (is_hello_abandoned(connection)) {
+        connection_abort(connection);
+        return;
+    }
     if (connection->stranger_reads < STRANGER_GRACE_READS) {
         connection->stranger_reads++;
         connection->stranger_since_ms += connection->server->now_ms - connection->queued_ms;

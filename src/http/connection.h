@@ -36,6 +36,8 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
 /* Reads the connection's socket once.  The queue of connections that are not yet trusted
  * (stranger_queue.h) calls this function when the connection's turn has come. */
 void connection_read_queued(void *connection);
+/* Returns true if a socket that has not been read yet begins with a TLS handshake. */
+bool connection_begins_with_tls(int fd);
 /* Marks this connection as trusted.  From now on its socket is read as soon as it is readable, at
  * the server's normal priority, instead of waiting in the queue of stranger_queue.h. */
 void connection_stop_throttling(struct connection *connection);

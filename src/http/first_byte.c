@@ -17,9 +17,6 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Every TLS connection begins with this byte, the record type of a handshake. */
-enum { TLS_HANDSHAKE_RECORD = 22 };
-
 struct silent_socket {
     LIST_ENTRY(silent_socket) entry;
     struct http_server *server;
@@ -45,12 +42,10 @@ static void forget(struct silent_socket *silent)
 static void choose_protocol(evutil_socket_t fd, short what, void *arg)
 {
     struct silent_socket silent = *(struct silent_socket *)arg;
-    unsigned char first = 0;
     (void)what;
     forget(arg);
-    (void)!recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT);
     hand_over(silent.server, fd, (struct sockaddr *)&silent.address, silent.address_size,
-              first == TLS_HANDSHAKE_RECORD);
+              connection_begins_with_tls(fd));
 }
 
 static void create_connections_for_silent_sockets(struct http_server *server)

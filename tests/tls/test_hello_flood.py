@@ -1,4 +1,6 @@
 """A burst of TLS hellos from a stranger is served after the clients, and does not keep a member out."""
+import contextlib
+import os
 import socket
 import ssl
 import struct
@@ -74,6 +76,20 @@ class HelloFlood(unittest.TestCase):
             self.assertTrue(times, "hellos are answered")
             earlier = sum(each < client_time for each in times)
             self.assertLess(earlier, HELLOS // 4, "hellos that were answered before the client's request")
+
+    def test_a_hello_is_not_answered_after_its_client_has_given_up(self):
+        node, hello = self.cluster.wait_ready(), expensive_hello()
+        for port in node.http_port, node.raft_port:
+            with many(port, 2) as (gone, waiting):
+                node.pause()
+                os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+                for client in gone, waiting:
+                    client.sendall(hello)
+                gone.shutdown(socket.SHUT_WR)
+                node.resume()
+                self.assertTrue(waiting.recv(1))
+                with contextlib.suppress(ConnectionResetError):
+                    self.assertEqual(gone.recv(1), b"")
 
     def test_a_client_goes_before_hellos_on_the_raft_port(self):
         leader = self.cluster.wait_ready()
