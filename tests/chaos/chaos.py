@@ -312,6 +312,8 @@ class Run:
             self.log(f"{pool.answered()} requests were answered, the faults begin")
             self.inject_faults()
             self.log("all is healed")
+            if self.backup:
+                self.backup.maybe_kill(chance=0)
             healed, queues.draining = time.monotonic(), True
             cluster.wait_ready()
             self.wait("after healing, most requests are answered and the term stops growing", self.is_stable)

@@ -24,13 +24,14 @@ def recorded_at(truth, revision):
 class Backup:
     def __init__(self, cluster, seed):
         self.cluster, self.rng = cluster, seeded(seed, "backup")
-        self.folder, self.follower = cluster.directory + "/backups", None
+        self.folder, self.follower, self.nodes = cluster.directory + "/backups", None, []
 
     def start(self):
         flags = [f"--cacert={self.cluster.directory}/ca.crt"] if self.cluster.tls else []
         if self.cluster.token:
             flags += [f"--token-file={self.cluster.directory}/root.token", "--insecure"]
-        self.follower = Follower(self.folder, self.cluster.data_nodes(), *flags)
+        self.nodes = self.cluster.data_nodes()
+        self.follower = Follower(self.folder, self.nodes, *flags)
 
     def __enter__(self):
         self.start()
@@ -41,9 +42,10 @@ class Backup:
     def __exit__(self, *_):
         self.follower.end()
 
-    def maybe_kill(self):
+    def maybe_kill(self, chance=0.3):
+        """Always restarts the backup if all the nodes that it was given have left."""
         assert self.follower.poll() is None, f"the backup has ended: {self.follower.lines[-5:]}"
-        if self.rng.random() < 0.3:
+        if self.rng.random() < chance or not set(self.nodes) & set(self.cluster.nodes):
             self.follower.end()
             self.start()
 
