@@ -38,7 +38,7 @@ class Membership:
         self.has_witness = self.cluster.witness is not None
         self.lock = threading.Lock()
         self.over = threading.Event()
-        self.steps = 0 # completed calls of `until`
+        self.steps = 0 # the progress of all changes
         self.last = None # the last request and its result
 
     def send(self, rng, method, path, body=None):

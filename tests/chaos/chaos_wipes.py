@@ -103,6 +103,8 @@ class Wiped:
         self.rejoin()
 
     def rejoin(self):
+        if not self.refused:
+            self.members.steps += 1
         self.refused, self.node.is_founder = True, False
         self.start()
         self.members.mark_member(self.node)
