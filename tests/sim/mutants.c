@@ -1,4 +1,7 @@
-/* mutants.c - proves the simulator: each planted bug is switched on and has to be found. */
+/* mutants.c - proves the simulator: each planted bug is switched on and has to be found.
+ *
+ * A bug is found if a seed fails with the bug, and passes without it.  That second run is the
+ * *control*. */
 #include "tests/sim/mutants.h"
 
 #include <inttypes.h>
@@ -9,71 +12,91 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-struct found {
-    bool found;
-    uint64_t seeds;
-    char why[160];
+/* A child process writes this.  If the child dies, the stage stays SEARCHING or SEED_FAILED. */
+struct search {
+    enum stage { UNWANTED, SEARCHING, NOT_FOUND, SEED_FAILED, CONTROL_FAILED, FOUND } stage;
+    uint64_t n_seeds, last_seed;
+    char why[130];
+};
+
+static const char *const verdicts[] = {
+    [SEARCHING] = "SEARCH DIED after",
+    [NOT_FOUND] = "NOT FOUND in",
+    [SEED_FAILED] = "CONTROL DIED after",
+    [CONTROL_FAILED] = "FAILS WITHOUT THE BUG after",
+    [FOUND] = "found after",
 };
 
 /* How many variations of a pinned seed are tried before other seeds. */
 enum { VARIATIONS_MAX = 300 };
 
-static bool try_seed(const struct planted *p, uint64_t seed, struct found *found)
+static bool last_seed_fails(const struct planted *p, struct search *search)
 {
     static struct sim_result result;
     static uint64_t coverage[SIM_COUNTERS_MAX];
 
-    found->seeds++;
-    sim_run(p->tier, seed, NULL, coverage, &result);
-    if (!result.failed)
-        return false;
-    found->found = true;
-    snprintf(found->why, sizeof found->why, "seed %" PRIu64 ": %.130s", seed, result.why);
-    found->why[strcspn(found->why, "\n")] = '\0';
-    return true;
+    sim_run(p->tier, search->last_seed, NULL, coverage, &result);
+    if (result.failed)
+        snprintf(search->why, sizeof search->why, "%.*s", (int)strcspn(result.why, "\n"),
+                 result.why);
+    return result.failed;
+}
+
+static bool try_seed(const struct planted *p, uint64_t seed, struct search *search)
+{
+    search->n_seeds++;
+    search->last_seed = seed;
+    return last_seed_fails(p, search);
 }
 
 /* A rare bug is pinned to a seed that once found it.  Almost any change to the node changes the
  * events of that seed, but not its options, and those options suit the bug.  So the variations of
  * the pinned seed find the bug much sooner than unrelated seeds do. */
-static void find_mutant(const struct planted *p, struct found *found)
+static enum stage find_failing_seed(const struct planted *p, struct search *search)
 {
     bool has_variations = p->first_seed != 1 && p->tier != SIM_CROSSING;
     uint64_t n_variations = has_variations ? MIN(VARIATIONS_MAX, p->budget / 2) : 0;
 
     mutant_on = p->name;
     for (uint64_t n = 0; n <= n_variations; n++) {
-        if (try_seed(p, p->first_seed + n * SIM_VARIATION_STEP, found))
-            return;
+        if (try_seed(p, p->first_seed + n * SIM_VARIATION_STEP, search))
+            return SEED_FAILED;
     }
     for (uint64_t n = 1; n < p->budget; n++) {
-        if (try_seed(p, p->first_seed % SIM_VARIATION_STEP + n, found))
-            return;
+        if (try_seed(p, p->first_seed % SIM_VARIATION_STEP + n, search))
+            return SEED_FAILED;
     }
+    return NOT_FOUND;
 }
 
-static bool all;
+static enum stage run_control(const struct planted *p, struct search *search)
+{
+    mutant_on = NULL;
+    return last_seed_fails(p, search) ? CONTROL_FAILED : FOUND;
+}
 
-static bool is_wanted(const struct planted *p, char **names, uint32_t n)
+static bool is_wanted(const struct planted *p, bool slow_too, char **names, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
         if (strcmp(names[i], p->name) == 0)
             return true;
-    return n == 0 && (all || !p->slow);
+    return n == 0 && (slow_too || !p->slow);
 }
 
-/* A process for each: what a failed run leaves behind ends with it. */
-static void find_all_mutants(uint32_t jobs, char **names, uint32_t n, struct found *found)
+/* Calls `step` for each search that is at `stage`.  Each call gets a process of its own, because a
+ * failed run does not clean up. */
+static void advance(struct search *searches, uint32_t jobs, enum stage stage,
+                    enum stage (*step)(const struct planted *, struct search *))
 {
     uint32_t running = 0;
     for (uint32_t i = 0; i < n_planted; i++) {
-        if (!is_wanted(&planted[i], names, n))
+        if (searches[i].stage != stage)
             continue;
         if (running == jobs && wait(NULL) > 0)
             running--;
         pid_t child = fork();
         if (child == 0) {
-            find_mutant(&planted[i], &found[i]);
+            searches[i].stage = step(&planted[i], &searches[i]);
             _exit(0);
         }
         running += child > 0;
@@ -84,26 +107,29 @@ static void find_all_mutants(uint32_t jobs, char **names, uint32_t n, struct fou
 
 int mutants_table(uint32_t jobs, bool slow_too, char **names, uint32_t n)
 {
-    all = slow_too;
-    struct found *found = mmap(NULL, n_planted * sizeof *found, PROT_READ | PROT_WRITE,
-                               MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (found == MAP_FAILED)
+    struct search *searches = mmap(NULL, n_planted * sizeof *searches, PROT_READ | PROT_WRITE,
+                                   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (searches == MAP_FAILED)
         return 1;
-    fflush(stdout);
-    find_all_mutants(jobs, names, n, found);
+    for (uint32_t i = 0; i < n_planted; i++)
+        searches[i].stage = is_wanted(&planted[i], slow_too, names, n) ? SEARCHING : UNWANTED;
+    advance(searches, jobs, SEARCHING, find_failing_seed);
+    advance(searches, jobs, SEED_FAILED, run_control);
     uint32_t missed = 0, tried = 0;
     for (uint32_t i = 0; i < n_planted; i++) {
         const struct planted *p = &planted[i];
-        if (!is_wanted(p, names, n))
+        const struct search *search = &searches[i];
+        if (search->stage == UNWANTED)
             continue;
         tried++;
-        missed += !found[i].found;
-        printf("%-34s tier %d  %s %6" PRIu64 " seeds  %s\n%36s%s\n", p->name, (int)p->tier,
-               found[i].found ? "found after" : "NOT FOUND in", found[i].seeds, p->what, "",
-               found[i].why);
+        missed += search->stage != FOUND;
+        printf("%-34s tier %d  %s %6" PRIu64 " seeds  %s\n", p->name, (int)p->tier,
+               verdicts[search->stage], search->n_seeds, p->what);
+        if (search->stage != NOT_FOUND)
+            printf("%36sseed %" PRIu64 ": %s\n", "", search->last_seed, search->why);
     }
     printf("mutants=%u found=%u missed=%u %s\n", tried, tried - missed, missed,
            missed == 0 && tried > 0 ? "ok" : "FAILED");
-    munmap(found, n_planted * sizeof *found);
+    munmap(searches, n_planted * sizeof *searches);
     return missed == 0 && tried > 0 ? 0 : 1;
 }
