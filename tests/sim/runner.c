@@ -18,6 +18,7 @@ struct worker {
     uint64_t coverage[SIM_COUNTERS_MAX];
     uint64_t failed_seed;
     bool failed;
+    bool finished; /* It has run all its seeds. */
     char why[SIM_WHY_MAX];
 };
 
@@ -54,31 +55,42 @@ static void work(const struct runner_options *options, struct board *board, uint
     }
 }
 
+/* Returns false unless the worker exits with status 0. */
+static bool await_worker(const struct runner_options *options, struct board *board, uint32_t job,
+                         pid_t child)
+{
+    struct worker *worker = &board->worker[job];
+    int status = -1;
+    if (child > 0 && waitpid(child, &status, 0) == child && status == 0)
+        return true;
+    if (worker->finished) {
+        printf("FAILED after the last seed: the simulator ended with status %d\n", status);
+    } else {
+        worker->failed = true;
+        worker->failed_seed = options->from + job + worker->seeds * options->jobs;
+        snprintf(worker->why, sizeof worker->why, "the simulator ended with status %d", status);
+    }
+    return false;
+}
+
+/* Even a single worker is a child process, so that we can name the seed if it crashes. */
 static bool run_workers(const struct runner_options *options, struct board *board, uint64_t end_ms)
 {
     bool good = true;
     pid_t child[JOBS_MAX];
-    if (options->jobs == 1) {
-        work(options, board, 0, end_ms);
-        return true;
-    }
     for (uint32_t job = 0; job < options->jobs; job++) {
         child[job] = fork();
-        if (child[job] == 0) {
-            work(options, board, job, end_ms);
+        if (child[job] != 0)
+            continue;
+        work(options, board, job, end_ms);
+        /* Only exit() checks for leaks and writes gcov's counters.  A failed run may leak. */
+        if (board->worker[job].failed)
             _exit(0);
-        }
-        good = good && child[job] > 0;
+        board->worker[job].finished = true;
+        exit(0);
     }
-    for (uint32_t job = 0; job < options->jobs; job++) {
-        struct worker *worker = &board->worker[job];
-        int status = 0;
-        if (child[job] > 0 && waitpid(child[job], &status, 0) == child[job] && status != 0) {
-            worker->failed = true;
-            worker->failed_seed = options->from + job + worker->seeds * options->jobs;
-            snprintf(worker->why, sizeof worker->why, "the simulator ended with status %d", status);
-        }
-    }
+    for (uint32_t job = 0; job < options->jobs; job++)
+        good = await_worker(options, board, job, child[job]) && good;
     return good;
 }
 
