@@ -10,4 +10,4 @@ if nm "$sim" | grep -q -e '__asan_init' -e '__tsan_init' -e '__gcov_'; then
     exit 77
 fi
 # shellcheck disable=SC2086 # it may hold several names
-exec "$sim" --mutants ${HOLDFAST_MUTANTS:-} --jobs "${HOLDFAST_JOBS:-2}"
+exec "$sim" --mutants ${HOLDFAST_MUTANTS:-} --jobs "${HOLDFAST_JOBS:-1}"
