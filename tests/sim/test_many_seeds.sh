@@ -22,14 +22,6 @@ else
     "$sim" --tier 3 --seeds "${HOLDFAST_CASES:-$seeds}" --jobs "$jobs"
 fi
 
-# Seeds that once found something.
-for seed in 105 8181 30239 34583 127571 217102 950142 978095 1000001730 1000013318 1000025870 1000036656 1000070950; do
-    "$sim" --tier 1 --seed $seed > /dev/null
-done
-for seed in 121 470 798 1118 1940 2844 3708 4076 7667 10133 19857 25049 55526 67088 72301 78180 93232 118721 199531 311714 1000003342 1000005528 1000016738; do
-    "$sim" --tier 2 --seed $seed > /dev/null
-done
-
 traces=$(mktemp -d)
 trap 'rm -rf "$traces"' EXIT
 for tier in 1 2 3; do

@@ -1,9 +1,11 @@
 /* test_member_changes.c - changes of the members, on several real nodes with memory disks, a
  * network and a clock that the test owns. */
+#include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/log.h>
 
 #include <stdio.h>
@@ -379,8 +381,11 @@ TEST(all_voters_can_be_replaced_at_once)
     }
     cluster_restart(cluster, 2);
     cluster_restart(cluster, 3);
+    raft_term term = cluster_node(cluster, leader)->term;
     await_removal(cluster, 0);
     await_removal(cluster, 1);
+    ck_assert_msg(cluster_node(cluster, must_lead(cluster))->term == term + 1,
+                  "the leadership moves only once, to a new voter");
     must_put(cluster, 2, "a", "1");
     cluster_free(cluster);
 }
@@ -472,6 +477,54 @@ TEST(a_voters_address_and_a_removed_id_cannot_be_reused)
     must_change(cluster, leader, about(MEMBER_REMOVE, cluster, other));
     wish = about(MEMBER_ADD, cluster, other);
     ck_assert_int_eq(change(cluster, leader, &wish, &op), ERR_BAD_REQUEST);
+    cluster_free(cluster);
+}
+
+TEST(a_removed_id_cannot_be_added_before_its_removal_is_applied)
+{
+    struct cluster *cluster = reliable_cluster(3, 42);
+    uint32_t leader = must_lead(cluster), other = (leader + 1) % 3;
+    struct node *node = cluster_node(cluster, leader);
+    struct client_op removal, addition;
+    struct member_change wish = about(MEMBER_REMOVE, cluster, other);
+    client_change(cluster, leader, &removal, &wish, 5000);
+    await(cluster, leader, other, false, false);
+    node->modes.installing = true; /* In this mode, a node applies nothing. */
+    cluster_run(cluster, 100);
+    ck_assert_uint_eq(node->commit, raft_last_index(node->raft));
+    ck_assert(!removal.done);
+    wish = about(MEMBER_ADD, cluster, other);
+    ck_assert_int_eq(change(cluster, leader, &wish, &addition), ERR_CHANGE_UNDER_WAY);
+    node->modes.installing = false;
+    client_wait(&removal);
+    ck_assert_int_eq(removal.err, OK);
+    cluster_free(cluster);
+}
+
+static void count_probes(void *n_probes, struct slice frames)
+{
+    static struct frame_scratch scratch;
+    struct frame frame;
+    while (frame_decode(&frames, &scratch, &frame) == OK)
+        *(uint32_t *)n_probes += frame.type == FRAME_REPORT && frame.request != 0;
+}
+
+/* Without measurements, its election timeout may be too short for the disks of the voters. */
+TEST(a_node_that_campaigns_during_its_removal_measures_its_peers)
+{
+    struct cluster *cluster = reliable_cluster(3, 42);
+    uint32_t leader = must_lead(cluster), leaving = (leader + 1) % 3, voter = (leader + 2) % 3;
+    struct client_op removal;
+    struct member_change wish = about(MEMBER_REMOVE, cluster, leaving);
+    client_change(cluster, leader, &removal, &wish, 5000);
+    await(cluster, leaving, leaving, false, false);
+    cluster_crash(cluster, leader, 0);
+    cluster_run(cluster, 1000);
+    ck_assert_int_eq(cluster_node(cluster, leaving)->role, RAFT_PRECANDIDATE);
+    uint32_t n_probes = 0;
+    cluster_listen(cluster, voter, count_probes, &n_probes);
+    cluster_run(cluster, 3000);
+    ck_assert_uint_gt(n_probes, 0);
     cluster_free(cluster);
 }
 

@@ -1,10 +1,12 @@
 /* test_snapshot.c - log compaction and snapshot transfer, on several real nodes with memory
  * disks and a simulated network and clock. */
+#include "src/node/snapshot/snapshot_send.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/log.h>
 
 #include <stdio.h>
@@ -512,6 +514,99 @@ TEST(when_the_sender_dies_another_one_sends)
         cluster_free(cluster);
     }
     ck_assert_uint_eq(installed, 10);
+}
+
+TEST(a_fetch_turns_to_a_new_leader_before_its_usual_timeout)
+{
+    struct cluster *cluster = new_cluster(3, 41, KEEP);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    run_into_the_fetch(cluster, lagging);
+    cluster_crash(cluster, leader, 0);
+    cluster_run(cluster, 2000); /* The usual timeout is 3 s. */
+    ck_assert_uint_gt(stats_of(cluster, 3 - leader - lagging).snapshot_chunks_out, 0);
+    cluster_free(cluster);
+}
+
+TEST(a_removed_follower_frees_its_transfer_slot)
+{
+    struct cluster *cluster = new_cluster(3, 43, KEEP);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    run_into_the_fetch(cluster, lagging);
+    cluster_crash(cluster, lagging, 0);
+    cluster_run(cluster, 1000);
+    struct node_transfer transfer;
+    ck_assert_uint_eq(sender_transfers(cluster_node(cluster, leader), &transfer, 1), 1);
+    struct member_change removal = { .type = MEMBER_REMOVE, .id = cluster_id(cluster, lagging) };
+    struct client_op op;
+    client_change(cluster, leader, &op, &removal, 1000);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    cluster_run(cluster, 1000); /* A silent member would keep the slot for 6 s. */
+    ck_assert_uint_eq(sender_transfers(cluster_node(cluster, leader), &transfer, 1), 0);
+    cluster_free(cluster);
+}
+
+TEST(a_restarted_fetch_gets_the_chunks_that_were_being_read)
+{
+    struct cluster *cluster = new_cluster(3, 47, KEEP);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    run_into_the_fetch(cluster, lagging);
+    cluster_hold_disk(cluster, leader, true);
+    cluster_run(cluster, 4000);
+    struct node_stats before = stats_of(cluster, lagging);
+    ck_assert_uint_eq(before.snapshots_resumed, 1);
+    ck_assert(memory_disk_write_snapshot(cluster_disk(cluster, leader))); /* the oldest read */
+    cluster_run(cluster, 100);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshot_chunks_in, before.snapshot_chunks_in + 1);
+    cluster_free(cluster);
+}
+
+/* An offer of a snapshot at index 0 is an invalid frame. */
+TEST(no_snapshot_is_made_of_an_empty_state)
+{
+    struct cluster *cluster = new_cluster(3, 53, KEEP);
+    uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
+    struct frame request = { .type = FRAME_SNAPSHOT_OPEN, .request = 1 };
+    ck_assert_uint_eq(status_of(cluster, leader).durable, 0);
+    cluster_inject_frame(cluster, follower, leader, frame_encode(&request));
+    cluster_run(cluster, 2000);
+    ck_assert_uint_eq(stats_of(cluster, leader).snapshot_copies, 0);
+    ck_assert_uint_gt(status_of(cluster, leader).durable, 0);
+    cluster_inject_frame(cluster, follower, leader, frame_encode(&request));
+    cluster_run(cluster, 100);
+    ck_assert_uint_eq(stats_of(cluster, leader).snapshot_copies, 1);
+    cluster_free(cluster);
+}
+
+/* A node without a state asks its peers in turn, and must name each peer's own damaged snapshot. */
+TEST(a_repair_succeeds_although_both_senders_have_a_damaged_snapshot)
+{
+    struct cluster *cluster = new_cluster(3, 59, 0);
+    uint32_t leader = must_lead(cluster), damaged = (leader + 1) % 3;
+    must_write(cluster, leader, 0, 50);
+    cluster_run(cluster, 2000);
+    cluster_crash(cluster, damaged, 0);
+    struct memory_disk *disk = cluster_disk(cluster, damaged);
+    ck_assert(memory_disk_corrupt_state(disk, TABLE_KEYS, slice_text("k1"), 0));
+    ck_assert(memory_disk_check(disk));
+    struct frame request = { .type = FRAME_SNAPSHOT_OPEN, .request = 1 };
+    for (uint32_t i = 1; i <= 2; i++) {
+        uint32_t sender = (damaged + i) % 3;
+        must_write(cluster, leader, 50 * i, 50); /* so that the checksums differ */
+        cluster_run(cluster, 2000);
+        cluster_inject_frame(cluster, damaged, sender, frame_encode(&request));
+        cluster_run(cluster, 100);
+        ck_assert(memory_disk_corrupt_snapshot(cluster_disk(cluster, sender), false, 8000));
+    }
+    cluster_restart(cluster, damaged);
+    must_catch_up(cluster, damaged, leader);
+    ck_assert_uint_eq(stats_of(cluster, damaged).snapshots_damaged, 2);
+    cluster_run(cluster, 2000); /* It refuses clients until the repair has ended. */
+    must_hold(cluster, damaged, 150);
+    cluster_free(cluster);
 }
 
 /* B54 */

@@ -1,4 +1,6 @@
 /* test_space.c - nodes that are out of space; real nodes in virtual time. */
+#include "src/node/membership/configs.h"
+#include "src/node/space/charge_limit.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
@@ -45,16 +47,10 @@ TEST(a_full_store_keeps_refusing_writes_after_a_flush)
     cluster_free(cluster);
 }
 
-/* As when a snapshot of the file system pins the blocks that the log had reserved. */
-TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full)
+static void fill(struct cluster *cluster)
 {
-    enum { MAP = 5 << 20, VALUE = 20000 };
-    struct cluster_options options = {
-        .n = 3, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2, .state_map_bytes = MAP
-    };
-    struct cluster *cluster = cluster_new(&options);
-    static char value[VALUE + 1];
-    memset(value, 'v', VALUE);
+    static char value[20000 + 1];
+    memset(value, 'v', sizeof value - 1);
     struct client_op op = { .err = OK };
     for (uint32_t i = 0; op.err == OK; i++) {
         char key[16];
@@ -63,6 +59,54 @@ TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full)
         client_wait(&op);
     }
     ck_assert_int_eq(op.err, ERR_NO_SPACE);
+}
+
+static bool has_three_voters(struct cluster *cluster, void *node)
+{
+    (void)cluster;
+    return configs_voters(configs_current(node)) == 3;
+}
+
+/* One of two voters is full.  With a third voter it is a minority, which must not cost history. */
+TEST(the_space_of_a_new_voter_counts_at_once)
+{
+    struct cluster_options options = { .n = 2, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2 };
+    struct cluster *cluster = cluster_new(&options);
+    uint32_t leader = must_lead(cluster), full = 1 - leader;
+    cluster_crash(cluster, full, 0);
+    cluster_set_state_map(cluster, full, 5 << 20);
+    cluster_restart(cluster, full);
+    fill(cluster);
+    uint32_t third = cluster_add_joiner(cluster, leader);
+    struct member_change change = { .type = MEMBER_ADD,
+                                    .id = cluster_id(cluster, third),
+                                    .stay_learner = true };
+    snprintf(change.raft_addr, sizeof change.raft_addr, "%s", cluster_raft_addr(cluster, third));
+    struct client_op op;
+    client_change(cluster, leader, &op, &change, 5000);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    cluster_run(cluster, 3000);
+    struct node *node = cluster_node(cluster, leader);
+    ck_assert_uint_gt(charge_limit_lacking_bytes(node), 0);
+    change = (struct member_change){ .type = MEMBER_PROMOTE, .id = cluster_id(cluster, third) };
+    client_change(cluster, leader, &op, &change, 5000);
+    ck_assert(cluster_run_until(cluster, has_three_voters, node, 5000));
+    ck_assert_uint_eq(charge_limit_lacking_bytes(node), 0);
+    client_wait(&op);
+    cluster_free(cluster);
+}
+
+/* As when a snapshot of the file system pins the blocks that the log had reserved. */
+TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full)
+{
+    enum { MAP = 5 << 20 };
+    struct cluster_options options = {
+        .n = 3, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2, .state_map_bytes = MAP
+    };
+    struct cluster *cluster = cluster_new(&options);
+    struct client_op op;
+    fill(cluster);
     uint32_t leader = must_lead(cluster);
     cluster_disk(cluster, leader)->free_bytes = 0;
     cluster_disk(cluster, leader)->log_file.allocated_bytes = 0;
