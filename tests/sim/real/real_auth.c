@@ -66,8 +66,8 @@ static uint8_t implied(uint8_t bits)
 
 static uint8_t bit_of(const struct auth_permission *permission)
 {
-    return permission->scope == GRANT_PREFIX ? ALL_KEYS
-                                             : (uint8_t)(1 << number_of(permission->key));
+    return (uint8_t)(permission->scope == GRANT_PREFIX ? ALL_KEYS
+                                                       : 1 << number_of(permission->key));
 }
 
 static struct rights rights_of(uint32_t i)
@@ -202,7 +202,7 @@ static enum err authorize(const struct command *command)
         const struct kv_op *op = &command->ops[k];
         if (op->type == KV_SKIP)
             continue;
-        uint8_t bits = op->scope == SCOPE_PREFIX ? ALL_KEYS : (uint8_t)(1 << number_of(op->key));
+        uint8_t bits = (uint8_t)(op->scope == SCOPE_PREFIX ? ALL_KEYS : 1 << number_of(op->key));
         if (((kv_op_writes(op) ? rights.write : rights.read) & bits) == 0)
             return ERR_FORBIDDEN;
     }
@@ -458,7 +458,7 @@ static struct ask *draw_read(struct real_world *w, uint32_t node)
     bool list = sim_below(&w->random, 2) == 0;
     struct ask *ask = ask_new(w, node, list ? OP_LIST : OP_GET);
     uint32_t key = sim_below(&w->random, KEYS);
-    ask->bits = list ? ALL_KEYS : (uint8_t)(1 << key);
+    ask->bits = (uint8_t)(list ? ALL_KEYS : 1 << key);
     if (list)
         ask->op.list.query = (struct list_query){ .prefix = slice_text(PREFIX), .limit = 10 };
     else
