@@ -30,12 +30,12 @@ class LargePackets(unittest.TestCase):
         # The router's end of the cable drops what is too large for it, and sends no ICMP message.
         namespaces.ip(f"link set hf{leader.number} mtu {LIMIT}")
         self.assertEqual(leader.put("key", LARGE, timeout=60).status, 200)
-        wait_for("the leader knows the reason", lambda: narrow_links(leader) == [False, False], 0.2)
+        wait_for("the leader knows the reason", lambda: narrow_links(leader) == [False, False], every=0.2)
         findings = run("doctor", f"--endpoints={leader.url}").stdout
         for follower in cluster.followers():
             self.assertRegex(findings, f"warning +network: the link from {leader.name} to {follower.name} .* MTU")
         namespaces.ip(f"link set hf{leader.number} mtu 1500")
-        wait_for("large packets arrive again", lambda: not narrow_links(leader), 0.2)
+        wait_for("large packets arrive again", lambda: not narrow_links(leader), every=0.2)
         self.assertEqual(leader.put("key", LARGE).status, 200)
         self.assertEqual(leader.status()["term"], term)
 
@@ -49,7 +49,8 @@ class LargePackets(unittest.TestCase):
                 wait_probe(member, "/readyz")
                 link.size_limit = len(LARGE) - 1
                 self.assertEqual(leader.put("key", LARGE).status, 200)
-                wait_for("the member is not ready", lambda: b"[-]link blocked" in member.request("GET", "/readyz").body, 0.2)
+                wait_for("the member is not ready", lambda: b"[-]link blocked" in member.request("GET", "/readyz").body,
+                         every=0.2)
                 self.assertEqual(leader.request("GET", "/readyz").status, 200)
                 problems = doctor_problems(leader)
                 self.assertRegex(problems, f"the link from {leader.name} to {member.name} carries heartbeats, but no entries.* MTU")

@@ -7,7 +7,7 @@ import signal
 import socket
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, STABLE_LEADER, Cluster, Connection, Node, ask, main, wait_for
+from support.cluster import PATIENT, STABLE_LEADER, Connection, ask, main, wait_for
 from support.commands import doctor_problems, output_of
 from support.disk_faults import block
 from support.load import Load
@@ -66,7 +66,7 @@ class OneWay(unittest.TestCase):
         missed = leader.status()["log_last_index"] + 1
         ask(leader, "PUT", "/kv/large", {"value": leader.name * 100_000})
         wait_for("the log is compacted", lambda: leader.put("small", b"") and all(
-            node.status()["log_first_index"] > missed + 10 for node in cluster.running()), 0.01)
+            node.status()["log_first_index"] > missed + 10 for node in cluster.running()), every=0.01)
         follower.start()
         wait_for("it installs a snapshot", lambda: follower.log().count("installed a snapshot") > installed)
         self.check_serves(follower)
@@ -141,11 +141,11 @@ class OneWay(unittest.TestCase):
             wiped.start()
             problems = wait_for("doctor names the cause", lambda: re.fullmatch(
                 f"problem +{wiped.name}: came back with another data directory.* (--join=.* --replace=[^ ]*) .*\n",
-                doctor_problems(others[0])), 0.2)
+                doctor_problems(others[0])), every=0.2)
             wiped.kill()
             shutil.rmtree(wiped.data)
             wiped.start("--peers=", *problems[1].split())
-            wait_for("doctor finds no problem", lambda: not doctor_problems(others[0]), 0.2)
+            wait_for("doctor finds no problem", lambda: not doctor_problems(others[0]), every=0.2)
             self.check_serves(wiped)
 
     def test_a_joining_node_that_can_only_dial_out_finds_a_leader_that_joined_before(self):

@@ -25,7 +25,7 @@ def compact_past(cluster, index):
         leader = cluster.wait_leader()
         put(leader, "other", "history")
         return leader.status()["log_first_index"] > index + 20
-    wait_for("the leader has compacted its log", compacted, 0)
+    wait_for("the leader has compacted its log", compacted, every=0)
 
 
 def restart(nodes):

@@ -76,7 +76,7 @@ def lead(cluster, node):
         if leader is not node:
             leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
         return cluster.leader() is node
-    wait_for(f"{node.name} leads", leads, 0.1)
+    wait_for(f"{node.name} leads", leads, every=0.1)
 
 
 def calls_back(node):

@@ -20,7 +20,7 @@ class Degradation(unittest.TestCase):
             metric = f'holdfast_member_degraded{{member="{victim.name}",cause="{cause}"}}'
 
             def wait(what, condition):
-                return wait_for(what, lambda: other.put("load", b"") and condition(), 0.1)
+                return wait_for(what, lambda: other.put("load", b"") and condition(), every=0.1)
 
             def handed_over():
                 leads = cluster.leader() is victim

@@ -31,7 +31,7 @@ class Priority(SharedCluster):
         wait_for("all know the priority", lambda: all(map(is_known, self.cluster.nodes)), every=0.1)
 
     def wait_leads(self, node):
-        wait_for(f"{node.name} leads", lambda: self.cluster.leader() is node, 0.2)
+        wait_for(f"{node.name} leads", lambda: self.cluster.leader() is node, every=0.2)
 
     def test_priorities_and_transfers(self):
         weak, (preferred, usual) = self.cluster.wait_leader(), self.cluster.followers()
@@ -48,7 +48,7 @@ class Priority(SharedCluster):
 
         lead(self.cluster, weak)
         before = weak.status()
-        wait_for("it could have yielded", lambda: weak.status()["uptime_ms"] > before["uptime_ms"] + 6000, 0.5)
+        wait_for("it could have yielded", lambda: weak.status()["uptime_ms"] > before["uptime_ms"] + 6000, every=0.5)
         self.assertEqual(weak.status()["term"], before["term"], "a transfer overrides the priorities")
 
 

@@ -68,7 +68,7 @@ class MemberHealth(unittest.TestCase):
                 hang(node)
             self.assertEqual(leader.put("k", b"w", "?timeout=1s").outcome(), "unknown")
             wait_for("all disks have stalled",
-                     lambda: all("disk_stalled" in node.status()["alarms"] for node in cluster.nodes), 0.2)
+                     lambda: all("disk_stalled" in node.status()["alarms"] for node in cluster.nodes), every=0.2)
             for node in cluster.nodes:
                 self.assertEqual(node.get("k").body, b"v")
                 self.assertEqual(etcd(node, "lease/keepalive", ID=lease)["result"]["TTL"], "60")

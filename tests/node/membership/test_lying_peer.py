@@ -51,7 +51,7 @@ def liar_at(node, refusals):
 
 class LyingPeer(unittest.TestCase):
     def check_serves(self, node):
-        wait_for(f"{node.name} is healthy", lambda: node.status() and health_code(node) is None, 0.1)
+        wait_for(f"{node.name} is healthy", lambda: node.status() and health_code(node) is None, every=0.1)
         self.assertEqual(ask(node, "PUT", f"/kv/{node.name}", {"value": "written"}).status, 200)
 
     def test_two_nodes_keep_serving_whatever_their_witness_says(self):
@@ -101,7 +101,7 @@ class LyingPeer(unittest.TestCase):
             # On a new disk: next to the stopped member's directory, it would refuse to start empty.
             self.check_serves(founder.start(f"--data-dir={cluster.directory}/new-disk"))
             member.start()
-            wait_for("the founder is disputed", lambda: health_code(founder) == "disputed", 0.1)
+            wait_for("the founder is disputed", lambda: health_code(founder) == "disputed", every=0.1)
             self.assertEqual(founder.put("more", b"").code(), "no_leader")
             member.stop()
             self.check_serves(founder)

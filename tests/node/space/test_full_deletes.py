@@ -178,7 +178,7 @@ class FullStore(unittest.TestCase):
 
             self.db.delete_prefix("filler/")
             wait_for("a put with an idempotency key fits again",
-                     lambda: self.node.request("PUT", "/kv/again?raw", b"1", new_key()).status == 200, 0.1)
+                     lambda: self.node.request("PUT", "/kv/again?raw", b"1", new_key()).status == 200, every=0.1)
 
 
 if __name__ == "__main__":

@@ -86,14 +86,14 @@ class SpaceTest(unittest.TestCase):
                 written += 1
             return settled and written == first and any("no_space" in each.status()["alarms"]
                                                         for each in node.cluster.nodes)
-        wait_for("the storage is full, with an alarm", is_full, 0.2)
+        wait_for("the storage is full, with an alarm", is_full, every=0.2)
 
     def expect_recovery(self, cluster):
         """A large write fits again; every node ends its alarm, and stores and serves that write."""
-        wait_for("a write fits", lambda: cluster.nodes[0].put("again", VALUE).status == 200, 0.1)
+        wait_for("a write fits", lambda: cluster.nodes[0].put("again", VALUE).status == 200, every=0.1)
         for node in cluster.nodes:
             wait_for(f"the alarm of {node.name} ends",
-                     lambda node=node: (node.status() or {}).get("alarms") == [], 0.1)
+                     lambda node=node: (node.status() or {}).get("alarms") == [], every=0.1)
         cluster.wait_applied()
         for node in cluster.data_nodes():
             self.assertEqual(node.get("again").body, VALUE)
@@ -355,7 +355,8 @@ class SmallFollower(SpaceTest):
 
 class SmallFollowerAndDeadMember(SpaceTest):
     def delete(self, node, prefix):
-        wait_for("a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200, 0.1)
+        wait_for("a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200,
+                 every=0.1)
 
     def fill_follower(self, leader, small):
         """Stops at the first write that the follower cannot apply."""
@@ -378,7 +379,7 @@ class SmallFollowerAndDeadMember(SpaceTest):
         dead.start()
         subprocess.run(["mount", "-o", "remount,size=300m", small.data], check=True)
         wait_for("it is back", dead.status)
-        wait_for("a put works", lambda: dead.put("again", b"1", "?timeout=1s").status == 200, 0.1)
+        wait_for("a put works", lambda: dead.put("again", b"1", "?timeout=1s").status == 200, every=0.1)
         for node in dead, small:
             wait_for(f"the alarm of {node.name} ends", lambda node=node: (node.status() or {}).get("alarms") == [])
             self.assertEqual(count(node, "&prefix=big/").json()["count"], keys)

@@ -62,7 +62,7 @@ class Advice(unittest.TestCase):
         self.outrun(node)
         node.start()
         wait_for("it installs a snapshot", lambda: node.status() and
-                 node.request("GET", "/stats").json()["snapshots"]["installed"], 0.002)
+                 node.request("GET", "/stats").json()["snapshots"]["installed"], every=0.002)
         check("after a snapshot", node.status()["space"])
         os.remove(node.data + "/filler")
         disk = os.statvfs(node.data)

@@ -224,7 +224,7 @@ class Disks(unittest.TestCase):
         full.faults.set(disk_faults.SIZE_LIMIT, 1)
         with other.client() as db:
             for i in range(16):
-                wait_for("a write is accepted", lambda i=i: put(f"key{i}"), 0.2)
+                wait_for("a write is accepted", lambda i=i: put(f"key{i}"), every=0.2)
         wait_fewer_copies(other)
         full.faults.clear()
         wait_redundant(self.cluster)

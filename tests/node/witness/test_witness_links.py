@@ -43,7 +43,8 @@ class Links(unittest.TestCase):
         term, asked = leader.status()["term"], vote_requests()
         self.between(self.network.cut, [leader], [follower])
         with leader.client() as db:
-            wait_for("the follower has campaigned often", lambda: db.get("ready") and vote_requests() >= asked + 3, 0.1)
+            wait_for("the follower has campaigned often", lambda: db.get("ready") and vote_requests() >= asked + 3,
+                     every=0.1)
             db.put("key", "new")
         self.assertEqual(follower.get("key").code(), "no_leader")
         wait_probe(follower, "/readyz", 503)
