@@ -223,7 +223,17 @@ class Node:
         return self.process.wait(HANG_S)
 
     def pause(self):
+        """Returns when the signal has taken effect.  Until the main thread gets a processor, the others still serve."""
+        def is_pending():
+            try:
+                status = pathlib.Path(f"/proc/{pid}/status").read_text(encoding="utf-8")
+            except OSError: # it has ended
+                return False
+            runnable = re.search(r"(?s)State:\s+[RS].*ShdPnd:\s+(\w+)", status)
+            return runnable and int(runnable[1], 16) & 1 << (signal.SIGSTOP - 1)
+        pid = self.process.pid
         self.process.send_signal(signal.SIGSTOP)
+        wait_for(f"{self.name} is paused", lambda: not is_pending(), every=0.001)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
