@@ -8,7 +8,7 @@ import threading
 import unittest
 
 from support import namespaces
-from support.cluster import HANG_S, PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
 from support.commands import failed_start
 from support.commands import doctor_problems
 from support.members import calls_back
@@ -65,23 +65,25 @@ class Names(unittest.TestCase):
             dns.addresses = {"node1.test": ["127.0.8.1"], "node2.test": ["127.0.8.2"], "store.test": ["127.0.0.1"]}
             with named_cluster(2, [], resolv_conf) as cluster:
                 leader = cluster.wait_ready()
-                ran = subprocess.run([*with_files(os.path.join(cluster.directory, "client"), "", resolv_conf), PROGRAM,
-                                      "get", "ready", f"--endpoints=store.test:{leader.http_port}",
-                                      f"--timeout={1500 * PATIENCE:.0f}ms"], capture_output=True, text=True, check=False)
+                # The lookup takes longer than the client's timeout, toward which it must not count.
+                inside = with_files(os.path.join(cluster.directory, "client"), "", resolv_conf + "options timeout:7\n")
+                ran = subprocess.run([*inside, PROGRAM, "get", "ready", f"--endpoints=store.test:{leader.http_port}",
+                                      "--timeout=6s"], capture_output=True, text=True, check=False)
                 self.assertEqual(ran.returncode, 0, ran.stderr)
 
     def test_a_lookup_that_hangs_does_not_keep_a_command_running_without_its_lock(self):
         with Dns(("127.0.9.1", 53)) as dns, Cluster(1, "--allow-host=store.test") as cluster:
             node, dns.addresses = cluster.wait_ready(), {"store.test": ["127.0.0.1"]}
             inside = with_files(os.path.join(cluster.directory, "client"), "", "nameserver 127.0.9.1\noptions timeout:30 attempts:5\n")
-            holder = subprocess.Popen([*inside, PROGRAM, "lock", f"--endpoints=store.test:{node.http_port}", f"--ttl={3 * PATIENCE:.0f}s",
-                                       "job", "--", "sh", "-c", "echo held; exec sleep 300"], stdout=subprocess.PIPE)
+            holder = subprocess.Popen([*inside, PROGRAM, "lock", f"--endpoints=store.test:{node.http_port}",
+                                       "--ttl=12s", "job", "--", "sh", "-c", "echo held; exec sleep 300"],
+                                      stdout=subprocess.PIPE)
             self.addCleanup(holder.kill)
             with holder.stdout:
                 self.assertEqual(holder.stdout.readline(), b"held\n")
             dns.silent = True
             node.kill()
-            self.assertEqual(holder.wait(HANG_S), 3)
+            self.assertEqual(holder.wait(HANG_S), 3) # the lookup takes 150 s
 
     def test_spans_are_exported_past_a_dead_first_name_server(self):
         with Dns(("127.0.9.1", 53)) as dead, Dns(("127.0.9.2", 53)) as dns, Collector() as collector:
@@ -123,7 +125,8 @@ class Names(unittest.TestCase):
             node = cluster.wait_ready()
             prefix = os.path.join(cluster.directory, "client")
             with subprocess.Popen([*with_files(prefix, "127.0.0.1 store.test\n", ""), PROGRAM, "shell", "--only-endpoints",
-                                   f"--endpoints=store.test:{node.http_port}", f"--timeout={10 * PATIENCE:.0f}s"],
+                                   f"--endpoints=store.test:{node.http_port}",
+                                   "--timeout=50s"], # libcurl would keep the old address for a minute
                                   stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as shell:
                 print("put before 1", file=shell.stdin, flush=True)
                 wait_for("the first write", lambda: node.get("before").status == 200)

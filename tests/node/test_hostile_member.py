@@ -101,7 +101,7 @@ class HostileMember(unittest.TestCase):
 
     def test_a_hostile_member_with_the_cluster_key_crashes_no_node(self):
         key = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "cluster.key")
-        subprocess.run([PROGRAM, "keygen", key], check=True, timeout=30)
+        subprocess.run([PROGRAM, "keygen", key], check=True, timeout=HANG_S)
         flag = f"--cluster-key-file={key}"
         with Cluster(3, flag, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()

@@ -14,10 +14,11 @@ import unittest
 
 from support import grpc_client as g
 from support import namespaces, ram_disk
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Response, holdfast, main, metrics, series, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Response, holdfast, main, metrics, series, wait_for
 from support.commands import Program, backup
 
 FORGET_S, SILENCE_S = 12, 30
+REQUEST_S = 20 # ends before the kernel gives up a forgotten connection
 SNAPSHOT = g.Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 LARGE_VALUES, TCP_RTO_MAX_MS = 4, 44
 
@@ -122,11 +123,11 @@ class Keepalive(unittest.TestCase):
         cls.addClassCleanup(cls.locker.end)
         wait_for("holdfast lock waits", lambda: lock_keys(node) == 2)
         cls.shell = cls.enterClassContext(subprocess.Popen(
-            [PROGRAM, "shell", f"--endpoints={node.url}", "--only-endpoints", f"--timeout={5 * PATIENCE:.0f}s"],
+            [PROGRAM, "shell", f"--endpoints={node.url}", "--only-endpoints", f"--timeout={REQUEST_S}s"],
             stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True, bufsize=1))
         cls.shell.stdin.write("put shell before\n")
         wait_for("the shell has written", lambda: node.get("shell").status == 200)
-        cls.writer, cls.waiter, idle = (cls.enterClassContext(node.client(timeout=5 * PATIENCE)) for _ in range(3))
+        cls.writer, cls.waiter, idle = (cls.enterClassContext(node.client(timeout=REQUEST_S)) for _ in range(3))
         for db in cls.writer, cls.waiter, idle:
             db.get("shell")
         runner, db = cls.enterClassContext(asyncio.Runner()), node.client(kind=holdfast.AsyncClient)
@@ -135,7 +136,7 @@ class Keepalive(unittest.TestCase):
 
     def wait_closed(self, node):
         self.assertTrue(self.before[node])
-        wait_for("the node closes its connections", lambda: not self.before[node] & connections(node.inside), 2 * SILENCE_S, 1)
+        wait_for("the node closes its connections", lambda: not self.before[node] & connections(node.inside), every=1)
 
     def test_a_forgotten_pooled_connection_costs_no_request(self):
         time.sleep(max(0, self.forgotten_at + 3 - time.monotonic())) # the clients trust a connection that was just used
@@ -155,7 +156,7 @@ class Keepalive(unittest.TestCase):
         self.assertEqual(backup(node, os.path.join(node.cluster.directory, "backup")).returncode, 0)
 
     def test_our_clients_notice_a_vanished_node(self):
-        wait_for("they close their connections", lambda: not self.ours & connections(), 2 * SILENCE_S, 1)
+        wait_for("they close their connections", lambda: not self.ours & connections(), every=1)
         self.vanished.request("DELETE", f"/locks/lock?lease={self.holder}")
         self.assertEqual(self.locker.wait_end(), 0, self.locker.lines)
 

@@ -29,7 +29,7 @@ class LargePackets(unittest.TestCase):
         term = leader.status()["term"]
         # The router's end of the cable drops what is too large for it, and sends no ICMP message.
         namespaces.ip(f"link set hf{leader.number} mtu {LIMIT}")
-        self.assertEqual(leader.put("key", LARGE, timeout=60).status, 200)
+        self.assertEqual(leader.put("key", LARGE).status, 200)
         wait_for("the leader knows the reason", lambda: narrow_links(leader) == [False, False], every=0.2)
         findings = run("doctor", f"--endpoints={leader.url}").stdout
         for follower in cluster.followers():

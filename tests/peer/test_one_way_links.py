@@ -1,6 +1,5 @@
 """A cluster works if, of each pair of members, either one can dial the other."""
 import contextlib
-import os
 import re
 import shutil
 import signal
@@ -11,7 +10,7 @@ from support.cluster import PATIENT, STABLE_LEADER, Connection, ask, main, wait_
 from support.commands import doctor_problems, output_of
 from support.disk_faults import block
 from support.load import Load
-from support.members import Joiner, calls_back, lead, settle, wait_members
+from support.members import Joiner, calls_back, lead, wait_members
 from support.secure_cluster import SecureCluster
 from support.witness import wait_redundant
 
@@ -156,7 +155,7 @@ class OneWay(unittest.TestCase):
             wait_members(cluster, [first.name, second.name])
             lead(cluster, second)
             cluster.nodes.append(hidden.start())
-            wait_members(cluster, [node.name for node in cluster.nodes], 60)
+            wait_members(cluster, [node.name for node in cluster.nodes])
             wait_calls_back(second, hidden)
             self.check_serves(hidden)
 
@@ -172,7 +171,7 @@ class OneWay(unittest.TestCase):
             block(joiner, [first], cluster.ports.take())
             cluster.nodes.append(joiner.start(f"--raft-addr={joiner.raft_addr}"))
             output_of("member", "add", joiner.raft_addr, f"--endpoints={first.url}")
-            wait_members(cluster, [first.name, joiner.name], 60)
+            wait_members(cluster, [first.name, joiner.name])
             wait_calls_back(joiner, first)
             self.check_serves(joiner)
 
@@ -196,7 +195,7 @@ class OneWay(unittest.TestCase):
             for status, body in ("abc", b"\xff" * 1000), ("-11", b""), ("503", b'{"error":7}'):
                 self.assertEqual(send("POST", "/raft/answer", body, Ticket=ticket, Status=status).status, 200)
             cluster.nodes.append(member.start("--peers="))
-            wait_members(cluster, [member.name, joiner.name], 60)
+            wait_members(cluster, [member.name, joiner.name])
 
 
 if __name__ == "__main__":

@@ -36,9 +36,9 @@ def write(leader, megabytes):
             client.put(f"key{i}", os.urandom(VALUE))
 
 
-def catch_up(member, link, seconds):
+def catch_up(member, link):
     member.start(link.flag)
-    member.cluster.wait_applied(seconds)
+    member.cluster.wait_applied()
 
 
 class SlowLinks(unittest.TestCase):
@@ -46,13 +46,13 @@ class SlowLinks(unittest.TestCase):
         with member_behind_link(secure=True) as (leader, member, link):
             link.delay = 0.14
             write(leader, 1)
-            catch_up(member, link, 30)
+            catch_up(member, link)
 
     def check_entries(self, megabytes, bytes_per_second):
         with member_behind_link() as (leader, member, link):
             link.bytes_per_second = bytes_per_second
             write(leader, megabytes)
-            catch_up(member, link, 30 + 3e6 * megabytes / bytes_per_second)
+            catch_up(member, link)
             self.assertLess(link.carried, 1.2e6 * megabytes + 1e6, "entries were sent twice")
 
     def test_more_entries_than_the_queue_holds_are_sent_once(self):
@@ -69,7 +69,7 @@ class SlowLinks(unittest.TestCase):
             write(leader, THIN_MB + 0.5)
             wait_for("the log is compacted", lambda: leader.put("small", b"") and all(
                 node.status()["log_first_index"] > missed + 10 for node in leader.cluster.running()), every=0)
-            catch_up(member, link, 30 + 12 * THIN_MB)
+            catch_up(member, link)
             self.assertIn("installed a snapshot", member.log())
             self.assertEqual(member.request("GET", "/stats").json()["snapshots"]["parts_repeated"], 0)
 

@@ -49,7 +49,7 @@ class Mixed(unittest.TestCase):
                  lambda: first.put("more", b"") and first.status()["log_first_index"] > len(CONTENTS))
         second = start(receiver, Joiner(cluster, "node2"))
         cluster.nodes.append(second)
-        wait_members(cluster, ["node1", "node2"], 60)
+        wait_members(cluster, ["node1", "node2"])
         self.check_contents(second)
 
         lead(cluster, second)

@@ -144,7 +144,7 @@ class Discover(unittest.TestCase):
             other.addresses[NAME] = hosts(1, 2, 3)
             wait_for("node1 bootstraps", lambda: clusters([one, two, three]) not in ({None}, set()) and
                      None not in clusters([one, two, three]))
-            wait_members(cluster, ["node1", "node2", "node3", "node4"], 40)
+            wait_members(cluster, ["node1", "node2", "node3", "node4"])
             self.assertEqual(len(clusters(cluster.nodes)), 1)
 
     def test_without_an_expected_cluster_size_a_node_only_joins(self):

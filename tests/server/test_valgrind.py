@@ -19,7 +19,7 @@ class Valgrind(unittest.TestCase):
                      wrapper=wrapper) as cluster:
             leader = cluster.wait_ready(180)
             with Load(cluster, writers=2) as load:
-                load.wait_progress(100, 120)
+                load.wait_progress(100)
             for node in cluster.nodes:
                 self.assertEqual(node.put("k", b"v" * 100000, timeout=60).status, 200)
                 self.assertEqual(node.get("k", timeout=60).status, 200)

@@ -1,15 +1,16 @@
 """While its file system is frozen, a node serves everything that needs no write to the disk."""
 import concurrent.futures
+import itertools
 import subprocess
 import time
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PATIENT, Cluster, ask, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, ask, main, wait_for
 
 setUpModule = ram_disk.use_in_module
 
-TTL_S = 3 * PATIENCE ** 0.5
+TTL_S = 6
 READS = ("/kv/held", "/kv/held?consistency=stale", "/kv?prefix=", "/leases", "/status", "/stats", "/metrics", "/livez",
          "/cluster/info")
 
@@ -26,9 +27,9 @@ class Frozen(unittest.TestCase):
     def serve_for_longer_than_a_lease(self, cluster, lease):
         end = time.monotonic() + 1.2 * TTL_S
         while time.monotonic() < end:
-            for node in cluster.nodes:
-                for method, path in ("POST", f"/leases/{lease}/keepalive"), *(("GET", path) for path in READS):
-                    response = node.request(method, path, timeout=5)
+            for node, read in itertools.product(cluster.nodes, READS):
+                for method, path in ("POST", f"/leases/{lease}/keepalive"), ("GET", read):
+                    response = node.request(method, path)
                     self.assertEqual(response.status, 200, (node.name, path, response))
             time.sleep(0.2)
 
@@ -41,12 +42,12 @@ class Frozen(unittest.TestCase):
             leader = cluster.wait_announced()
             self.assertEqual(leader.put("large", bytes(200_000)).status, 200)
             reader = self.start_reader(leader)
-            lease = ask(leader, "POST", "/leases", {"ttl": f"{TTL_S:.0f}s"}).json()["lease"]
+            lease = ask(leader, "POST", "/leases", {"ttl": f"{TTL_S}s"}).json()["lease"]
             self.assertEqual(leader.put("held", b"", f"?lease={lease}").status, 200)
             self.assertEqual(ask(leader, "POST", f"/leases/{lease}/keepalive").status, 200) # the first one is logged
-            with cluster.volume.frozen(at_most_s=60):
+            with cluster.volume.frozen(at_most_s=HANG_S):
                 reader.kill() # clearing its slot is a write, too
-                write = pool.submit(leader.put, "waits", b"")
+                write = pool.submit(leader.put, "waits", b"", "?timeout=60s")
                 self.serve_for_longer_than_a_lease(cluster, lease)
                 self.assertFalse(write.done(), "the file system is not frozen")
             self.assertEqual(write.result().status, 200)

@@ -4,7 +4,7 @@ import signal
 import subprocess
 import unittest
 
-from support.cluster import PROGRAM, PATIENT, Cluster, SharedCluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, SharedCluster, main, wait_for
 
 
 @unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
@@ -12,7 +12,7 @@ class LmdbTools(SharedCluster):
     NODES = 1
 
     def tool(self, *command):
-        ran = subprocess.run(command, capture_output=True, text=True, timeout=30)
+        ran = subprocess.run(command, capture_output=True, text=True, timeout=HANG_S)
         self.assertEqual(ran.returncode, 0, ran.stderr)
         return ran.stdout
 

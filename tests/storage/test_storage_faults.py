@@ -9,12 +9,11 @@ import itertools
 import os
 import shutil
 import subprocess
-import time
 import unittest
 
 from support import disk_faults as disk
 from support.chaos_cluster import ChaosCluster, seeded, some_of
-from support.cluster import PATIENCE, PATIENT, PROGRAM, SEED, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENT, SEED, env_int, main, wait_for
 from support.load import Load
 from support.members import lead, settle, wait_stored
 
@@ -26,10 +25,10 @@ KINDS = [kind for kind in itertools.product(CALLS, FILES, ERRORS)
          if kind[::2] not in (("flush", "short write"), ("pages", "ENOSPC"), ("pages", "short write"))]
 
 
-def ended(node, seconds=20):
+def ended(node):
     """Its exit status."""
     node.process.ended_by_us = True
-    return node.process.wait(seconds * PATIENCE)
+    return node.process.wait(HANG_S)
 
 
 class FailingWrites(unittest.TestCase):
@@ -251,19 +250,14 @@ class DiskFull(unittest.TestCase):
     def test_a_full_log_database_frees_space_by_compaction(self):
         with ChaosCluster(1, "--log-map-size=64MiB", "--flush-interval=200ms", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
-            refused, written = 0, 0
-            while written < 400: # four times what the map holds, over the same few keys
-                response = node.put(f"big{written % 8:04d}", self.VALUE)
-                if response.status == 200:
-                    written += 1
-                    continue
-                self.assertEqual(response.code(), "no_space", response)
-                self.assertEqual(response.outcome(), "not_applied")
-                refused += 1
-                self.assertLess(refused, 2000, "a full log frees space by itself")
-                time.sleep(0.01)
-            print(f"{written} writes of {len(self.VALUE)} bytes went through a log of 64 MiB, "
-                  f"{refused} were refused and retried")
+
+            def takes(key):
+                response = node.put(key, self.VALUE)
+                if response.status != 200:
+                    self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"), response)
+                return response.status == 200
+            for i in range(400): # three times what the map holds, over the same few keys
+                wait_for("a full log frees space by itself", lambda i=i: takes(f"big{i % 8:04d}"))
             self.wait_writable(node)
             wait_for("the log is short", lambda: node.status()["log_first_index"] > 300)
             node.kill()

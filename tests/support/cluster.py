@@ -240,9 +240,11 @@ class Node:
 
     def may_hang(self):
         """Whether a fault may keep it from responding: it is paused, or behind a network that can be cut."""
+        if self.inside and not self.host.startswith("127."):
+            return True
         try:
             with open(f"/proc/{self.process.pid}/stat", encoding="utf-8") as file:
-                return bool(self.inside) or file.read().rpartition(")")[2].split()[0] == "T"
+                return file.read().rpartition(")")[2].split()[0] == "T"
         except (OSError, AttributeError): # not running, or not started by us
             return True
 
@@ -291,6 +293,32 @@ class Node:
         found = self.request("GET", "/cluster/members").json()
         return "members" in found and not found["change_under_way"] and any(
             member["id"] == status["id"] and member["role"] != "learner" for member in found["members"])
+
+
+class CatchUpProgress:
+    """For wait_for: counts the entries that a cluster's nodes apply, and the bytes of the snapshots that they fetch.
+
+    New entries and repeated transfers do not count, or a cluster that is stuck could seem to progress for ever."""
+    EVERY_S = 5 # most waits end sooner, and so cost no requests
+
+    def __init__(self, cluster):
+        self.cluster, self.asked_at = cluster, time.monotonic()
+        self.goal, self.reached = 0, {}
+
+    def __call__(self):
+        if time.monotonic() > self.asked_at + self.EVERY_S:
+            for node in self.cluster.running():
+                if status := node.status():
+                    self.record(node.name, status)
+            self.asked_at = time.monotonic()
+        return dict(self.reached)
+
+    def record(self, name, status):
+        if name not in self.reached:
+            self.goal = max(self.goal, status.get("log_last_index", 0))
+        applied = min(status.get("applied_index", 0), self.goal)
+        fetched_bytes = (status.get("snapshot_fetch") or {}).get("bytes", 0)
+        self.reached[name] = max(self.reached.get(name, ()), (applied, fetched_bytes))
 
 
 class Cluster:
@@ -415,7 +443,7 @@ class Cluster:
             except (OSError, http.client.HTTPException):
                 return None
             return leader if response.status == 200 else None
-        return wait_for("all nodes follow one leader that takes writes", ready)
+        return wait_for("all nodes follow one leader that takes writes", ready, progress=CatchUpProgress(self))
 
     def wait_announced(self):
         """As wait_ready, and each node knows the names and client addresses of all.  These come through the log."""
@@ -438,7 +466,7 @@ class Cluster:
                 return False
             newest = max(status["commit_index"] for status in statuses)
             return all(status["applied_index"] >= newest and not status.get("catching_up") for status in statuses)
-        wait_for("every node has applied what is committed", applied)
+        wait_for("every node has applied what is committed", applied, progress=CatchUpProgress(self))
 
     def digests(self):
         """The set of the nodes' digests after one entry.  A leader's own entries change them at any time."""

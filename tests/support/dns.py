@@ -31,7 +31,7 @@ class Dns(threading.Thread):
 
     def __exit__(self, *_):
         self.socket.sendto(b"", self.socket.getsockname())
-        self.join(10)
+        self.join()
         self.socket.close()
 
     def records(self, name, kind):

@@ -30,7 +30,7 @@ class Writer(threading.Thread):
             node = self.cluster.nodes[i % len(self.cluster.nodes)]
             try:
                 if node not in connections:
-                    connections[node] = node.connect(timeout=6)
+                    connections[node] = node.connect()
                 response = connections[node].request("PUT", path_of(self.key(i)), self.value(i),
                                             {"Content-Type": "application/octet-stream"})
                 self.record(i, response)
@@ -59,7 +59,7 @@ class Writer(threading.Thread):
 
     def finish(self):
         self.stopping.set()
-        self.join(30)
+        self.join()
 
     def summary(self):
         return (f"{len(self.acknowledged)} acknowledged, {len(self.refused)} refused, "
@@ -85,10 +85,11 @@ class Load:
     def acknowledged(self):
         return sum(len(writer.acknowledged) for writer in self.writers)
 
-    def wait_progress(self, writes=50, seconds=60.0):
+    def wait_progress(self, writes=50):
         """Waits until `writes` more writes are acknowledged."""
         target = self.acknowledged() + writes
-        wait_for(f"{writes} more writes are acknowledged", lambda: self.acknowledged() >= target, seconds)
+        wait_for(f"{writes} more writes are acknowledged", lambda: self.acknowledged() >= target,
+                 progress=self.acknowledged)
 
     def verify(self, test):
         """Every acknowledged write is readable from each node, no refused one is."""

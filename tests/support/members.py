@@ -2,7 +2,7 @@
 import json
 import os
 
-from support.cluster import Node, wait_for
+from support.cluster import HANG_S, CatchUpProgress, Node, wait_for
 
 
 class Joiner(Node):
@@ -24,7 +24,7 @@ def members(cluster):
     """Maps name to role, from the leader; None without a leader."""
     for node in cluster.running():
         try:
-            response = node.request("GET", "/cluster/members", timeout=3.0)
+            response = node.request("GET", "/cluster/members", timeout=3.0 if node.may_hang() else HANG_S)
             if response.status == 200 and response.json()["from_leader"]:
                 return {m["name"] or m["raft_addr"]: m["role"] for m in response.json()["members"]}
         except (OSError, ValueError, KeyError):
@@ -32,7 +32,7 @@ def members(cluster):
     return None
 
 
-def wait_members(cluster, voters, seconds=30.0):
+def wait_members(cluster, voters):
     """Waits until exactly these nodes are members, all of them voters, and those that run answer."""
     def as_wanted():
         found = members(cluster)
@@ -40,7 +40,7 @@ def wait_members(cluster, voters, seconds=30.0):
             all(role in ("leader", "voter", "witness") for role in found.values()) and \
             all(node.status() for node in cluster.running() if node.name in voters)
     try:
-        wait_for(f"the members are {voters}", as_wanted, seconds)
+        wait_for(f"the members are {voters}", as_wanted, progress=CatchUpProgress(cluster))
     except AssertionError as problem:
         raise AssertionError(f"{problem}; they are {members(cluster)}") from None
 
@@ -92,5 +92,5 @@ def health_code(node):
         return None
 
 
-def wait_fenced(node, seconds=40):
-    wait_for(f"{node.name} is fenced", lambda: health_code(node) == "fenced", seconds, 0.1)
+def wait_fenced(node):
+    wait_for(f"{node.name} is fenced", lambda: health_code(node) == "fenced", every=0.1)

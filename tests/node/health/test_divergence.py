@@ -4,7 +4,7 @@ import os
 import subprocess
 import unittest
 
-from support.cluster import PATIENT, Cluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, main, wait_for
 
 LOSE_KEY = os.path.join(os.environ.get("top_builddir", "."), "tests/node/health/lose-key")
 
@@ -24,7 +24,7 @@ class Divergence(unittest.TestCase):
     def lose(self, node, key):
         """The node is stopped, its state altered, and it is started again."""
         self.assertEqual(node.stop(), 0)
-        subprocess.run([LOSE_KEY, node.data, key], check=True, timeout=30, stderr=subprocess.DEVNULL)
+        subprocess.run([LOSE_KEY, node.data, key], check=True, timeout=HANG_S, stderr=subprocess.DEVNULL)
         node.start()
 
     def expect_alarm(self, node):
@@ -87,7 +87,7 @@ class Divergence(unittest.TestCase):
             self.agreed()
             for node in cluster.nodes:  # stop all, so that the diverged node can be elected again
                 self.assertEqual(node.stop(), 0)
-            subprocess.run([LOSE_KEY, leader.data, "lost"], check=True, timeout=30,
+            subprocess.run([LOSE_KEY, leader.data, "lost"], check=True, timeout=HANG_S,
                            stderr=subprocess.DEVNULL)
             for node in cluster.nodes:
                 node.start()

@@ -8,7 +8,7 @@ import time
 import unittest
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.disk_faults import flip
 from support.members import settle
 
@@ -153,7 +153,7 @@ class Repair(unittest.TestCase):
             doctor = holdfast(node, "doctor")
             self.assertEqual(doctor.returncode, 1)
             self.assertIn("alarm state_damaged", doctor.stdout)
-            time.sleep(1) # several election timeouts, in which nothing may happen
+            time.sleep(3) # several election timeouts, in which nothing may happen
             status = node.status()
             self.assertEqual((status["state"], status["term"], status["leader"]), ("follower", term, None))
             self.assertEqual(read_file(state_file(node)), damaged, "the damaged file is kept")
@@ -246,7 +246,7 @@ class SingleNode(unittest.TestCase):
             sound = read_file(state_file(node))
             flip(state_file(node), b"value-0011")
             backup = os.path.join(cluster.directory, "backup.mdb")
-            self.assertNotEqual(holdfast(node, "backup", backup, f"--timeout={2 * PATIENCE:.0f}s").returncode, 0)
+            self.assertNotEqual(holdfast(node, "backup", backup, "--timeout=8s").returncode, 0)
             self.assertFalse(os.path.exists(backup))
             self.assertEqual(exit_status(node), CORRUPT)
             self.assertRegex(node.log().splitlines()[-1], "only copy.*holdfast recover")

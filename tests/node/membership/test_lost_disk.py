@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from support import peer_protocol
-from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Connection, Node, ask, main, wait_for
+from support.cluster import HANG_S, PROGRAM, Cluster, Connection, Node, ask, main, wait_for
 from support.members import lead, settle
 
 
@@ -80,7 +80,7 @@ class LostDisk(unittest.TestCase):
         wait_for("the lagging node is back", lagging.status)
         if not isinstance(lost, JoinedNode): # a joiner tries to join again, and waits for a leader
             self.assertEqual(lost.process.wait(HANG_S), 77, "it is refused")
-        self.assertEqual(lagging.get("W", "?timeout=5s", 60).status, 503, "no node may report W as absent")
+        self.assertEqual(lagging.get("W", "?timeout=5s").status, 503, "no node may report W as absent")
         leader.start()
         wait_for("W is there again", lambda: lagging.get("W").status == 200)
         self.assertNotEqual(lost.process.wait(HANG_S), 0)

@@ -67,7 +67,7 @@ class CliWriter(threading.Thread):
 
     def __exit__(self, *_):
         self.stopping.set()
-        self.join(60)
+        self.join()
 
     def run(self):
         while not self.stopping.is_set():
@@ -105,7 +105,7 @@ class Members(unittest.TestCase):
                 wait_members(cluster, [node.name for node in remaining[1:]])
                 cluster.wait_ready()
                 load.wait_progress(100)
-                wait_for("the client has written often", lambda: cli_writer.done > 20)
+                wait_for("the client has written often", lambda: cli_writer.done > 20, progress=lambda: cli_writer.done)
             print(f"{cli_writer.done} writes by the client, {cli_writer.repeated} asked once more")
             self.assertEqual(cli_writer.problems, [], "no request fails that a client's repetition does not cover")
             problems = [problem for writer in load.writers for problem in writer.problems]
@@ -189,7 +189,7 @@ class Members(unittest.TestCase):
             wait_for("it waits", lambda: "waiting to join" in new.log())
             new.pause() # it gives up after twenty tries, and a join may take longer
             late = join(cluster)
-            wait_members(cluster, ["node1", "node2", "node3", "node4"], 60)
+            wait_members(cluster, ["node1", "node2", "node3", "node4"])
             cluster.nodes.append(new)
             new.resume()
             wait_members(cluster, ["node1", "node2", "node3", "node5"])

@@ -3,7 +3,7 @@ import os
 import shutil
 import unittest
 
-from support.cluster import PROGRAM, ask, main, wait_for
+from support.cluster import HANG_S, PROGRAM, ask, main, wait_for
 from support.commands import doctor_problems, output_of
 from support.members import calls_back, settle, wait_stored
 from support.secure_cluster import SecureCluster
@@ -56,7 +56,7 @@ class NewAddresses(unittest.TestCase):
             for node in cluster.nodes:
                 node.raft_addr = f"127.0.0.1:{cluster.ports.take()}"
             first, second, third = cluster.nodes
-            self.assertEqual(first.start().process.wait(60), 2)
+            self.assertEqual(first.start().process.wait(HANG_S), 2)
             self.assertIn(f"start it with --join={second.raft_addr},{third.raft_addr} instead", first.log())
             for node in cluster.nodes:
                 start_with_join(node)

@@ -5,10 +5,12 @@ import shutil
 import unittest
 
 from support import advice
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
 from support.commands import backup, doctor_problems, output_of, run
 from support.members import Joiner, lead, settle, wait_fenced, wait_members
 from support.witness import wait_redundant
+
+OVERDUE_MS = 14_000 # more than three of the longest election timeouts of STABLE_LEADER
 
 
 def alarms(node):
@@ -103,7 +105,7 @@ class Split(unittest.TestCase):
             self.expect_fence(*old)
             for node in old:
                 node.launch(advice.shell(advice.logged(node)[-2]))
-            wait_members(cluster, [node.name for node in cluster.nodes], 60)
+            wait_members(cluster, [node.name for node in cluster.nodes])
             self.assertEqual(len({node.status()["lineage"] for node in cluster.nodes}), 1)
             wait_for("the alarm ends", lambda: "split" not in alarms(survivor))
 
@@ -147,7 +149,7 @@ class Split(unittest.TestCase):
             for node in cluster.nodes: # one is alone until its election is long overdue
                 node.stop()
             other.start()
-            wait_for("it waits", lambda: (other.status() or {}).get("uptime_ms", 0) > 3500 * PATIENCE)
+            wait_for("it waits", lambda: (other.status() or {}).get("uptime_ms", 0) > OVERDUE_MS)
             nodes[0].start()
             cluster.wait_ready()
             wait_for("the alarm is back", lambda: "split" in alarms(other))
@@ -181,7 +183,7 @@ class Split(unittest.TestCase):
             start_alone(first)
             member.start()
             wait_for("it has been refused, and without a leader for long", lambda: "lineage" in member.log() and
-                     (member.status() or {}).get("uptime_ms", 0) > 3500 * PATIENCE)
+                     (member.status() or {}).get("uptime_ms", 0) > OVERDUE_MS)
             self.assertNotIn("split", alarms(member))
 
 

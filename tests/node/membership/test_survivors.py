@@ -91,7 +91,7 @@ class EmptyCluster(unittest.TestCase):
                 flags = [flag for flag in node.flags() if not flag.startswith(("--peers", "--join"))]
                 node.flags = lambda flags=flags: [*flags, join]
                 node.start()
-            wait_members(cluster, [node.name for node in cluster.nodes], 60)
+            wait_members(cluster, [node.name for node in cluster.nodes])
             saved = os.path.join(cluster.directory, "new-cluster.keys")
             self.assertEqual(run("import", saved, f"--endpoints={ahead.url}", "--timeout=60s").returncode, 0)
             self.assertEqual([ask(first[0], "GET", f"/kv/{key}?raw").body for key in ("precious", "later")], [b"1", b"2"])

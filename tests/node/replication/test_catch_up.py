@@ -8,19 +8,18 @@ import threading
 import time
 import unittest
 
-from support.cluster import PATIENCE, Cluster, env_int, main, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, PATIENT, CatchUpProgress, Cluster, env_int, main, wait_for
 from support.load import Load
 
 WRITES = env_int("HOLDFAST_WRITES", 8000)
-TIMEOUTS = () if env_int("HOLDFAST_STRICT", 0) else (f"--election-timeout={PATIENCE:.0f}s-{PATIENCE + 1:.0f}s",
-                                                    "--heartbeat-interval=100ms", "--timeout=20s")
+TIMEOUTS = DEFAULT_TIMEOUTS if env_int("HOLDFAST_STRICT", 0) else PATIENT
 CONNECTIONS = 16  # each write is an entry; several at a time, or it would take long
 
 
 def write_many(node, count):
     """`count` single writes, over some connections at once."""
     def worker(share):
-        connection = node.connect(timeout=30)
+        connection = node.connect()
         for i in range(share):
             body = json.dumps({"value": "v" * 100})
             response = connection.request("PUT", f"/kv/missed/{threading.get_ident()}/{i}", body)
@@ -40,7 +39,7 @@ def write_many(node, count):
 
 class CatchUp(unittest.TestCase):
     def test_a_lagging_follower_catches_up_without_an_election(self):
-        with Cluster(3, *TIMEOUTS) as cluster:
+        with Cluster(3, environment=TIMEOUTS) as cluster:
             leader = cluster.wait_ready()
             lagging = cluster.followers()[0]
             self.assertEqual(lagging.stop(), 0)
@@ -54,7 +53,7 @@ class CatchUp(unittest.TestCase):
                 def caught_up():
                     status = lagging.status()
                     return status and status["applied_index"] >= missed
-                wait_for(f"it has applied the {WRITES} entries it missed", caught_up)
+                wait_for(f"it has applied the {WRITES} entries it missed", caught_up, progress=CatchUpProgress(cluster))
                 print(f"caught up with {WRITES} entries in {time.monotonic() - began:.1f} s")
             cluster.wait_applied()
             for node in cluster.nodes:

@@ -72,7 +72,7 @@ class Compaction(unittest.TestCase):
             for writer in writers:
                 writer.stopping.set()
             for writer in writers:
-                writer.join(30)
+                writer.join()
                 self.assertIsNone(writer.problem)
             for node in cluster.nodes:
                 def trimmed(node=node):

@@ -5,7 +5,7 @@ import os
 import unittest
 
 from support import grpc_client
-from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import PATIENT, STABLE_LEADER, Cluster, main, wait_for
 from support.commands import backup, run
 from support.grpc_client import RANGE, WATCH, Channel
 from support.watcher import Watch
@@ -27,7 +27,7 @@ class Restart(unittest.TestCase):
     def crash_with_unflushed_writes(self, cluster):
         """Kills all nodes, and starts one.  Returns it and the revision that it has shown."""
         leader = cluster.wait_ready()
-        revision = leader.put("key", b"last", "?timeout=30s", 40).json()["revision"]
+        revision = leader.put("key", b"last", "?timeout=30s").json()["revision"]
         for node in cluster.nodes:
             node.kill()
         wait_for("it runs", leader.start().status)
@@ -55,7 +55,7 @@ class Restart(unittest.TestCase):
                 self.assertEqual(watch.status, 503)
             self.assertEqual(node.request("GET", "/watch?from_revision=2&wait=10m").status, 503)
 
-            self.assertIn("no leader", run("role", "list", f"--endpoints={node.http_addr}", "--timeout=2s").stderr)
+            self.assertIn("no leader", run("role", "list", f"--endpoints={node.http_addr}", "--timeout=5s").stderr)
 
             self.assertEqual(node.request("GET", "/kv?consistency=stale").status, 200)
             saved = backup(node, os.path.join(cluster.directory, "backup"), "--consistency=stale")
@@ -80,7 +80,7 @@ class Restart(unittest.TestCase):
                 self.assertEqual(node.status()["revision"], revision)
 
     def test_watch_progress_is_never_below_the_start_revision(self):
-        with Cluster(1, environment=STABLE_LEADER) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             revision = node.status()["revision"]
             with channel_to(node) as channel:

@@ -24,7 +24,7 @@ def stalls(cluster):
 
 def takes_write(node):
     with contextlib.suppress(OSError, http.client.HTTPException):
-        return node.put("probe", b"", timeout=30).status == 200
+        return node.put("probe", b"").status == 200
     return False
 
 
@@ -33,8 +33,8 @@ class SlowMachines(unittest.TestCase):
         """Concurrent clients write and read at each node.  A busy test machine may cause an election of its own."""
         def client(number):
             node = cluster.nodes[number % len(cluster.nodes)]
-            statuses = [node.put(f"{number}/{i}", value, timeout=60).status for i in range(writes)]
-            return {*statuses, node.get(f"{number}/0", timeout=60).status}
+            statuses = [node.put(f"{number}/{i}", value).status for i in range(writes)]
+            return {*statuses, node.get(f"{number}/0").status}
 
         def undisturbed():
             before = cluster.nodes[0].status()["term"]

@@ -13,19 +13,17 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PATIENT, PROGRAM, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENT, SANITIZED, STABLE_LEADER, USUAL_TIMEOUTS, Cluster, env_int, main, wait_for
 from support.commands import backup, restore
 from support.hostile import private_bytes
 from support.members import settle
 from support.overload import put_leased
 
 KEYS = env_int("HOLDFAST_DELETE_KEYS", 150_000)
-SECONDS = 60 + KEYS // 2000
+SECONDS = HANG_S + KEYS // 2000 # the delete is one step
 MEMORY = 128 << 20
 FLAGS = (f"--memory={MEMORY}", "--max-timeout=1h", *(["--write-buffer=8MiB"] if KEYS < 1_000_000 else []))
 LONG = f"timeout={SECONDS}s"
-with open(PROGRAM, "rb") as program:
-    SANITIZED = re.search(b"__[at]san_init", program.read()) is not None
 
 
 def count(node, query=""):
@@ -120,10 +118,10 @@ class LargeDelete(unittest.TestCase):
             self.assertEqual(count(node, f"&revision={self.before}")[0], KEYS)
             self.assertEqual(count(node, f"&revision={self.before + 1}")[0], 0)
             self.assertEqual(node.get(f"many/{KEYS - 1:07}", f"?raw&revision={self.before}").body, b"v")
-        self.assertEqual(len(cluster.digests(SECONDS)), 1)
+        self.assertEqual(len(cluster.digests()), 1)
 
     def reads_continue(self, begin):
-        with self.cluster(PATIENT if KEYS < 1_000_000 else STABLE_LEADER) as (cluster, leader, *followers):
+        with self.cluster(PATIENT if KEYS < 1_000_000 else USUAL_TIMEOUTS) as (cluster, leader, *followers):
             term = leader.status()["term"]
             deleting = begin(leader)
 
@@ -166,7 +164,7 @@ class LargeDelete(unittest.TestCase):
             with contextlib.suppress(OSError, http.client.HTTPException):
                 deleting.result()
             cluster.start()
-            cluster.wait_ready(SECONDS)
+            cluster.wait_ready()
             self.expect_deleted(cluster)
 
     def test_a_delete_survives_crashes_in_the_middle(self):
@@ -180,7 +178,7 @@ class LargeDelete(unittest.TestCase):
             cluster = Cluster(1, *FLAGS, environment=PATIENT)
             stack.push(cluster)
             restore(cluster, file, *flags)
-            node = cluster.start().wait_ready(SECONDS)
+            node = cluster.start().wait_ready()
             self.assertEqual(count(node)[0], keys)
             self.assertEqual(node.request("GET", f"/leases/{self.lease}").json().get("keys_count", 0), keys)
 

@@ -11,13 +11,12 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import Cluster, env_int, holdfast, main, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, HANG_S, PATIENT, Cluster, env_int, holdfast, main, wait_for
 from support.commands import run
 
 KEYS = env_int("HOLDFAST_REVERT_KEYS", 6000)
-SECONDS = 120 + KEYS // 500
+SECONDS = HANG_S + KEYS // 500 # the revert is one step
 BATCH = 500
-NO_ELECTIONS = "--election-timeout=3000-4000ms"  # even on a busy machine
 
 
 def key_of(i):
@@ -58,10 +57,10 @@ class LargeRevert(unittest.TestCase):
 
     def test_a_delete_is_reverted_while_others_write_and_watch(self):
         with contextlib.ExitStack() as stack:
-            cluster = stack.enter_context(Cluster(3, *([NO_ELECTIONS] if KEYS < 100_000 else [])))
+            cluster = stack.enter_context(Cluster(3, environment=PATIENT if KEYS < 100_000 else DEFAULT_TIMEOUTS))
             pool, ended = stack.enter_context(ThreadPoolExecutor()), threading.Event()
             stack.callback(ended.set)
-            cluster.wait_ready(SECONDS)
+            cluster.wait_ready()
             db = stack.enter_context(cluster.client())
             before = fill(db)
             watch = stack.enter_context(stack.enter_context(cluster.client()).watch("", from_revision=before + 1))
@@ -110,9 +109,9 @@ class LargeRevert(unittest.TestCase):
             self.assertEqual(db.revert(prefix="many/", to=done["revision"] - 1).deleted, KEYS)
 
     def test_a_revert_larger_than_the_cache_and_the_history_survives_a_crash(self):
-        with ChaosCluster(3, "--write-buffer=8MiB", f"--history-size={KEYS * 700}", NO_ELECTIONS) as cluster, \
+        with ChaosCluster(3, "--write-buffer=8MiB", f"--history-size={KEYS * 700}", environment=PATIENT) as cluster, \
                 cluster.client(timeout=SECONDS) as db, ThreadPoolExecutor() as pool:
-            cluster.wait_ready(SECONDS)
+            cluster.wait_ready()
             before = fill(db)
             db.delete_prefix("many/")
             slow = cluster.followers()[0]

@@ -33,7 +33,7 @@ class Holders:
 
     def ask(self, rng, method, path, body=None):
         with contextlib.suppress(OSError, http.client.HTTPException):
-            response = rng.choice(self.cluster.nodes).request(method, path, body, timeout=12)
+            response = rng.choice(self.cluster.nodes).request(method, path, body)
             return response.json() if response.status < 300 else None
         return None
 

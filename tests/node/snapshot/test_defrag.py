@@ -12,7 +12,7 @@ import time
 import unittest
 
 from support import volume
-from support.cluster import PATIENCE, STABLE_LEADER, Cluster, ask, env_int, main, wait_for
+from support.cluster import HANG_S, STABLE_LEADER, Cluster, ask, env_int, main, wait_for
 from support.commands import backup, run
 from support.load import Load
 
@@ -68,8 +68,7 @@ def leave_free(node, size):
 
 
 def defrag(cluster, *flags):
-    return run("defrag", "--endpoints=" + ",".join(node.url for node in cluster.nodes), f"--timeout={60 * PATIENCE:.0f}s",
-               *flags)
+    return run("defrag", "--endpoints=" + ",".join(node.url for node in cluster.nodes), f"--timeout={HANG_S}s", *flags)
 
 
 class Defrag(unittest.TestCase):
@@ -159,12 +158,12 @@ class Defrag(unittest.TestCase):
     def test_a_stored_result_keeps_a_value_only_for_its_window(self):
         with Cluster(1, "--timeout=60s") as cluster:
             node = cluster.wait_ready()
-            node.put("key", SECRET, timeout=60)
+            node.put("key", SECRET)
             take = {"operations": [{"type": "get", "key": "key"}, {"type": "delete", "key": "key"}]}
             self.assertIn(SECRET, ask(node, "POST", "/batch?idempotency_window=1s", take, key="once").body)
 
             def is_gone():
-                revision = node.put("other", b"", timeout=60).json()["revision"]
+                revision = node.put("other", b"").json()["revision"]
                 self.assertEqual(ask(node, "POST", "/v3/kv/compaction", {"revision": revision}).status, 200)
                 return SECRET not in self.saved(node)
             wait_for("backups no longer have it", is_gone, every=0.6)
@@ -195,7 +194,7 @@ class Defrag(unittest.TestCase):
             self.assertEqual(node.request("DELETE", "/kv?prefix=none/").status, 200)
             self.assertGreaterEqual(node.status()["space"]["reusable_bytes"], 4 * MIB)
             leave_free(node, 6 * MIB)
-            refused = node.request("POST", "/defrag", timeout=60)
+            refused = node.request("POST", "/defrag")
             self.assertEqual(refused.code(), "no_space")
             self.assertRegex(refused.json()["error"]["message"], r"no space for a copy of its data, which takes 1\d.\d MiB")
             self.assertFalse(os.path.exists(node.data + "/snapshot.incoming"))
@@ -207,11 +206,11 @@ class Defrag(unittest.TestCase):
         for free_mb, outcome in (120, "moved a snapshot to a temp"), (52, "cannot move a snapshot"):
             with self.subTest(outcome), self.small_disk(200) as node, node.client() as db:
                 fill(db, "data/", 12)
-                with contextlib.closing(node.connect(60)) as slow:
+                with contextlib.closing(node.connect()) as slow:
                     slow.http.request("GET", "/snapshot")
                     response = slow.http.getresponse()
                     leave_free(node, free_mb * MIB)
-                    self.assertEqual(node.request("POST", "/defrag", timeout=60).status, 200)
+                    self.assertEqual(node.request("POST", "/defrag").status, 200)
                     wait_for(outcome, lambda: outcome in node.log())
                     self.assertNotIn("ended a backup", node.log())
 
@@ -225,12 +224,12 @@ class Defrag(unittest.TestCase):
     def test_a_stalled_backup_is_ended_before_it_fills_the_disk(self):
         with self.small_disk(100, "--history-size=1MiB", "--log-keep=10") as node, node.client() as db:
             fill(db, "data/", 20)
-            with contextlib.closing(node.connect(60)) as stalled:
+            with contextlib.closing(node.connect()) as stalled:
                 stalled.http.request("GET", "/snapshot")
                 response = stalled.http.getresponse()
                 self.assertEqual(response.status, 200)
                 for i in range(1600): # four times the size of the disk
-                    written = node.put(f"data/{i % 80}", bytes(250_000), "?timeout=30s", timeout=40)
+                    written = node.put(f"data/{i % 80}", bytes(250_000), "?timeout=30s")
                     if "ended a backup" in node.log() or "download was interrupted" in node.log():
                         break
                     self.assertEqual(written.status, 200, written)

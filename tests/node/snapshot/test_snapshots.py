@@ -12,7 +12,7 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENT, Cluster, env_int, main, wait_for
+from support.cluster import PATIENT, CatchUpProgress, Cluster, env_int, main, wait_for
 from support.load import read_all
 
 MISSED = env_int("HOLDFAST_MISSED", 20000)
@@ -43,7 +43,7 @@ class Client(threading.Thread):
                     if leader is None:
                         time.sleep(0.02)
                         continue
-                    connection = leader.connect(timeout=10)
+                    connection = leader.connect()
                 began = time.monotonic()
                 response = connection.request("PUT", f"/kv/load/{self.name_of_client}/{i % 500}",
                                             b"x" * 200, {"Content-Type": "application/octet-stream"})
@@ -73,7 +73,7 @@ class Clients:
         for client in self.clients:
             client.stopping.set()
         for client in self.clients:
-            client.join(30)
+            client.join()
 
     def p99_ms(self, since, until):
         took = sorted(t for client in self.clients for at, t in client.took if since <= at < until)
@@ -154,11 +154,12 @@ class Snapshots(unittest.TestCase):
                      lambda: compacted_beyond(leader, missed_from))
             with Clients(cluster) as clients:
                 begun = time.monotonic()
-                time.sleep(3)
+                time.sleep(3 if STRICT else 1)
                 usual, n = clients.p99_ms(begun + 0.5, time.monotonic())
                 since = time.monotonic()
                 lagging.start()
-                wait_for("it has installed a snapshot", lambda: fetched(lagging), 300, every=0.05)
+                wait_for("it has installed a snapshot", lambda: fetched(lagging), every=0.05,
+                         progress=CatchUpProgress(cluster))
                 until = time.monotonic()
                 during, m = clients.p99_ms(since, until)
             took = snapshots(lagging)

@@ -20,7 +20,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support import ram_disk
-from support.cluster import PATIENCE, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, env_int, main, wait_for
 from support.volume import Disk
 
 setUpModule = ram_disk.use_in_module
@@ -29,6 +29,7 @@ SECONDS = env_int("HOLDFAST_FILL_SECONDS", 0)
 KINDS = os.environ.get("HOLDFAST_FILL_DISKS", ",".join(Disk.KINDS)).split(",")
 ROUNDS_PER_CLUSTER = 6
 CONNECTIONS = 200
+BURSTS_MAX = 1000
 # btrfs frees the pages of one flush only together, so about 40 KiB of each flush stay allocated although no file holds them.
 # A slow machine flushes more often.  The test excuses the loss that it measures, up to that of 128 flushes.
 BTRFS_LOSS_MAX = 128 * (40 << 10)
@@ -225,7 +226,7 @@ class Fill(unittest.TestCase):
         return outcomes.count("no_space") > CONNECTIONS // 10
 
     def fill(self, writes):
-        wait_for("the cluster is full", lambda: self.burst(writes), 300)
+        self.assertTrue(any(self.burst(writes) for _ in range(BURSTS_MAX)), "the cluster becomes full")
 
     def round(self):
         self.must("PUT", "/kv/fill/large", {"value": "v" * 200_000})
@@ -251,7 +252,8 @@ class Fill(unittest.TestCase):
             self.must("PUT", "/kv/ready", {"value": ""})
             time.sleep(0.1)
             statuses = [node.status() for node in self.cluster.nodes]
-            if time.monotonic() > began + 2 * PATIENCE and any(status and "largest_snapshot_bytes" in status["space"] for status in statuses):
+            if time.monotonic() > began + 8 and any(
+                    status and "largest_snapshot_bytes" in status["space"] for status in statuses):
                 self.must("POST", "/compact", {"to": "now"})
                 self.counts["compactions for a minority"] += 1
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
@@ -262,15 +264,15 @@ class Fill(unittest.TestCase):
 
     def capacity(self):
         """The bytes of values that fit, and the bytes that the file system has lost on the disk that limits the cluster."""
-        value, stored, refused_since = b"v" * 100_000, 0, None
-        while refused_since is None or time.monotonic() < refused_since + 2: # stored results and leases have expired
+        value, stored, refusals = b"v" * 100_000, 0, 0
+        while refusals <= 20: # at least two seconds, so stored results and leases have expired
             self.expect_running()
             with contextlib.suppress(OSError, http.client.HTTPException):
                 response = self.cluster.wait_leader().put(f"fill/capacity/{stored}", value)
                 if response.status == 200:
-                    stored, refused_since = stored + 1, None
+                    stored, refusals = stored + 1, 0
                 elif response.code() == "no_space":
-                    refused_since = refused_since or time.monotonic()
+                    refusals += 1
                     time.sleep(0.1)
         lost_bytes = self.disks[self.limiting_node()].bytes_outside_files()
         self.empty()
@@ -287,7 +289,7 @@ class Fill(unittest.TestCase):
         return sorted(space, key=lambda node: (space[node]["data_bytes"], space[node]["free_bytes"]))[1]
 
     def run_cluster(self, end):
-        self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", f"--timeout={5 * PATIENCE:.0f}s",
+        self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", "--timeout=20s",
                                environment=STABLE_LEADER)
         with contextlib.ExitStack() as stack:
             stack.push(self.cluster)

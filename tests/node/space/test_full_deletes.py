@@ -36,7 +36,7 @@ class FullStore(unittest.TestCase):
     """The requests go to a follower, so that each refusal is also forwarded."""
 
     def post(self, path, body, headers=None):
-        return self.node.request("POST", path, json.dumps(body), headers, timeout=40)
+        return self.node.request("POST", path, json.dumps(body), headers)
 
     def delete(self, target, headers=None):
         return self.node.request("DELETE", target, None, headers)

@@ -12,7 +12,7 @@ from http.client import HTTPConnection
 from support import grpc_client as g
 from support import ram_disk
 from support.auth import expect_status
-from support.cluster import PATIENT, Cluster, SharedCluster, main, metrics, series, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, SharedCluster, main, metrics, series, wait_for
 from support.commands import run
 from support.etcd_channels import WithChannels, under
 
@@ -192,7 +192,7 @@ class CopiedValues(Configured):
 
     def burst(self, path, bodies):
         """Sends all requests before it reads a response.  Returns the statuses of the responses."""
-        connections = [self.enterContext(contextlib.closing(HTTPConnection(self.follower.http_addr, timeout=120)))
+        connections = [self.enterContext(contextlib.closing(HTTPConnection(self.follower.http_addr, timeout=HANG_S)))
                        for _ in bodies]
         for connection in connections:
             connection.connect()

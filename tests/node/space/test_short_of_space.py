@@ -3,7 +3,6 @@ import contextlib
 import itertools
 import json
 import os
-import signal
 import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -25,7 +24,7 @@ def stats(node):
 
 
 def count(node, query=""):
-    return node.request("GET", f"/kv?count_only&timeout=30s{query}", timeout=40)
+    return node.request("GET", f"/kv?count_only&timeout=30s{query}")
 
 
 def is_settled(node):
@@ -66,12 +65,12 @@ class SpaceTest(unittest.TestCase):
             self.assertEqual(len(cluster.running()), len(cluster.nodes), "no node ended")
 
     def put(self, node, key, value=VALUE):
-        response = node.put(key, value, "?timeout=30s", timeout=40)
+        response = node.put(key, value, "?timeout=30s")
         self.assertEqual(response.status, 200, response)
         return response.json()["revision"]
 
     def delete(self, node, prefix):
-        response = node.request("DELETE", f"/kv?prefix={prefix}&timeout=30s", timeout=40)
+        response = node.request("DELETE", f"/kv?prefix={prefix}&timeout=30s")
         self.assertEqual(response.status, 200, response)
 
     def fill_up(self, node, write):
@@ -86,7 +85,7 @@ class SpaceTest(unittest.TestCase):
                 written += 1
             return settled and written == first and any("no_space" in each.status()["alarms"]
                                                         for each in node.cluster.nodes)
-        wait_for("the storage is full, with an alarm", is_full, every=0.2)
+        wait_for("the storage is full, with an alarm", is_full, every=0.2, progress=lambda: written)
 
     def expect_recovery(self, cluster):
         """A large write fits again; every node ends its alarm, and stores and serves that write."""
@@ -155,7 +154,7 @@ class FullDisks(SpaceTest):
             lead(cluster, small)
             self.put(small, "key", b"before")
             for node in others:
-                node.process.send_signal(signal.SIGSTOP)
+                node.pause()
             deletes = json.dumps({"operations": [{"type": "delete", "key": f"{i:02000}"} for i in range(250)]})
             with ThreadPoolExecutor(64) as pool:
                 responses = list(pool.map(lambda _: small.request("POST", "/batch?timeout=2s", deletes), range(64)))

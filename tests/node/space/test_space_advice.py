@@ -50,7 +50,7 @@ class Advice(unittest.TestCase):
             self.assertGreater(space["free_bytes"], 20 * MIB, when)
         node = self.start(3, "128m")
         self.fill(20)
-        self.assertEqual(node.request("POST", "/defrag", timeout=60).status, 200)
+        self.assertEqual(node.request("POST", "/defrag").status, 200)
         node.stop()
         with open(node.data + "/filler", "wb") as filler:  # a second copy of the state then leaves less than the reserve
             disk = os.statvfs(node.data)
@@ -72,7 +72,7 @@ class Advice(unittest.TestCase):
         node = self.start(1)
         for left in range(10):
             leave_inodes(node.data, left)
-            response = node.request("POST", "/defrag", timeout=60)
+            response = node.request("POST", "/defrag")
             if response.status == 200:
                 break
             self.assertIn(NO_INODES, response.json()["error"]["message"], f"with {left} left")
@@ -111,7 +111,7 @@ class Advice(unittest.TestCase):
         node = self.start(1, "256m")
         self.fill(1)
         resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (4 * MIB, resource.RLIM_INFINITY))
-        self.assertIn(TOO_LARGE, node.request("POST", "/defrag", timeout=60).json()["error"]["message"])
+        self.assertIn(TOO_LARGE, node.request("POST", "/defrag").json()["error"]["message"])
         keys = iter(range(1000))
         wait_for("a write is refused", lambda: node.put(f"more/{next(keys)}", bytes(250_000)).code() == "no_space")
         wait_for("doctor names the limit", lambda: TOO_LARGE in run("doctor", f"--endpoints={node.url}").stdout)
