@@ -8,7 +8,7 @@ import re
 import time
 import unittest
 
-from support.cluster import Cluster, ask, main, metrics, series, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, Cluster, ask, main, metrics, series, wait_for
 
 KEYS, VALUE = 48, os.urandom(256 << 10).hex()
 
@@ -140,12 +140,12 @@ class ColdCache(unittest.TestCase):
             leader = self.read_from_disk(cluster)
             term, pause = leader.status()["term"], loop_metric(leader, "pause_seconds")
             leader.pause()
-            time.sleep(0.4)
+            time.sleep(0.4) # longer than the election timeout
             leader.resume()
             ask(leader, "PUT", "/kv/after", {"value": "1"})
             return pause >= 0.4 and leader.status()["term"] == term
 
-        with Cluster(3) as cluster:
+        with Cluster(3, environment=DEFAULT_TIMEOUTS) as cluster:
             leader = cluster.wait_ready()
             for i in range(KEYS):
                 self.assertEqual(ask(leader, "PUT", f"/kv/{i}", {"value": VALUE}).status, 200)

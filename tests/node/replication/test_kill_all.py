@@ -7,7 +7,7 @@ import random
 import time
 import unittest
 
-from support.cluster import Cluster, env_int, main
+from support.cluster import DEFAULT_TIMEOUTS, Cluster, env_int, main
 from support.load import Load
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
@@ -17,7 +17,7 @@ ONLY = os.environ.get("HOLDFAST_ONLY", "")
 
 class KillAll(unittest.TestCase):
     def kill_all(self, nodes, rounds):
-        with Cluster(nodes) as cluster:
+        with Cluster(nodes, environment=DEFAULT_TIMEOUTS) as cluster:
             cluster.wait_ready()
             with Load(cluster, writers=3) as load:
                 for _ in range(rounds):

@@ -9,12 +9,12 @@ import time
 import unittest
 
 from support.chaos_cluster import seeded
-from support.cluster import HANG_S, PATIENCE, SEED, Cluster, ask, env_int, main, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, HANG_S, SEED, Cluster, ask, env_int, main, wait_for
 from support.disk_faults import SUSPENDED_MS, Faults
 
 ROUNDS = env_int("HOLDFAST_PAUSED_ROUNDS", 5)
 CONSISTENCIES = ("linearizable", "lease")
-MAX_STALE = 0.3 * PATIENCE
+MAX_STALE = 0.3
 
 
 class Suspended:
@@ -23,7 +23,7 @@ class Suspended:
     def __init__(self, cluster):
         for node in cluster.nodes:
             node.faults = Faults(os.path.join(cluster.directory, "faults", node.name))
-            node.environment = node.faults.environment
+            node.environment = lambda node=node: {**cluster.environment, **node.faults.environment()}
 
     def pause(self, node):
         node.pause()
@@ -43,7 +43,7 @@ class Reading(threading.Thread):
         self.consistency, self.minimum, self.value, self.problem = consistency, minimum, None, None
         # The kernel completes the connection and takes the request, whatever the process does.
         self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=HANG_S)
-        self.connection.request("GET", f"/kv/{key}?raw&timeout=5s&consistency={consistency}")
+        self.connection.request("GET", f"/kv/{key}?raw&timeout=60s&consistency={consistency}")
         self.start()
 
     def run(self):
@@ -68,7 +68,7 @@ class PausedLeader(unittest.TestCase):
                 if node is paused:
                     continue
                 try:
-                    if node.put(key, str(value), timeout=2).status == 200:
+                    if node.put(key, str(value)).status == 200:
                         return True
                 except (OSError, http.client.HTTPException):
                     pass
@@ -103,7 +103,7 @@ class PausedLeader(unittest.TestCase):
 
     def test_a_paused_leader_never_serves_a_stale_read(self):
         rng, counts = seeded(SEED, "paused"), {"answered": 0, "refused": 0}
-        cluster = Cluster(3)
+        cluster = Cluster(3, environment=DEFAULT_TIMEOUTS)
         suspended = Suspended(cluster)
         with cluster:
             for i in range(ROUNDS):
@@ -113,7 +113,7 @@ class PausedLeader(unittest.TestCase):
 
     def test_a_paused_follower_respects_the_staleness_bound(self):
         """Heartbeats that queued up while a follower was paused do not make its data fresh."""
-        with Cluster(3) as cluster:
+        with Cluster(3, environment=DEFAULT_TIMEOUTS) as cluster:
             for i in range(ROUNDS):
                 leader = cluster.wait_ready()
                 follower = next(node for node in cluster.nodes if node is not leader)

@@ -10,12 +10,16 @@ import unittest
 
 from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import env_int, main, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, env_int, main, wait_for
 from support.machine import Machine
 
 SLOW_DISK = Machine(flush_ms=env_int("HOLDFAST_FLUSH_MS", 200))
 
 setUpModule = ram_disk.use_in_module
+
+
+def default_cluster(*arguments, **options):
+    return ChaosCluster(*arguments, environment=DEFAULT_TIMEOUTS, **options)
 
 
 def stalls(cluster):
@@ -52,33 +56,33 @@ class SlowMachines(unittest.TestCase):
         self.assertLess(survivor.status()["term"], term + 10, "elections do not time out one after another")
 
     def test_one_node_serves_on_a_slow_disk(self):
-        with ChaosCluster(1) as cluster:
+        with default_cluster(1) as cluster:
             cluster.wait_ready()
             cluster.set_machine(SLOW_DISK)
             self.keeps_its_leader(cluster)
             self.assertEqual(stalls(cluster), 0)
 
     def test_three_nodes_serve_and_fail_over_on_slow_disks(self):
-        with ChaosCluster(3) as cluster:
+        with default_cluster(3) as cluster:
             cluster.wait_ready()
             cluster.set_machine(SLOW_DISK)
             self.keeps_its_leader(cluster)
             self.fails_over(cluster)
 
     def test_distant_members_bootstrap_serve_and_fail_over(self):
-        with ChaosCluster(3, machine=Machine(round_trip_ms=280)) as cluster:
-            wait_for("the cluster takes a write", lambda: takes_write(cluster.nodes[0]))
+        with default_cluster(3, machine=Machine(round_trip_ms=280)) as cluster:
+            cluster.wait_ready()
             self.keeps_its_leader(cluster)
             self.fails_over(cluster)
 
     def test_saturated_disks_slow_the_clients_down_without_elections(self):
-        with ChaosCluster(3) as cluster:
+        with default_cluster(3) as cluster:
             cluster.wait_ready()
             cluster.set_machine(Machine(disk_mib_s=6))
             self.keeps_its_leader(cluster, writes=2, value=os.urandom(1 << 20))
 
     def test_one_hung_disk_costs_its_node_the_leadership(self):
-        with ChaosCluster(3) as cluster:
+        with default_cluster(3) as cluster:
             leader = cluster.wait_ready()
             other = next(node for node in cluster.nodes if node is not leader)
             leader.faults.set(disk_faults.SYNC_DELAY_MS, 3600 * 1000)
@@ -92,7 +96,7 @@ class SlowMachines(unittest.TestCase):
             leader.kill()
 
     def test_the_default_deadline_grows_with_the_disks_and_an_explicit_one_does_not(self):
-        with ChaosCluster(1, "--timeout=50ms") as cluster:
+        with default_cluster(1, "--timeout=50ms") as cluster:
             node = cluster.wait_ready()
             cluster.set_machine(Machine(flush_ms=400))
             wait_for("a write has enough time", lambda: takes_write(node))

@@ -17,12 +17,15 @@ import time
 import unittest
 import http.client
 
+from support import ram_disk
 from support.chaos_cluster import ChaosCluster, seeded
-from support.cluster import PATIENCE, SEED, env_int, main, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, SEED, env_int, main, wait_for
 from support.disk_faults import WALL_MS
 
 STRICT = "HOLDFAST_STRICT" in os.environ
-HOLDERS, TTL = 16, max(1.0, PATIENCE)
+HOLDERS, TTL = 16, 1.0
+
+setUpModule = ram_disk.use_in_module
 
 
 class Holders:
@@ -75,7 +78,7 @@ class Holders:
             watchers = [pool.submit(self.note_ends, stack.enter_context(db.watch("held/")))
                         for db in clients]
             holders = [pool.submit(self.hold, seeded(SEED, i)) for i in range(HOLDERS)]
-            wait_for("leases are renewed", lambda: len(self.renewals) >= HOLDERS)
+            wait_for("leases are renewed", lambda: len(self.renewals) >= HOLDERS, progress=lambda: len(self.renewals))
             meanwhile()
             self.stopping.set()
             for holder in holders:
@@ -122,7 +125,8 @@ class LeaseTimes(unittest.TestCase):
                 cluster.wait_ready()
                 time.sleep(random.uniform(0, TTL))
 
-        with ChaosCluster(3, "--history-age=24h") as cluster:  # the history ages by the wall clock
+        # The history ages by the wall clock.
+        with ChaosCluster(3, "--history-age=24h", environment=DEFAULT_TIMEOUTS) as cluster:
             cluster.wait_ready()
             self.assertGreaterEqual(min(Holders(cluster).margins(faults)), 0)
 
@@ -132,7 +136,7 @@ class LeaseTimes(unittest.TestCase):
             cluster.wait_ready()
             margins = Holders(cluster).margins(lambda: time.sleep(20))
             self.assertGreaterEqual(min(margins), 0)
-            self.assertLess(max(margins), PATIENCE)
+            self.assertLess(max(margins), 1)
 
     @unittest.skipUnless(STRICT, "measures time, which needs a quiet machine: make check-long")
     def test_a_ttl_of_30_s_ends_within_36_s_and_the_time_without_a_leader(self):
@@ -159,8 +163,8 @@ class LeaseTimes(unittest.TestCase):
             db.put("works", "again")
             outages.append((begun, time.monotonic()))
 
-        with ChaosCluster(3) as cluster, cluster.client() as db, concurrent.futures.ThreadPoolExecutor(1) as pool, \
-                db.watch("ttl/") as watch:
+        with ChaosCluster(3, environment=DEFAULT_TIMEOUTS) as cluster, cluster.client() as db, \
+                concurrent.futures.ThreadPoolExecutor(1) as pool, db.watch("ttl/") as watch:
             pool.submit(note_ends, watch)
             for second in range(30):
                 put(f"ttl/{second}")
