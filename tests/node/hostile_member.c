@@ -1,10 +1,10 @@
 /* Impersonates a stopped member, with its identity and address, and sends messages that no
  * correct node would send:
  *
- *     hostile-member DATA-DIR SECONDS SEED [--lies] [--cluster-key-file=FILE]
+ *     hostile-member DATA-DIR FRAMES SEED [--lies] [--cluster-key-file=FILE]
  *
- * It sends to all other founding members.  At the end it prints what it has sent, and why it was
- * refused. */
+ * It sends to all other founding members, and ends FRAMES frames after it has first heard from one.
+ * Then it prints what it has sent, and why it was refused. */
 #include "tests/node/hostile_peer.h"
 
 #include <holdfast/data_directory.h>
@@ -29,7 +29,7 @@ struct program {
     struct event_base *base;
     struct hostile hostile;
     struct network *network;
-    uint64_t sent, bodies, refused;
+    uint64_t sent, bodies, refused, frames_left;
     char reasons[REASONS_MAX][REFUSAL_MAX];
     uint32_t n_reasons;
 };
@@ -95,13 +95,11 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
             frame = damage(h, frame);
         p->network->ops->send(p->network, to, (enum lane)hostile_random(h, LANES), true, frame);
         p->sent++;
+        if (p->bodies > 0 && p->frames_left > 0)
+            p->frames_left--;
     }
-}
-
-static void on_end(evutil_socket_t fd, short what, void *arg)
-{
-    (void)fd, (void)what;
-    event_base_loopbreak(((struct program *)arg)->base);
+    if (p->frames_left == 0)
+        event_base_loopbreak(p->base);
 }
 
 /* ---- setup */
@@ -172,7 +170,7 @@ int main(int argc, char **argv)
     const char *key_file = NULL;
     bool lies = false;
     if (argc < 4)
-        die("usage", "hostile-member DATA-DIR SECONDS SEED [--lies] [--cluster-key-file=FILE]");
+        die("usage", "hostile-member DATA-DIR FRAMES SEED [--lies] [--cluster-key-file=FILE]");
     for (int i = 4; i < argc; i++) {
         if (strcmp(argv[i], "--lies") == 0)
             lies = true;
@@ -187,6 +185,7 @@ int main(int argc, char **argv)
     struct transport *transport = join(&p, &own, key_file);
     add_peers(&p, &own, strtoull(argv[3], NULL, 10));
     p.hostile.lies = lies;
+    p.frames_left = strtoull(argv[2], NULL, 10);
     struct network_events events = { .on_body = on_body,
                                      .on_unreachable = on_unreachable,
                                      .on_refused = on_refused,
@@ -194,13 +193,11 @@ int main(int argc, char **argv)
                                      .arg = &p };
     transport_start(transport, &events);
     struct event *tick = add_timer(&p, on_tick, EV_PERSIST, TICK_US);
-    struct event *end = add_timer(&p, on_end, 0, strtol(argv[2], NULL, 10) * 1000000);
     event_base_dispatch(p.base);
     event_free(tick);
-    event_free(end);
     printf("sent %llu frames, heard %llu bodies, was refused %llu times\n",
            (unsigned long long)p.sent, (unsigned long long)p.bodies, (unsigned long long)p.refused);
     for (uint32_t i = 0; i < p.n_reasons; i++)
         printf("refused: %s\n", p.reasons[i]);
-    return p.bodies > 0 ? 0 : 1;
+    return 0;
 }

@@ -1,7 +1,7 @@
 """One member of three is hostile: it has a valid identity, and sends arbitrary messages. The other nodes must not
 crash, exceed their memory limit, or fail to restart.
 
-HOLDFAST_HOSTILE_SECONDS: the length of each attack (2); HOLDFAST_SEED repeats one."""
+HOLDFAST_HOSTILE_FRAMES: the length of each attack (5,000); HOLDFAST_SEED repeats one."""
 import os
 import subprocess
 import tempfile
@@ -14,7 +14,7 @@ from support.cluster import HANG_S, PROGRAM, SANITIZED, SEED, STABLE_LEADER, Clu
 from support.hostile import MIB, memory_bound, private_bytes
 from support.load import Load
 
-SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
+FRAMES = env_int("HOLDFAST_HOSTILE_FRAMES", 5000)
 HOSTILE = os.path.join(os.environ.get("top_builddir", "."), "tests/node/hostile-member")
 
 setUpModule = ram_disk.use_in_module
@@ -44,7 +44,7 @@ class HostileMember(unittest.TestCase):
         hostile.stop()
         memory = Memory(honest)
         memory.start()
-        ran = subprocess.run([HOSTILE, hostile.data, str(SECONDS), str(SEED), *flags], timeout=HANG_S + SECONDS,
+        ran = subprocess.run([HOSTILE, hostile.data, str(FRAMES), str(SEED), *flags], timeout=HANG_S + FRAMES // 100,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         memory.stopping = True
         print(ran.stdout, f"memory at most {memory.peak / MIB:.0f} MiB", sep="")

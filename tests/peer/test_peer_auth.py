@@ -10,9 +10,9 @@ import unittest
 from support import ram_disk
 from support.cluster import PATIENT, STABLE_LEADER, main, wait_for
 from support.commands import failed_start
-from support.load import Writer
+from support.load import Load
 from support.members import Joiner, wait_members
-from support.secure_cluster import SECONDS, SecureCluster
+from support.secure_cluster import SecureCluster
 
 setUpModule = ram_disk.use_in_module
 
@@ -49,17 +49,11 @@ class Rotation(unittest.TestCase):
             return [line for node in cluster.nodes for line in node.log().splitlines() if "peer unreachable" in line]
         leader = cluster.wait_announced()
         at_start = losses()
-        writers = [Writer(cluster, f"w{i}", pause=0.002) for i in range(3)]
-        for writer in writers:
-            writer.start()
-        for step in steps:
-            step()
-            time.sleep(SECONDS)
-        for writer in writers:
-            writer.stopping.set()
-        for writer in writers:
-            writer.join()
-            self.assertGreater(len(writer.acknowledged), 10)
+        with Load(cluster, writers=3, pause=0.002) as load:
+            for step in steps:
+                step()
+                load.wait_progress(500)
+        for writer in load.writers:
             self.assertEqual((writer.unknown, writer.refused, writer.problems), ([], [], []))
         self.assertIs(cluster.leader(), leader)
         self.assertEqual(losses(), at_start)

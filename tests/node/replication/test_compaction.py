@@ -1,7 +1,7 @@
 """Overwriting the same keys for a long time does not make the files grow: the log drops what the
 state holds, and both environments use their pages again.
 
-HOLDFAST_OVERWRITE_SECONDS: how long (8; 600 in the long form).
+HOLDFAST_OVERWRITES: how many (160,000; 30 million in the long form).
 HOLDFAST_STEPS: how many samples of the file sizes (8; 10)."""
 import contextlib
 import json
@@ -10,17 +10,17 @@ import random
 import shutil
 import subprocess
 import threading
-import time
 import unittest
 
 from support.cluster import SEED, PATIENT, Cluster, env_int, main, wait_for
 
-SECONDS = env_int("HOLDFAST_OVERWRITE_SECONDS", 8)
+OVERWRITES = env_int("HOLDFAST_OVERWRITES", 160_000)
 STEPS = env_int("HOLDFAST_STEPS", 8)
 KEYS = 10000
 BATCH = 20
 WRITERS = 8
-FLAGS = ("--log-keep=2000", "--flush-interval=200ms", "--history-size=0") # it has bounds of its own
+LOG_KEEP = 2000
+FLAGS = (f"--log-keep={LOG_KEEP}", "--flush-interval=200ms", "--history-size=0") # it has bounds of its own
 SLACK = 8 << 20  # pages that a flush and a compaction hold at any moment
 
 
@@ -56,13 +56,21 @@ class Compaction(unittest.TestCase):
             writers = [Overwriter(leader, i) for i in range(WRITERS)]
             for writer in writers:
                 writer.start()
+
+            def written():
+                self.assertEqual([writer.problem for writer in writers if writer.problem], [])
+                return sum(writer.written for writer in writers)
+
+            def overwrite(count):
+                target = written() + count
+                wait_for(f"{count} more keys are written", lambda: written() >= target, progress=written)
+            overwrite(LOG_KEEP * BATCH)
             wait_for("the log has its full length", lambda: leader.status()["log_first_index"] > 1)
             samples = []
-            for step in range(STEPS):
-                time.sleep(SECONDS / STEPS)
+            for _ in range(STEPS):
+                overwrite(OVERWRITES // STEPS)
                 samples.append(pages(cluster))
-                print(f"{(step + 1) * SECONDS / STEPS:6.1f} s  {sum(w.written for w in writers):9d} "
-                      f"writes  log {samples[-1][0] / 2**20:6.1f} MiB  "
+                print(f"{written():9d} writes  log {samples[-1][0] / 2**20:6.1f} MiB  "
                       f"state {samples[-1][1] / 2**20:6.1f} MiB")
             for part, name in enumerate(("log", "state")):
                 early = max(sample[part] for sample in samples[STEPS // 4:STEPS // 2])
@@ -77,7 +85,7 @@ class Compaction(unittest.TestCase):
             for node in cluster.nodes:
                 def trimmed(node=node):
                     status = node.status()
-                    return status and status["log_last_index"] - status["log_first_index"] <= 4000
+                    return status and status["log_last_index"] - status["log_first_index"] <= 2 * LOG_KEEP
                 wait_for(f"the log of {node.name} keeps little more than --log-keep", trimmed)
 
     def test_the_log_is_retained_until_a_small_disk_is_nearly_full(self):
