@@ -8,7 +8,7 @@ import statistics
 import time
 
 from support import ram_disk
-from support.cluster import SharedCluster, main, metrics, series, wait_for
+from support.cluster import SANITIZED, SharedCluster, main, metrics, series, wait_for
 from support.commands import output_of, run
 from support.slow_link import SlowLink
 from support.witness import wait_redundant
@@ -43,23 +43,28 @@ class Healthy(SharedCluster):
         after, seconds = series(metrics(self.witness)), time.monotonic() - began + 1
         grown = {name.removeprefix("holdfast_"): after[name] - before[name] for name in before}
         self.assertLessEqual(grown["log_commits_total"] + grown["state_commits_total"], 1 + seconds // 60)
-        self.assertLess(grown["peer_frames_in_total"], 30 * seconds, "20 heartbeats a second, and the reports")
+        self.assertLess(grown["peer_frames_in_total"], 15 * seconds, "5 heartbeats a second, and the reports")
         self.assertLess(grown["peer_received_bytes_total"], 300 * (grown["peer_frames_in_total"] + 1))
         files = [pathlib.Path(path) for path in glob.glob(self.witness.data + "/*/*")]
         self.assertLess(sum(max(file.stat().st_size, 512 * file.stat().st_blocks) for file in files),
                         256 * os.sysconf("SC_PAGESIZE"))
         self.assertFalse([file for file in files if b"secret" in file.read_bytes()])
         process = pathlib.Path(f"/proc/{self.witness.process.pid}")
-        if not re.search(rb"__[at]san_init", (process / "exe").read_bytes()):
+        if not SANITIZED:
             self.assertLess(int(re.search(r"RssAnon:\s*(\d+)", (process / "status").read_text())[1]), 8 * 1024)
 
     def test_requests_do_not_wait_for_the_witness(self):
-        def seconds(node):
+        def extra_seconds(node):
+            """Beyond a control that passes between processes at least as often, but needs no peer."""
             began = time.monotonic()
             self.assertEqual((node.put("key", b"x").status, node.get("key").status), (200, 200))
-            return time.monotonic() - began
+            took = time.monotonic() - began
+            began = time.monotonic()
+            for each in 4 * [self.leader, self.follower]:
+                each.status()
+            return took - (time.monotonic() - began)
         for node in self.leader, self.follower:
-            self.assertLess(statistics.median(seconds(node) for _ in range(21)), ROUND_TRIP_S)
+            self.assertLess(statistics.median(extra_seconds(node) for _ in range(21)), 0.75 * ROUND_TRIP_S)
 
     def test_its_port_serves_only_monitoring(self):
         for path in "/health", "/livez", "/status", "/metrics", "/cluster/info":
