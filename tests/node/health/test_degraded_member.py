@@ -6,9 +6,11 @@ import re
 import subprocess
 import unittest
 
-from support import disk_faults
+from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
 from support.cluster import PROGRAM, env_int, main, metrics, series, wait_for
+
+setUpModule = ram_disk.use_in_module
 
 
 class Degradation(unittest.TestCase):
@@ -39,7 +41,7 @@ class Degradation(unittest.TestCase):
             wait("the others see that it is degraded", lambda: series(metrics(other)).get(metric))
             wait("the degraded leader has handed over", handed_over)
             figure = float(wait("the doctor names it", diagnosed)[1])
-            self.assertIn(f"this node is degraded cause={cause}", victim.log())
+            wait("it is logged", lambda: f"this node is degraded cause={cause}" in victim.log())
             set_fault(cluster, victim, False)
             wait("it recovers", lambda: f"has recovered cause={cause}" in victim.log())
             return figure

@@ -7,11 +7,9 @@ import unittest
 
 from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import Cluster, main, wait_for
+from support.cluster import PATIENT, Cluster, main, wait_for
 from support.commands import output_of, run
 from support.members import Joiner, members, settle, wait_members
-
-STEADY = "--election-timeout=1000-1500ms" # a busy machine must not cause an election
 
 setUpModule = ram_disk.use_in_module
 
@@ -30,7 +28,7 @@ def etcd(node, path, **request):
 
 class MemberHealth(unittest.TestCase):
     def test_a_voter_with_a_hung_disk_does_not_count(self):
-        with ChaosCluster(3, STEADY) as cluster:
+        with ChaosCluster(3, environment=PATIENT) as cluster:
             leader, hung, other = settle(cluster)
             hang(hung) # the cluster is idle, so no report shows it
             refusal = leader.request("DELETE", f"/cluster/members/{other.name}?force")
@@ -58,10 +56,10 @@ class MemberHealth(unittest.TestCase):
             self.assertIn(f"transferred to {other.name}", output_of("leader", "transfer", f"--endpoints={leader.url}"))
 
     def test_reads_and_keepalives_continue_while_all_disks_hang(self):
-        with ChaosCluster(3, STEADY) as cluster:
+        with ChaosCluster(3, environment=PATIENT) as cluster:
             leader = settle(cluster)[0]
-            lease = etcd(leader, "lease/grant", TTL=60)["ID"]
-            self.assertEqual(etcd(leader, "lease/keepalive", ID=lease)["result"]["TTL"], "60") # only the first needs the log
+            lease = etcd(leader, "lease/grant", TTL=3600)["ID"]
+            self.assertEqual(etcd(leader, "lease/keepalive", ID=lease)["result"]["TTL"], "3600") # the first is logged
             self.assertEqual(leader.put("k", b"v").status, 200)
             settle(cluster)
             for node in cluster.nodes:
@@ -71,7 +69,7 @@ class MemberHealth(unittest.TestCase):
                      lambda: all("disk_stalled" in node.status()["alarms"] for node in cluster.nodes), every=0.2)
             for node in cluster.nodes:
                 self.assertEqual(node.get("k").body, b"v")
-                self.assertEqual(etcd(node, "lease/keepalive", ID=lease)["result"]["TTL"], "60")
+                self.assertEqual(etcd(node, "lease/keepalive", ID=lease)["result"]["TTL"], "3600")
             self.assertIs(cluster.leader(), leader)
             for node in cluster.nodes:
                 node.kill()

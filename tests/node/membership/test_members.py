@@ -197,7 +197,8 @@ class Members(unittest.TestCase):
             self.assertEqual(late.process.wait(HANG_S), 0)
 
     def test_one_of_two_concurrent_changes_is_refused(self):
-        with Cluster(5, environment=PATIENT) as cluster:
+        # An HTTP thread that waits for a processor could pass on its request after the other change is done.
+        with Cluster(5, "--http-threads=0", environment=PATIENT) as cluster:
             leader, a, b, *_ = settle(cluster)
             accepted = refused = 0
             connections = [node.connect() for node in (leader, leader)]
