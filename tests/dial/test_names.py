@@ -241,6 +241,6 @@ class Names(unittest.TestCase):
 if __name__ == "__main__":
     namespaces.enter_or_skip()
     if subprocess.run(["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"], check=False).returncode != 0:
-        print("SKIPPED: cannot mount in a namespace here")
+        print("SKIPPED: cannot mount in a namespace: needs root")
         raise SystemExit(77)
     main()

@@ -157,8 +157,9 @@ class Exposed(unittest.TestCase):
     def test_an_exposed_raft_port_needs_credentials_or_the_insecure_flag(self):
         cluster = SecureCluster(0, by_key)
         self.addCleanup(cluster.close)
-        base = ["--id=db1", "--http-addr=192.0.2.7:8001", "--raft-addr=127.0.0.1:9", "--raft-listen=0.0.0.0:9",
-                f"--data-dir={cluster.directory}"]
+        port = cluster.ports.take()
+        base = ["--id=db1", "--http-addr=192.0.2.7:8001", f"--raft-addr=127.0.0.1:{port}",
+                f"--raft-listen=0.0.0.0:{port}", f"--data-dir={cluster.directory}"]
         code, output = failed_start(*base)
         self.assertEqual(code, 2)
         self.assertIn("--insecure", output)

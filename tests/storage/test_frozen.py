@@ -37,7 +37,7 @@ class Frozen(unittest.TestCase):
         cluster = Cluster(nodes, "--flush-interval=200ms", environment=PATIENT)
         if not cluster.use_volume():
             cluster.close()
-            self.skipTest("a loop device cannot be mounted here")
+            self.skipTest("a loop device cannot be mounted: needs root")
         with cluster, concurrent.futures.ThreadPoolExecutor() as pool:
             leader = cluster.wait_announced()
             self.assertEqual(leader.put("large", bytes(200_000)).status, 200)
