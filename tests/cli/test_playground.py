@@ -59,7 +59,7 @@ class Playground(unittest.TestCase):
 
     def until(self, what, condition):
         try:
-            return wait_for(what, condition, 0.2)
+            return wait_for(what, condition, every=0.2)
         except AssertionError as failure:
             raise AssertionError(f"{failure}; the page shows:\n{browser.text('main')}") from None
 

@@ -39,7 +39,7 @@ class ClusterVersion(Versions):
         outputs = []
         try:
             wait_for(f"holdfast {words} prints {pattern}", lambda: outputs.append(run(*words.split(), endpoints(cluster))[1]) or
-                     re.search(pattern, outputs[-1]), 0.2)
+                     re.search(pattern, outputs[-1]), every=0.2)
         except AssertionError as problem:
             self.fail(f"{problem}; it prints:\n{outputs[-1]}")
 

@@ -36,7 +36,7 @@ class OffsiteBackup(unittest.TestCase):
         self.addCleanup(server.kill)
         url = f"http://127.0.0.1:{ports['s3.port']}"
         wait_for("the S3 server answers", lambda: server.poll() is not None
-                 or subprocess.run(["curl", "-s", url], capture_output=True, check=False).returncode == 0, 0.5)
+                 or subprocess.run(["curl", "-s", url], capture_output=True, check=False).returncode == 0, every=0.5)
         self.assertIsNone(server.poll(), (folder / "log").read_text()[-2000:])
         return url
 

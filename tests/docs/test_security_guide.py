@@ -125,7 +125,7 @@ class SecureCluster(Reader, unittest.TestCase):
         self.follow(PRODUCTION, "Add a machine later")
         wait_for("the fourth node serves", lambda: subprocess.run(
             ["bash", "-c", export + "holdfast get app/greeting --endpoints=https://10.0.0.4"], cwd=self.dir,
-            env={"PATH": PATH}, capture_output=True, check=False).stdout == b"hello\n", 0.2)
+            env={"PATH": PATH}, capture_output=True, check=False).stdout == b"hello\n", every=0.2)
         seen = end()
         tokens = self.paste("cat root.token worker.token").split()
         for text in (VALUE, "secret-key", "app/greeting", "hello", "Authorization", "worker", "HTTP/1.1", *tokens):

@@ -165,8 +165,8 @@ class Table(unittest.TestCase):
     def a_member_joins(self):
         """By its certificate; it gets all data as a snapshot, and everything else on the same port."""
         node = self.join("node4", self.cluster, *self.cluster.extra)
-        wait_for("it is a voter", lambda: re.search(r"node4 +\w+ +voter", self.run_client("member", "list")), 0.2)
-        wait_for("it has installed a snapshot", lambda: "installed a snapshot" in node.log(), 0.2)
+        wait_for("it is a voter", lambda: re.search(r"node4 +\w+ +voter", self.run_client("member", "list")), every=0.2)
+        wait_for("it has installed a snapshot", lambda: "installed a snapshot" in node.log(), every=0.2)
         out = self.run_client("get", "secret", "--consistency=stale", "--only-endpoints", f"--endpoints=https://{node.http_addr}")
         self.assertEqual(out.strip(), SECRET)
         self.assertEqual(self.discover("node"), "served")

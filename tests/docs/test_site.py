@@ -102,7 +102,7 @@ class Site(unittest.TestCase):
                 browser.devtools("Input.dispatchKeyEvent", type="keyUp", key="End") # the theme searches when a key is released
                 wait_for(f"a search for {query} finds {place}", lambda: browser.run(
                     "return [...document.querySelectorAll('.md-search-result__link')].some(a => a.href == arguments[0])",
-                    f"{self.site.as_uri()}/{place}"), 0.2)
+                    f"{self.site.as_uri()}/{place}"), every=0.2)
             self.keep_picture(browser, "site-search.png")
             self.assertEqual(browser.console_messages(), [])
 

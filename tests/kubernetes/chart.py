@@ -88,7 +88,8 @@ def nodes(count):
 
 
 def wait_healthy(names):
-    wait_for(f"{names} are the ready pods and the voters", lambda: ready_pods() == names and set(members()) == set(names), 240, 1)
+    wait_for(f"{names} are the ready pods and the voters", lambda: ready_pods() == names and set(members()) == set(names), 240,
+             every=1)
 
 
 def signal_pods(names, number):
@@ -159,7 +160,7 @@ class Clients:
     def take_lost(self):
         """Waits for new writes.  Returns the times of the acknowledged writes that are gone, and forgets those writes."""
         before = self.counts["writes"]
-        wait_for("writes succeed", lambda: self.counts["writes"] > before + 5, 0.1)
+        wait_for("writes succeed", lambda: self.counts["writes"] > before + 5, every=0.1)
         expected = set(self.acknowledged.copy())
         with self.client() as client:
             lost = expected - {entry.key for entry in client.list("shop/writes/", keys_only=True)}
@@ -225,4 +226,4 @@ class ChartTest(unittest.TestCase):
         with self.clients.client() as client:
             client.put(key, "x")
         export = f"kubectl exec deploy/holdfast-backup -- holdfast export --backup=/backups {key}"
-        wait_for("the backup has the newest write", lambda: f'"key":"{key}"' in attempt(export)[1], 1)
+        wait_for("the backup has the newest write", lambda: f'"key":"{key}"' in attempt(export)[1], every=1)

@@ -118,7 +118,7 @@ def start_containerd():
         """, "utf-8")
     start("containerd", "unshare", "--mount", "--propagation=unchanged", "sh", "-c",
           f"mount --make-rprivate /sys; umount {CGROUPS}/memory; exec containerd -c containerd.toml")
-    wait_for("containerd listens", lambda: os.path.exists("/run/containerd/containerd.sock"), 0.1)
+    wait_for("containerd listens", lambda: os.path.exists("/run/containerd/containerd.sock"), every=0.1)
 
 
 def import_image(archive):
@@ -181,7 +181,7 @@ def start_store(version):
         def listens(address=address):
             with socket.socket() as probe:
                 return probe.connect_ex((address, 2379)) == 0
-        wait_for("the store listens", listens, 0.1)
+        wait_for("the store listens", listens, every=0.1)
 
 
 def start_kubernetes(version):
@@ -200,7 +200,7 @@ def start_kubernetes(version):
                  "--skip-phases=addon,show-join-command")
     # There is no systemd that would start the kubelet.
     wait_for("kubeadm has configured the kubelet", lambda: init.poll() is not None or
-             "[kubelet-start] Starting the kubelet" in pathlib.Path("kubeadm.log").read_text("utf-8"), 0.2)
+             "[kubelet-start] Starting the kubelet" in pathlib.Path("kubeadm.log").read_text("utf-8"), every=0.2)
     start("kubelet", "kubelet", "--config=/var/lib/kubelet/config.yaml", "--kubeconfig=/etc/kubernetes/kubelet.conf", f"--node-ip={ADDRESS}")
     assert init.wait() == 0, pathlib.Path("kubeadm.log").read_text("utf-8")
     # The times to live are those that kubeadm gives to CoreDNS.
@@ -264,7 +264,7 @@ def remove_cgroups(name):
                 except OSError: # a process in it is still exiting
                     return False
         return True
-    wait_for("the machine's cgroups are removed", are_removed, 0.2)
+    wait_for("the machine's cgroups are removed", are_removed, every=0.2)
 
 
 def run_on_new_machine(command):

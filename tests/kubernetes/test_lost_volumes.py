@@ -36,13 +36,13 @@ class LostVolumes(ChartTest):
         recover, old_pod = blocks(RESTORE, "Most volumes are lost")[0], pod_ids()["holdfast-2"]
         with self.step("lose one volume", is_graceful=True):
             paste(blocks(RESTORE, "One volume is lost")[0])
-            wait_for("the pod is replaced", lambda: pod_ids().get("holdfast-2", old_pod) != old_pod, 1)
+            wait_for("the pod is replaced", lambda: pod_ids().get("holdfast-2", old_pod) != old_pod, every=1)
             wait_healthy(nodes(3))
         with self.step("recover is refused on a healthy cluster", is_graceful=True):
             self.assertIn("nothing was changed", attempt(recover)[1])
         with self.step("lose two volumes, and recover", may_lose=True):
             destroy(nodes(3)[1:])
-            wait_for("no pod is ready", lambda: not ready_pods(), 1)
+            wait_for("no pod is ready", lambda: not ready_pods(), every=1)
             paste(recover)
             wait_healthy(nodes(3))
         self.assert_lost_at_most_a_second()
@@ -52,7 +52,8 @@ class LostVolumes(ChartTest):
         self.wait_for_backup()
         with self.step("lose all volumes: the pods wait, and one command restores", may_lose=True):
             destroy(nodes(3))
-            wait_for("the donor has seen the loss", lambda: "all nodes have lost" in paste("kubectl logs deploy/holdfast-backup"), 180, 1)
+            wait_for("the donor has seen the loss", lambda: "all nodes have lost" in paste("kubectl logs deploy/holdfast-backup"), 180,
+                     every=1)
             assert_shows(Page(RESTORE).outputs("All volumes are lost")[0], paste(read_log))
             self.assertEqual(ready_pods(), [])
             paste(restore)
@@ -79,13 +80,14 @@ class LostVolumes(ChartTest):
         self.assertGreater(self.lost[0], moment, "an earlier write is lost")
         survivors = [key for key in self.clients.acknowledged.copy() if moment + 1 < int(key.split("/")[-1]) / 1e9 < self.lost[-1] - 1]
         self.assertEqual(survivors, [], "later writes have survived")
-        wait_for("the donor has deleted its copy", lambda: not os.listdir(volume_of("holdfast-backups") + "/restored"), 1)
+        wait_for("the donor has deleted its copy", lambda: not os.listdir(volume_of("holdfast-backups") + "/restored"),
+                 every=1)
 
     def reinstall(self):
         old_secrets = secrets()
         with self.step("uninstall, and install over the kept volumes"):
             paste(blocks(GUIDE, "Uninstall")[0])
-            wait_for("the pods are gone", lambda: not pods(), 1)
+            wait_for("the pods are gone", lambda: not pods(), every=1)
             paste(blocks(GUIDE, "Install")[2].replace("--wait", "--wait --set backup.mode=continuous"))
             wait_healthy(nodes(3))
         self.assertEqual(secrets(), old_secrets)

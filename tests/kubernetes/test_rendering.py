@@ -163,7 +163,7 @@ class Ipv6(unittest.TestCase):
                 except OSError:
                     return False
             for pod in cluster.nodes:
-                wait_for(f"{pod.name} accepts a write", lambda pod=pod: accepts_writes(pod), 0.2)
+                wait_for(f"{pod.name} accepts a write", lambda pod=pod: accepts_writes(pod), every=0.2)
         print("\nRESULT: three processes with the rendered arguments form a cluster on IPv6 alone", flush=True)
 
 

@@ -33,7 +33,7 @@ class UpgradeAndScale(ChartTest):
             evicted = pod_ids()[leader]
             run("kubectl", "create", "--raw", f"/api/v1/namespaces/default/pods/{leader}/eviction", "-f", "-",
                 input=json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": leader}}))
-            wait_for("the pod is replaced", lambda: pod_ids().get(leader, evicted) != evicted, 1)
+            wait_for("the pod is replaced", lambda: pod_ids().get(leader, evicted) != evicted, every=1)
             wait_healthy(nodes(3))
         self.assertEqual(secrets(), old_secrets)
         self.assertEqual({member["id"] for member in members().values()}, old_members, "no member has left")
@@ -46,12 +46,13 @@ class UpgradeAndScale(ChartTest):
         with self.step("scale from 5 to 3"):
             paste(shrink)
             wait_healthy(nodes(3))
-            wait_for("the surplus pods are gone", lambda: sorted(pods()) == nodes(3), 1)
+            wait_for("the surplus pods are gone", lambda: sorted(pods()) == nodes(3), every=1)
         with self.step("scale to 5 again, on the old volumes", is_graceful=True):
             paste(grow)
             wait_healthy(nodes(5))
             for name in nodes(5)[3:]:
-                wait_for("the old data is deleted", lambda name=name: os.listdir(volume_of(f"data-{name}")) == [name], 1)
+                wait_for("the old data is deleted", lambda name=name: os.listdir(volume_of(f"data-{name}")) == [name],
+                         every=1)
         with self.step("a scale-down is refused while two of the remaining nodes hang"):
             signal_pods(nodes(3)[1:], signal.SIGSTOP)
             status, output = attempt(shrink)
@@ -62,7 +63,7 @@ class UpgradeAndScale(ChartTest):
         with self.step("helm rollback to 3"):
             paste("helm rollback holdfast 2 --wait")
             wait_healthy(nodes(3))
-            wait_for("the surplus pods are gone", lambda: sorted(pods()) == nodes(3), 1)
+            wait_for("the surplus pods are gone", lambda: sorted(pods()) == nodes(3), every=1)
         self.assertEqual(pod_ids(), old_pods, "scaling restarts no pod")
         paste("kubectl delete pvc data-holdfast-3 data-holdfast-4")
 

@@ -69,7 +69,7 @@ def voters(pod):
 
 
 def wait_for_voters(pods):
-    wait_for(f"{len(pods)} pods are the voters", lambda: voters(pods[0]) == [pod.name for pod in pods], 0.1)
+    wait_for(f"{len(pods)} pods are the voters", lambda: voters(pods[0]) == [pod.name for pod in pods], every=0.1)
 
 
 class Kubernetes(unittest.TestCase):
@@ -306,7 +306,7 @@ class Kubernetes(unittest.TestCase):
         for step in steps:
             step()
         pod.start()
-        wait_for(f"{pod.name} votes under a new id", votes, 0.1)
+        wait_for(f"{pod.name} votes under a new id", votes, every=0.1)
 
 
 if __name__ == "__main__":

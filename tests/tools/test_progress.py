@@ -19,7 +19,7 @@ setUpModule = ram_disk.use_in_module
 
 def status_shows(node, pattern):
     wait_for(f"holdfast status shows {pattern}",
-             lambda: re.search(pattern, run("status", f"--endpoints={node.url}", "--only-endpoints").stdout), 0.1)
+             lambda: re.search(pattern, run("status", f"--endpoints={node.url}", "--only-endpoints").stdout), every=0.1)
 
 
 class Progress(SharedCluster):
