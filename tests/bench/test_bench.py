@@ -9,7 +9,6 @@ import tempfile
 import unittest
 
 from support import ram_disk
-from support.cluster import STABLE_LEADER
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("top_builddir", ".")
@@ -22,7 +21,7 @@ setUpModule = ram_disk.use_in_module
 def run(program, *flags, **environment):
     return subprocess.run([sys.executable, os.path.join(HERE, program), "--holdfast", HOLDFAST, *flags],
                           capture_output=True, text=True, timeout=300, check=False,
-                          env={**os.environ, **STABLE_LEADER, **environment})
+                          env={**os.environ, "HOLDFAST_ELECTION_TIMEOUT": "600-1000ms", **environment})
 
 
 class Bench(unittest.TestCase):

@@ -41,4 +41,4 @@ def main_isolated():
             print(f"SKIPPED: {reason}")
             sys.exit(77)
         os.execvpe(command[0], command, {**os.environ, "ISOLATED": "1"})
-    main()
+    main(timeouts={})

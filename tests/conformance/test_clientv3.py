@@ -35,4 +35,4 @@ class Clientv3(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})

@@ -32,4 +32,4 @@ class WayBack(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})

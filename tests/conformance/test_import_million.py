@@ -52,4 +52,4 @@ class Million(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})

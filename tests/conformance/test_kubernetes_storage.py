@@ -20,4 +20,4 @@ class KubernetesStorage(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})

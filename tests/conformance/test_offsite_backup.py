@@ -89,4 +89,4 @@ class OffsiteBackup(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})

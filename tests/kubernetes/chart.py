@@ -19,7 +19,7 @@ import unittest
 
 import machine
 from machine import report, run
-from support.cluster import HANG_S, PATIENCE, TOP, holdfast, wait_for
+from support.cluster import TOP, holdfast, wait_for
 from support.guides import PATH, Page, assert_shows, blocks
 
 GUIDE = "docs/operations/kubernetes.md"
@@ -30,7 +30,7 @@ def attempt(script):
     """Pastes the script into a shell.  The output goes to a file, because a background job may keep it open."""
     with tempfile.TemporaryFile("w+") as output:
         status = subprocess.run(["bash", "-euo", "pipefail", "-c", script], env={**os.environ, "PATH": PATH}, check=False,
-                                stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=HANG_S).returncode
+                                stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=600).returncode
         output.seek(0)
         return status, output.read()
 
@@ -203,7 +203,7 @@ class ChartTest(unittest.TestCase):
                 self.assertEqual((counts["failed"], counts["refused"]), (0, 0), f"failed writes and refused connections; {clients.last_refusal}")
 
     def assert_lost_at_most_a_second(self):
-        self.assertLessEqual(self.lost[-1] - self.lost[0] if self.lost else 0, PATIENCE, "seconds of lost writes")
+        self.assertLessEqual(self.lost[-1] - self.lost[0] if self.lost else 0, 1, "seconds of lost writes")
 
     def install(self):
         began = time.monotonic()

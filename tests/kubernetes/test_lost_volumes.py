@@ -104,4 +104,4 @@ class LostVolumes(ChartTest):
 
 if __name__ == "__main__":
     machine.enter()
-    main()
+    main(timeouts={})

@@ -172,4 +172,4 @@ if __name__ == "__main__":
         print("SKIPPED: helm is not installed; run scripts/check --kubernetes")
         sys.exit(77)
     namespaces.enter_or_skip()
-    main()
+    main(timeouts={})

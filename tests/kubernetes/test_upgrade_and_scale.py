@@ -87,4 +87,4 @@ class UpgradeAndScale(ChartTest):
 
 if __name__ == "__main__":
     machine.enter()
-    main()
+    main(timeouts={})

@@ -44,4 +44,4 @@ class Variants(ChartTest):
 
 if __name__ == "__main__":
     machine.enter()
-    main()
+    main(timeouts={})

@@ -71,4 +71,4 @@ class Mixed(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})

@@ -99,4 +99,4 @@ class Image(Commands):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})

@@ -535,10 +535,10 @@ def ask(node, method, path, body=None, key=None, headers=None):
     return wait_for(f"{method} {path} is answered", final)
 
 
-def main():
+def main(timeouts=USUAL_TIMEOUTS):
     print(f"seed {SEED} (HOLDFAST_SEED repeats it)")
     random.seed(SEED)
-    os.environ.update(USUAL_TIMEOUTS)
+    os.environ.update(timeouts)
     # On SIGTERM, stop the nodes too, as after Ctrl-C.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     unittest.main(verbosity=2)
