@@ -97,7 +97,7 @@ class Bench(unittest.TestCase):
         ran = run("cold.py", *self.flags, "--grpc-load", GRPC_LOAD, "--megabytes", "1", "--sizes", "256", "--memory", "2048",
                   "--holdfast-flags=--flush-interval=1s")
         if "run this as root" in ran.stderr:
-            self.skipTest("it cannot create memory cgroups")
+            self.skipTest("needs root, to create memory cgroups")
         for row in ("Get", "a watch", "a new member", "failover"):
             self.assertRegex(self.check(ran), rf"(?m)^{row} +holdfast +\d")
 

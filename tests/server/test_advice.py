@@ -302,7 +302,7 @@ class ThreeNodes(Copies):
                 self.inflict(Damage(log="early"))
                 os.rename(self.node.data, f"{self.data}/disk")
                 if subprocess.run(["sh", "-c", script, self.node.data], cwd=self.data, check=False).returncode != 0:
-                    self.skipTest("nothing can be mounted here")
+                    self.skipTest("needs root, to mount a directory")
                 if "mount" in script:
                     self.addCleanup(subprocess.run, ["umount", "--lazy", self.node.data], check=True)
                 self.start_others()

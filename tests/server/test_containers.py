@@ -11,7 +11,7 @@ import subprocess
 import unittest
 
 from support import auth, commands, overload, ram_disk
-from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
+from support.cluster import HANG_S, PROGRAM, SANITIZED, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 
 MIB = 1 << 20
 with open(PROGRAM, "rb") as program:
@@ -249,7 +249,7 @@ class GroupVolume(unittest.TestCase):
         self.cluster.wait_ready()
 
 
-@unittest.skipUnless(works("unshare", "--mount"), "needs mount namespaces")
+@unittest.skipUnless(works("unshare", "--mount"), "needs root, for mount namespaces")
 class Mounts(unittest.TestCase):
     @staticmethod
     def after(script):
@@ -297,7 +297,7 @@ class Mounts(unittest.TestCase):
                 self.assertIn(expected, node.log())
 
 
-@unittest.skipUnless(works(*OWN_PIDS), "needs pid namespaces")
+@unittest.skipUnless(works(*OWN_PIDS), "needs root, for pid namespaces")
 class PidNamespaces(unittest.TestCase):
     def setUp(self):
         # LeakSanitizer is of no use in a process that is killed, and fails as process 1.

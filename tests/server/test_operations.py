@@ -1,4 +1,5 @@
 """Operational details: addresses behind NAT, JSON logs, and the log lines for a lost quorum."""
+import contextlib
 import json
 import os
 import shutil
@@ -7,7 +8,7 @@ import subprocess
 import unittest
 
 from support import ram_disk
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, Ports, main, wait_for
 from support.commands import failed_start
 
 setUpModule = ram_disk.use_in_module
@@ -58,10 +59,11 @@ class Addresses(unittest.TestCase):
                 moved.kill()
 
     def test_a_non_local_address_gets_a_hint(self):
-        ran = subprocess.run([PROGRAM, "server", "--http-addr=192.0.2.7:8155", "--data-dir=/nonexistent"],
-                             capture_output=True, text=True, check=False)
-        self.assertEqual(ran.returncode, 75)
-        self.assertIn("add --http-listen=0.0.0.0:8155", ran.stderr)
+        with contextlib.closing(Ports()) as ports:
+            status, said = failed_start("--http-addr=192.0.2.7:8155", f"--raft-addr=127.0.0.1:{ports.take()}",
+                                        "--data-dir=/nonexistent")
+        self.assertEqual(status, 75)
+        self.assertIn("add --http-listen=0.0.0.0:8155", said)
 
     def test_a_host_name_that_resolves_to_loopback_gets_a_hint(self):
         name = socket.gethostname()

@@ -20,8 +20,6 @@ class StartupErrors(unittest.TestCase):
         self.folder = tempfile.mkdtemp(prefix="holdfast-test-")
         self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
         self.ports = self.enterContext(contextlib.closing(Ports()))
-        # No test here gets as far as listening, so the ports do not matter.
-        self.base = ["--http-addr=127.0.0.1:1", "--raft-addr=127.0.0.1:2", f"--data-dir={self.folder}"]
 
     def refused(self, *flags, expected_text, environment=None, status=2):
         code, output = failed_start(*flags, environment=environment)
@@ -52,12 +50,12 @@ class StartupErrors(unittest.TestCase):
         self.refused(f"--config={path}", expected_text=f"{path}:3: there is no option election-timout; "
                                               "did you mean election-timeout?")
         self.refused(f"--config={self.folder}/none", expected_text="No such file")
-        self.refused(*self.base, expected_text="HOLDFAST_LOG_LEVEL: log-level:",
+        self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text="HOLDFAST_LOG_LEVEL: log-level:",
                      environment={"HOLDFAST_LOG_LEVEL": "shout"})
 
     def test_a_non_local_address_is_reported(self):
-        self.refused(f"--data-dir={self.folder}", "--http-addr=192.0.2.1:8001", "--raft-addr=127.0.0.1:9",
-                     expected_text="192.0.2.1:8001", status=75)
+        self.refused(f"--data-dir={self.folder}", "--http-addr=192.0.2.1:8001",
+                     f"--raft-addr=127.0.0.1:{self.ports.take()}", expected_text="192.0.2.1:8001", status=75)
         self.refused(f"--data-dir={self.folder}", *self.free_addresses(), "--http-plain=192.0.2.1:8002",
                      expected_text="--http-plain: cannot listen on 192.0.2.1:8002", status=75)
 
@@ -116,7 +114,7 @@ class StartupErrors(unittest.TestCase):
         mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", self.folder],
                                  capture_output=True, check=False).returncode == 0
         if not mounted:
-            self.skipTest("no small disk can be mounted here")
+            self.skipTest("needs root, to mount a small disk")
         try:
             with contextlib.suppress(OSError):
                 with open(os.path.join(self.folder, "filler"), "wb", buffering=0) as file:
