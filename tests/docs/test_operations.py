@@ -29,6 +29,7 @@ class ShownOutput(unittest.TestCase):
         self.assertEqual(missing_lines(shown, "free 183 B, quota none\nmore\nnode2  40186546e038aeda  voter  2s\n"), [])
         self.assertEqual(len(missing_lines(shown, "free 183 B, quota none\nnode2 40186546e038aeda learner 2s\n")), 1)
         self.assertEqual(missing_lines("voter\nvoter\n", "voter\n"), ["voter"])
+        self.assertEqual(missing_lines("up 21s\n", "up 0h10m\n"), [])
 
 
 class EverydayTasks(SharedCluster):
@@ -42,7 +43,7 @@ class EverydayTasks(SharedCluster):
 
     def test_install_and_plan(self):
         self.follow("docs/operations/install.md", "Check the installation")
-        self.follow("docs/operations/plan.md", "Measure your machines")
+        self.follow("docs/operations/plan.md", "Measure your machines", replace={"0 retries": "0 retr..."})
 
     def test_monitor(self):
         self.follow("docs/operations/monitor.md", "Check the cluster by hand", "Collect metrics with Prometheus")

@@ -17,7 +17,7 @@ LOOKS = re.compile(r"((export|cd) .*\n)*(holdfast (doctor|status|health|member l
 # Output that comes with an exit status other than 0.
 FAILURE = re.compile(r'(?m)^(problem |holdfast: ")')
 # What differs between two runs: ids and digests, and numbers with their units.
-VARYING = re.compile(r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b|\d[\d.]*(?: [KMG]?i?B\b|[mµ]?s\b)?")
+VARYING = re.compile(r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b|(?:\d[\d.]*(?:[mµ]?s|[hm]))+\b|\d[\d.]*(?: [KMG]?i?B\b)?")
 
 
 def missing_lines(shown, output):
