@@ -20,13 +20,12 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, ask, env_int, holdfast, main
+from support.cluster import (HANG_S, PROGRAM, SANITIZED, STABLE_LEADER, TOP, Cluster, SharedCluster, ask, env_int,
+                             holdfast, main)
 from support.commands import backup, run
 
 KEYS = env_int("HOLDFAST_EXPORT_KEYS", 20_000)
 KEY_MAX, VALUE_MAX = 8192, 1536 * 1024
-with open(PROGRAM, "rb") as program:
-    SANITIZED = re.search(b"__[at]san_init", program.read()) is not None
 
 
 def lines_of(*items):

@@ -14,8 +14,6 @@ from support import auth, commands, overload, ram_disk
 from support.cluster import HANG_S, PROGRAM, SANITIZED, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 
 MIB = 1 << 20
-with open(PROGRAM, "rb") as program:
-    SANITIZED = re.search(rb"__[at]san_init", program.read()) is not None
 # The command is process 1 of a new pid namespace, and dies with `unshare`.
 OWN_PIDS = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
