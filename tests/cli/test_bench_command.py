@@ -6,6 +6,7 @@ import pty
 import re
 import select
 import signal
+import socket
 import subprocess
 import time
 import unittest
@@ -46,7 +47,7 @@ def wait_writes(node, n):
     def revision():
         return ask(node, "GET", "/kv?prefix=none&count_only=1").json()["revision"]
     target = revision() + n
-    wait_for(f"{n} more writes are applied", lambda: revision() >= target)
+    wait_for(f"{n} more writes are applied", lambda: revision() >= target, progress=revision)
 
 
 def has_pending_signal(process):
@@ -180,7 +181,7 @@ class Loads(SharedCluster, ResultChecks):
         self.assertGreater(result["latency"]["max_us"], 500000)
 
     def test_the_run_ends_at_the_time_or_request_limit_whichever_is_first(self):
-        self.assertEqual(self.run_json("--seconds=60", "--requests=100")["succeeded"], 100)
+        self.assertEqual(self.run_json("--seconds=3600", "--requests=100")["succeeded"], 100)
         result = self.run_json("--seconds=1", "--requests=1000000000")
         self.assertTrue(0 < result["succeeded"] < 1000000000)
         self.assertGreaterEqual(result["elapsed_us"], 1000000)
@@ -384,18 +385,22 @@ class Failures(unittest.TestCase, ResultChecks):
     def test_a_stall_shows_in_the_latency_at_a_fixed_rate(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
-            process = begin(self, cluster, "--seconds=4", "--rate=200", "--output=json", "--clients=4")
+            process = begin(self, cluster, "--seconds=600", "--rate=200", "--output=json", "--clients=4")
             wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
             for node in cluster.nodes:
                 node.pause()
             time.sleep(1)
             for node in cluster.nodes:
                 node.resume()
+            wait_writes(cluster.nodes[0], 200)
+            process.send_signal(signal.SIGINT)
             out, err = process.communicate(timeout=HANG_S)
             result = json.loads(out)
             self.assertEqual(process.returncode, 0 if result["failed"] == 0 else 1, err)
-            # Of 800 about 200 were due in that second, though four clients only waited for four.
-            self.assertGreater(result["latency"]["p90_us"], 100000)
+            # About 200 requests were due in that second, though four clients only waited for four.
+            buckets = result["buckets"]
+            late = sum(bucket["requests"] for below, bucket in zip(buckets, buckets[1:]) if below["up_to_us"] >= 100000)
+            self.assertGreater(late, 80, buckets)
 
     def test_an_unreachable_cluster_exits_with_status_3(self):
         with Cluster(1) as cluster:
@@ -408,9 +413,13 @@ class Failures(unittest.TestCase, ResultChecks):
         """The keys cannot be deleted then, and the command reports that."""
         with Cluster(1) as cluster:
             cluster.wait_ready()
-            process = begin(self, cluster, "--seconds=3", "--output=json", "--timeout=1s")
+            process = begin(self, cluster, "--seconds=600", "--output=json", "--timeout=3s")
             wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
             cluster.nodes[0].kill()
+            with socket.create_server(("127.0.0.1", cluster.nodes[0].http_port)) as listener:
+                listener.settimeout(HANG_S)
+                listener.accept()[0].close() # a request is under way, and will fail
+            process.send_signal(signal.SIGINT)
             out, err = process.communicate(timeout=HANG_S)
             self.assertEqual(process.returncode, 3, err)
             self.assertIn('keys may be left under "bench/"; to delete them: holdfast delete --prefix=bench/\n', err)

@@ -4,26 +4,30 @@
 HOLDFAST_ROUNDS: how many leaders are killed (3)."""
 import json
 import os
+import select
 import subprocess
-import time
 import unittest
 
-from support.cluster import HANG_S, PATIENCE, PATIENT, PROGRAM, Cluster, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, env_int, main, wait_for
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
+NEVER = "1h" # a client that waits for even a tenth of this timeout fails the test
 
 
 class Shell:
     """A long-lived handle: `holdfast shell` with JSON answers, one to a line."""
 
-    def __init__(self, *endpoints):
+    def __init__(self, *endpoints, timeout=NEVER):
         self.process = subprocess.Popen(
-            [PROGRAM, "shell", "--output=json", "--timeout=10s", "--endpoints=" + ",".join(endpoints)],
+            [PROGRAM, "shell", "--output=json", f"--timeout={timeout}", "--endpoints=" + ",".join(endpoints)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
 
     def execute(self, line):
         self.process.stdin.write(line + "\n")
         self.process.stdin.flush()
+        if not select.select([self.process.stdout], [], [], HANG_S)[0]:
+            self.process.kill()
+            raise AssertionError(f"the shell does not answer: {line}")
         return json.loads(self.process.stdout.readline())
 
     def put(self, key, value):
@@ -41,7 +45,7 @@ class Client(unittest.TestCase):
     def test_reported_write_outcomes_are_correct_while_leaders_die(self):
         outcomes = {}
         with Cluster(3) as cluster:
-            shell = Shell(*(node.url for node in cluster.nodes))
+            shell = Shell(*(node.url for node in cluster.nodes), timeout="10s")
             for turn in range(ROUNDS):
                 leader = cluster.wait_ready()
                 for i in range(120):
@@ -75,14 +79,12 @@ class Client(unittest.TestCase):
             self.assertEqual(shell.put("a", "1"), "applied")
             self.assertEqual(shell.put("b", "2"), "applied")
             first.kill()
-            began = time.monotonic()
             self.assertEqual(shell.put("c", "3"), "applied")
-            self.assertLess(time.monotonic() - began, 9 * PATIENCE)
             self.assertEqual(shell.execute("get a")["value"], "1")
             self.assertEqual(shell.close(), 0)
 
     def test_an_unavailable_endpoint_does_not_delay_commands(self):
-        lonely = Cluster(3)
+        lonely = Cluster(3, f"--max-timeout={NEVER}")
         self.addCleanup(lonely.close)
         lonely.nodes[0].start() # waits for the other two, and has no leader
         with Cluster(3, environment=PATIENT) as cluster:
@@ -94,11 +96,9 @@ class Client(unittest.TestCase):
                     paused.pause()
                 endpoints = f"--endpoints={first.url},{leader.url}"
                 for words in (("put", "k", "v"), ("get", "k"), ("member",)):
-                    began = time.monotonic()
-                    ran = subprocess.run([PROGRAM, *words, endpoints, "--timeout=30s"],
-                                         capture_output=True, text=True)
+                    ran = subprocess.run([PROGRAM, *words, endpoints, f"--timeout={NEVER}"],
+                                         capture_output=True, text=True, timeout=HANG_S)
                     self.assertEqual(ran.returncode, 0, ran.stderr)
-                    self.assertLess(time.monotonic() - began, 10)
                 self.assertIn("leader", ran.stdout) # of the members
             paused.resume()
 

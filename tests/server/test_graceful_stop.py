@@ -23,7 +23,7 @@ class Stop(unittest.TestCase):
             load.verify(self)
 
     def test_a_stopped_node_needs_no_replay(self):
-        with Cluster(1, "--stop-timeout=20s", environment=PATIENT) as cluster:
+        with Cluster(1, "--stop-timeout=1h", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             self.assertEqual(node.put("k", b"v").status, 200)
             applied = node.status()["applied_index"]
@@ -88,7 +88,7 @@ class Stop(unittest.TestCase):
             def configure(text):
                 with open(path, "w", encoding="utf-8") as file:
                     file.write(text)
-            configure("log-level = warn\n")
+            configure("log-level = warn\nmax-timeout = 1h\n")
             node = cluster.nodes[0]
             node.kill()
             with open(node.log_path, "w", encoding="utf-8"):
@@ -96,7 +96,7 @@ class Stop(unittest.TestCase):
             node.start(f"--config={path}", "--slow-request=0")
             cluster.wait_ready()
             self.assertEqual(node.log(), "")
-            configure("log-level = info\n")
+            configure("log-level = info\nmax-timeout = 1h\n")
             node.process.send_signal(signal.SIGHUP)
             wait_for("it is logged", lambda: "reloaded the options changed=log-level" in node.log())
             configure("log-level = loud\n")
@@ -110,7 +110,7 @@ class Stop(unittest.TestCase):
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": ["quota", "timeout", "max-timeout"], "needs_restart": ["max-connections"], "files": [], "refused": None})
             wait_for("the quota is logged", lambda: node.request("GET", "/stats").json()["state"]["quota_bytes"] == 1 << 30)
-            self.assertEqual(node.request("GET", "/kv/a?min_revision=1000&timeout=1h", timeout=30).status, 504)
+            self.assertEqual(node.request("GET", "/kv/a?min_revision=1000&timeout=1h").status, 504)
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": [], "needs_restart": ["max-connections"], "files": [], "refused": None})
             configure("log-level = info\nquota = 2GiB\n")

@@ -383,6 +383,7 @@ class ContinuousBackup(unittest.TestCase):
         node = self.start(1)
         follower = self.follow()
         follower.chains()[0].unlink()
+        follower.prints("holdfast: .* has been deleted or moved, so its chain ends")
         wait_for("a new chain begins", follower.chains)
         follower.wait_saved(put(node, "a"))
         follower.end()
