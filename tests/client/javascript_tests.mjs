@@ -2,7 +2,7 @@
 // name ends in _in_node or _in_a_browser.  So this file uses only what both have.
 //
 // A test gets `holdfast` (the package), `connect` (makes a client that is closed afterwards), `db` (such a client),
-// `endpoints`, `patience`, and `control`, which has test_javascript.py act on the cluster.
+// `endpoints`, and `control`, which has test_javascript.py act on the cluster.
 
 const show = value => JSON.stringify(value, (_, each) =>
   typeof each === "bigint" ? `${each}n` : each instanceof Uint8Array ? `bytes ${each}` : each === undefined ? "(undefined)" : each);
@@ -29,15 +29,15 @@ async function until(condition) {
   while (!await condition()) await sleep(20);
 }
 
-export async function run(test, holdfast, { endpoints, patience, controlUrl }) {
+export async function run(test, holdfast, { endpoints, controlUrl }) {
   const clients = [];
   const connect = (nodes = endpoints, options = {}) => {
-    clients.push(new holdfast.Client(nodes, { timeout: 60_000 * patience, ...options }));
+    clients.push(new holdfast.Client(nodes, { timeout: "2m", ...options }));
     return clients.at(-1);
   };
   const control = async action => (await fetch(`${controlUrl}/${action}`, { method: "POST", headers: { Connection: "close" } })).json();
   try {
-    await test({ holdfast, op: holdfast.op, db: connect(), connect, control, controlUrl, endpoints, patience });
+    await test({ holdfast, op: holdfast.op, db: connect(), connect, control, controlUrl, endpoints });
   } finally {
     clients.forEach(client => client.close());
   }

@@ -13,7 +13,7 @@ import subprocess
 import unittest
 import urllib.parse
 
-from support.cluster import PATIENCE, PROGRAM, Cluster, holdfast, main
+from support.cluster import HANG_S, PROGRAM, Cluster, holdfast, main
 
 HERE = pathlib.Path(__file__).parent
 CASE_RUNNER = os.path.join(os.environ.get("top_builddir", "."), "tests/client/case-runner")
@@ -228,7 +228,7 @@ def from_json(value):
 def command_call(node, call, arguments):
     is_reversed, value = arguments.get("reverse"), to_bytes(arguments.pop("value", ""))
     command, words = command_words(call, arguments)
-    with subprocess.Popen([PROGRAM, *command, f"--endpoints={node.url}", f"--timeout={60 * PATIENCE:.0f}s", "--output=json", *map(to_bytes, words)],
+    with subprocess.Popen([PROGRAM, *command, f"--endpoints={node.url}", f"--timeout={HANG_S}s", "--output=json", *map(to_bytes, words)],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as program:
         if call == "watch":
             printed = program.stdout.readline()

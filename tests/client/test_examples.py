@@ -6,11 +6,11 @@ import re
 import subprocess
 import sys
 
-from support.cluster import PATIENCE, PYTHON_CLIENT, Cluster, SharedCluster, holdfast, main, wait_for
+from support.cluster import HANG_S, PYTHON_CLIENT, Cluster, SharedCluster, holdfast, main, wait_for
 from support.commands import Program
 
 op = holdfast.op
-TTL = str(PATIENCE)
+TTL = "4" # seconds, for a program that is going to die
 
 
 class Examples(SharedCluster):
@@ -41,7 +41,7 @@ class Examples(SharedCluster):
         self.assertEqual(program.lines, ['{"a": "1"}', '{"a": "2", "b": "2"}', '{"b": "2"}'])
 
     def test_the_jobs_example_runs_each_job_once(self):
-        self.assertEqual(self.launch("jobs.py", "submit", "3600", *["0"] * 20).wait(), 0)
+        self.assertEqual(self.launch("jobs.py", "submit", "3600", *["0"] * 20).wait_end(), 0)
         doomed = self.launch("jobs.py", "work", "doomed", TTL)
         number = doomed.prints(r"claimed (\d+-00000)")[1]
         doomed.end()
@@ -60,8 +60,8 @@ class Examples(SharedCluster):
         self.db.delete_prefix("jobs/")
         self.db.batch([holdfast.op.append("jobs/waiting/", text) for text in ("not a number", "0")])
         for _ in range(3):
-            self.assertEqual(self.launch("jobs.py", "work", "doomed", TTL).wait(), 1)
-        worker = self.launch("jobs.py", "work", "survivor", TTL)
+            self.assertEqual(self.launch("jobs.py", "work", "doomed", TTL).wait_end(), 1)
+        worker = self.launch("jobs.py", "work", "survivor", "600")
         wait_for("the queue is empty", lambda: self.db.count("jobs/waiting/") == 0)
         worker.end()
         self.assertEqual([(item.key.split("/")[1], item.text) for item in self.db.list("jobs/")],
@@ -77,7 +77,8 @@ class Examples(SharedCluster):
             programs = [Program.example(cluster.client_environment(), "jobs.py", "work", name, "600") for name in workers]
             for program in programs:
                 self.addCleanup(program.end)
-            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs)
+            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs,
+                     progress=lambda: db.count("jobs/done/"))
             entries = wait_for("the node answers", node.status)["applied_index"] - before
         print(f"{jobs} jobs and {len(workers)} workers took {entries} log entries")
         self.assertLess(entries, 4.5 * jobs) # each worker also has a lease, and a last pop that finds nothing
@@ -111,7 +112,7 @@ class Examples(SharedCluster):
     def test_the_code_in_the_readme_runs(self):
         with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as file:
             code = "".join(re.findall(r"```python\n(.*?)```", file.read(), re.S))
-        printed = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=300,
+        printed = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=HANG_S,
                                           env=self.cluster.client_environment())
         self.assertRegex(printed, r"(?s)^red\n.*\nmine\n.* put app/paid b'30'\n.*\nblue .*\n1 3 0\n1\n$")
 

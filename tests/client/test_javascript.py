@@ -16,7 +16,7 @@ import threading
 import unittest
 
 from support.browser import Browser
-from support.cluster import HANG_S, PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, main
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, main
 from support.guides import blocks
 
 PACKAGE = pathlib.Path(TOP, "clients/javascript")
@@ -131,7 +131,7 @@ class Runtimes(SharedCluster):
         self.addCleanup(self.control.heal)
         with self.cluster.client() as db:
             db.delete_all()
-        self.settings = {"endpoints": [node.url for node in self.cluster.nodes], "patience": PATIENCE, "controlUrl": self.control.url}
+        self.settings = {"endpoints": [node.url for node in self.cluster.nodes], "controlUrl": self.control.url}
 
     def page(self):
         if self.browser is None:

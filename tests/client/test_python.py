@@ -16,12 +16,10 @@ import unittest
 import concurrent.futures
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import (PATIENCE, PROGRAM, PYTHON_CLIENT, TOP, Cluster, SharedCluster, holdfast, main,
-                             wait_for)
+from support.cluster import HANG_S, PROGRAM, PYTHON_CLIENT, TOP, Cluster, SharedCluster, holdfast, main, wait_for
 from support.guides import blocks
 
 op = holdfast.op
-LONG = 120 * PATIENCE
 WHEELS = "/usr/share/python-wheels"
 
 
@@ -68,7 +66,7 @@ class Requests(SharedCluster):
         *gets, listed = db.batch([op.get("e/a"), op.get("e/b"), op.list("e/")]).results
         self.assertTrue(math.isnan(listed.items[0].ttl) and listed.items[1].ttl is None, listed)
         with db.watch("e/", from_revision=first) as changes, db.watch("e/", initial=True) as initial:
-            for found in (gets, listed.items, changes.next(LONG).events, initial.next(LONG).events,
+            for found in (gets, listed.items, changes.next(HANG_S).events, initial.next(HANG_S).events,
                           db.history(prefix="e/")[::-1]):
                 self.assertEqual([each.lease for each in found], [item.lease, None])
 
@@ -103,18 +101,18 @@ class Requests(SharedCluster):
         some = db.list("many/", limit=1001, reverse=True, revision=listing.revision)
         self.assertEqual(([item.key for item in some], some.more), (keys[:-1002:-1], True))
         with db.watch("many/", initial=True) as watch:
-            change = watch.next(LONG)
+            change = watch.next(HANG_S)
             self.assertEqual(([event.key for event in change.events], change.initial), (keys, True))
             self.assertIsNone(watch.next(0.01))
             db.delete_prefix("many/")
-            self.assertEqual([event.key for event in watch.next(LONG).events], keys)
+            self.assertEqual([event.key for event in watch.next(HANG_S).events], keys)
 
     def test_another_thread_can_close_a_watch(self):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             with self.db.watch("quiet/", heartbeat=600) as watch:
                 reader = pool.submit(list, watch)
                 self.db.put("loud", "")
-            self.assertEqual(reader.result(LONG), [])
+            self.assertEqual(reader.result(HANG_S), [])
 
     def test_the_leader_is_found(self):
         with self.cluster.client(self.cluster.followers()[:1]) as db:
@@ -139,7 +137,7 @@ class Requests(SharedCluster):
         with self.assertRaises(holdfast.LeaseLost), self.db.lock("y", ttl=1) as lock:
             with contextlib.suppress(holdfast.Error):
                 self.db.request("DELETE", f"/leases/{lock.id}")
-            self.assertTrue(lock.wait_lost(LONG))
+            self.assertTrue(lock.wait_lost(HANG_S))
 
     def test_an_interrupted_waiter_leaves_the_queue(self):
         def waiters():
@@ -154,7 +152,7 @@ class Requests(SharedCluster):
         async def cancel():
             async with self.cluster.client(kind=holdfast.AsyncClient) as db:
                 task = asyncio.create_task(db.lock("left", ttl=600).acquire())
-                await asyncio.to_thread(wait_for, "it waits", waiters, 120)
+                await asyncio.to_thread(wait_for, "it waits", waiters)
                 task.cancel()
                 with self.assertRaises(asyncio.CancelledError):
                     await task
@@ -182,7 +180,7 @@ class Requests(SharedCluster):
                         await asyncio.wait_for(anext(watch), 0.01)
                     await asyncio.gather(*(increment(db) for _ in range(10)))
                     return [int((await anext(watch)).events[0].previous) for _ in range(10)]
-        self.assertEqual(asyncio.run(asyncio.wait_for(run(), LONG)), list(range(10)))
+        self.assertEqual(asyncio.run(asyncio.wait_for(run(), HANG_S)), list(range(10)))
 
 
 class Faults(unittest.TestCase):
@@ -198,7 +196,7 @@ class Faults(unittest.TestCase):
                         concurrent.futures.ThreadPoolExecutor() as pool:
                     first = db.add("n")
                     inject()
-                    seen = pool.submit(lambda: [watch.next(LONG).events[0] for _ in range(3)])
+                    seen = pool.submit(lambda: [watch.next(HANG_S).events[0] for _ in range(3)])
                     self.assertEqual([db.add("n"), db.add("n")], [first + 1, first + 2])
                     self.assertEqual([int(event.value) - first for event in seen.result()],
                                      [0, 1, 2])
@@ -214,7 +212,7 @@ class Faults(unittest.TestCase):
                     waiting = pool.submit(waiter.acquire)
                     wait_for("it waits", lambda: db.request("GET", "/locks/x")["waiters"])
                     cluster.nodes[0].pause()
-                waiting.result(LONG)
+                waiting.result(HANG_S)
                 self.assertGreater(waiter.token, first.token)
 
     def test_an_unresponsive_node_causes_lease_loss_and_correct_write_outcomes(self):
@@ -223,7 +221,7 @@ class Faults(unittest.TestCase):
             lease = db.lease(1)
             lease.acquire()
             node.pause()
-            self.assertTrue(lease.wait_lost(LONG))
+            self.assertTrue(lease.wait_lost(HANG_S))
             for outcome in "unknown", "not_applied":
                 with self.assertRaises(holdfast.Unavailable) as caught:
                     short_timeout.put("a", "1")
@@ -261,7 +259,7 @@ class Security(unittest.TestCase):
             file.write(root.encode())
         cluster.extra = ("--auth", f"--root-token-file={files}/root", f"--tls-key={files}/node.key",
                          f"--tls-cert={files}/node.crt", f"--tls-client-ca={files}/ca.crt")
-        trust = {"cacert": f"{files}/ca.crt", "timeout": LONG}
+        trust = {"cacert": f"{files}/ca.crt", "timeout": HANG_S}
 
         async def read():
             async with holdfast.AsyncClient(url, cert=f"{files}/billing.crt",
@@ -274,13 +272,13 @@ class Security(unittest.TestCase):
             return caught.exception.code
 
         with cluster, holdfast.Client(url, token=root, **trust) as db, db.watch() as watch:
-            self.assertEqual(db.put("a", "1"), watch.next(LONG).revision)
+            self.assertEqual(db.put("a", "1"), watch.next(HANG_S).revision)
             db.request("POST", "/auth/tokens",
                        {"name": "billing", "roles": ["root"], "certificate": True})
             self.assertEqual(asyncio.run(read()), "1")
             self.assertIsNone(watch.next(0.01))
             db.put("large", bytes(1 << 20))
-            self.assertEqual(watch.next(LONG).events[0].value, bytes(1 << 20))
+            self.assertEqual(watch.next(HANG_S).events[0].value, bytes(1 << 20))
             self.assertEqual(refusal(**trust), "unauthenticated")
             wait_for("it is not trusted", lambda: refusal(token=root, timeout=0.5) == "tls")
 

@@ -4,7 +4,7 @@ import json
 import unittest
 
 from support import ram_disk
-from support.cluster import main
+from support.cluster import HANG_S, main
 from support.guides import Page, ReadmeCluster, assert_shows, blocks
 
 setUpModule = ram_disk.use_in_module
@@ -39,7 +39,7 @@ class Readme(unittest.TestCase):
         self.paste(lock)
         self.assertEqual(self.node.request("POST", "/locks/deploy").status, 200, "the lock was released")
 
-        watcher = self.enterContext(self.cluster.shell(f"exec timeout 60 {watch}"))
+        watcher = self.enterContext(self.cluster.shell(f"exec timeout {HANG_S} {watch}"))
         self.addCleanup(watcher.terminate)
         events = ((event["type"], event["key"]) for line in watcher.stdout for event in json.loads(line).get("events", []))
         self.assertEqual([next(events) for _ in range(3)], [("put", "app/hello"), ("delete", "app/hello"), ("put", "app/hello")])

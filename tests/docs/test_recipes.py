@@ -18,7 +18,7 @@ import tempfile
 import unittest
 
 from support import ram_disk
-from support.cluster import HANG_S, PATIENCE, TOP, holdfast, main, wait_for
+from support.cluster import HANG_S, TOP, holdfast, main, wait_for
 from support.commands import Program
 from support.guides import PATH, Page, ReadmeCluster, assert_shows, file_name
 
@@ -28,7 +28,7 @@ setUpModule = ram_disk.use_in_module
 INTERPRETERS = {".sh": "bash", ".py": sys.executable, ".mjs": "node"}
 # The pages have a time to live of 10 seconds.  A program that is going to fail gets a short one, so that the test need
 # not wait.  The others get a long one, so that a busy machine cannot make them lose a lock.
-SHORT_TTL, LONG_TTL = f"{2 * PATIENCE}s", "600s"
+SHORT_TTL, LONG_TTL = "8s", "600s"
 # The pages' stand-in for real work is replaced by a wait for the end of standard input, so the test decides how long it takes.
 WORK = {"time.sleep(5)": "sys.stdin.read()",
         "sleep 5": "cat",
@@ -78,7 +78,7 @@ class Recipe:
         def save(match):
             name = match[1] + self.extension
             self.page.used.add(self.files[name])
-            text = self.files[name].text.replace("10s", ttl).replace("sleep 3", f"sleep {PATIENCE / 2}")
+            text = self.files[name].text.replace("10s", ttl).replace("sleep 3", "sleep 1")
             for work, wait in WORK.items():
                 text = text.replace(work, wait)
             with open(os.path.join(folder, name), "w", encoding="utf-8") as file:

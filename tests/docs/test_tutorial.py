@@ -10,7 +10,7 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import BUG, HANG_S, PATIENCE, PROGRAM, STABLE_LEADER, Ports, main, wait_for
+from support.cluster import BUG, HANG_S, PROGRAM, STABLE_LEADER, Ports, main, wait_for
 from support.commands import Program
 from support.guides import OUTPUT_LANGUAGES, Page, assert_shows
 
@@ -63,7 +63,7 @@ class Tutorial(unittest.TestCase):
         text = re.sub(r"localhost:([89]00\d)", lambda match: f"localhost:{self.ports[match[1]]}", text)
         text = re.sub(r"localhost:([89]00\$n)", r"localhost:${port[\1]}", text)
         text = text.replace("add orders 1", "add orders 1 --timeout=2m")
-        return text.replace("--ttl=10s", f"--ttl={1.5 * PATIENCE}s").replace("sleep 3", f"sleep {0.5 * PATIENCE}")
+        return text.replace("--ttl=10s", "--ttl=6s").replace("sleep 3", "sleep 1")
 
     def type(self, commands):
         self.shell.lines.clear()

@@ -103,7 +103,8 @@ class SmallMemory(unittest.TestCase):
         with Cluster(1, "--memory=128MiB") as cluster:
             node = cluster.wait_ready()
             with overload.repeating(node, 32, write_large):
-                wait_for("more than the memory is written", lambda: is_over(150))
+                wait_for("more than the memory is written", lambda: is_over(150),
+                         progress=lambda: (node.status() or {}).get("revision"))
 
 
 class FullPipe(unittest.TestCase):

@@ -5,7 +5,7 @@ import json
 import socket
 import unittest
 
-from support.cluster import HANG_S, PATIENCE, Cluster, Node, ask, main, wait_for
+from support.cluster import HANG_S, Cluster, Node, ask, main, wait_for
 from support.dns import Dns
 from support.members import members, wait_members
 
@@ -28,7 +28,7 @@ class DiscoveringNode(Node):
         return self.words
 
     def whois(self):
-        connection = http.client.HTTPConnection(self.raft_host, self.raft_port, timeout=3 * PATIENCE)
+        connection = http.client.HTTPConnection(self.raft_host, self.raft_port, timeout=HANG_S)
         try:
             connection.request("GET", "/raft/whois")
             return json.loads(connection.getresponse().read())
@@ -37,8 +37,8 @@ class DiscoveringNode(Node):
         finally:
             connection.close()
 
-    def wait_logged(self, sentence, seconds=30):
-        wait_for(f"{self.name} logs: {sentence}", lambda: sentence in self.log(), seconds)
+    def wait_logged(self, sentence):
+        wait_for(f"{self.name} logs: {sentence}", lambda: sentence in self.log())
 
 
 def hosts(*numbers):

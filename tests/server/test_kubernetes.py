@@ -14,7 +14,7 @@ import unittest
 import urllib.request
 
 from support import ram_disk
-from support.cluster import PROGRAM, STABLE_LEADER, TOP, Cluster, Node, ask, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, Node, ask, main, wait_for
 from support.dns import Dns
 from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION
 
@@ -253,13 +253,13 @@ class Kubernetes(unittest.TestCase):
             server.launch([PROGRAM, "server", *(flag for flag in server.flags() if not flag.startswith("--peers")), *discover, *flags])
 
         def post(body, content_type="application/json"):
-            with contextlib.closing(http.client.HTTPConnection(donor.raft_addr, timeout=60)) as connection:
+            with contextlib.closing(http.client.HTTPConnection(donor.raft_addr, timeout=HANG_S)) as connection:
                 connection.request("POST", "/cluster/members", json.dumps(body), {"Content-Type": content_type})
                 return connection.getresponse().status
 
         def keeps_its_copy(*content_type):
             status = post({"loss_id": "0000000000000001"}, *content_type)
-            with urllib.request.urlopen(f"http://{donor.raft_addr}/raft/whois", timeout=60) as whois:
+            with urllib.request.urlopen(f"http://{donor.raft_addr}/raft/whois", timeout=HANG_S) as whois:
                 self.assertTrue(json.load(whois)["has_leader"])
             return status
 

@@ -6,7 +6,7 @@ import unittest
 from support.cluster import Cluster, main
 from support.load import Load
 
-SLOW = ("--election-timeout=2s-4s", "--heartbeat-interval=200ms", "--stop-timeout=30s")
+SLOW = ("--election-timeout=2s-4s", "--heartbeat-interval=200ms", "--timeout=60s", "--stop-timeout=1h")
 
 
 @unittest.skipUnless(shutil.which("valgrind"), "valgrind is not installed")
@@ -17,18 +17,17 @@ class Valgrind(unittest.TestCase):
                    "--errors-for-leak-kinds=definite,indirect,possible", "--num-callers=30"]
         with Cluster(3, *SLOW, "--log-map-size=256MiB", "--state-map-size=256MiB",
                      wrapper=wrapper) as cluster:
-            leader = cluster.wait_ready(180)
+            leader = cluster.wait_ready()
             with Load(cluster, writers=2) as load:
                 load.wait_progress(100)
             for node in cluster.nodes:
-                self.assertEqual(node.put("k", b"v" * 100000, timeout=60).status, 200)
-                self.assertEqual(node.get("k", timeout=60).status, 200)
-                self.assertEqual(node.request("GET", "/kv?prefix=w&limit=10", timeout=60).status, 200)
+                self.assertEqual(node.put("k", b"v" * 100000).status, 200)
+                self.assertEqual(node.get("k").status, 200)
+                self.assertEqual(node.request("GET", "/kv?prefix=w&limit=10").status, 200)
                 self.assertEqual(node.request("POST", "/batch", '{"operations":[{"type":"set","key":"a",'
-                                              '"value":"1"},{"type":"get","key":"a"}]}',
-                                              timeout=60).status, 200)
+                                              '"value":"1"},{"type":"get","key":"a"}]}').status, 200)
                 for path in ("/cluster/info", "/status", "/stats", "/health", "/no/such"):
-                    node.request("GET", path, timeout=60)
+                    node.request("GET", path)
             load.verify(self)
             followers = [node for node in cluster.nodes if node is not leader]
             for node in [leader] + followers:

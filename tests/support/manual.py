@@ -8,7 +8,7 @@ tests/lint/doc_commands.py fails if a page has commands under a heading that no 
 import re
 import time
 
-from support.cluster import PATIENCE
+from support.cluster import HANG_S
 from support.guides import OUTPUT_LANGUAGES, Page, ReadmeCluster, blocks
 
 INDEX = "docs/operations/index.md"
@@ -62,7 +62,7 @@ class Reader:
             for command in script.splitlines():
                 self.start_node(command)
             return ""
-        deadline = time.monotonic() + (60 * PATIENCE if LOOKS.fullmatch(script) else 0)
+        deadline = time.monotonic() + (HANG_S if LOOKS.fullmatch(script) else 0)
         while True:
             try:
                 output = self.paste(self.exports + "! " * bool(FAILURE.search(shown)) + script)

@@ -215,7 +215,7 @@ class Backups(unittest.TestCase):
             leader = cluster.wait_ready()
             for i in range(40):
                 self.assertEqual(leader.put(f"big/{i}", os.urandom(1000 * 1000)).status, 200)
-            slow = leader.connect(30)
+            slow = leader.connect()
             slow.http.request("GET", "/snapshot")
             response = slow.http.getresponse()
             self.assertEqual(response.status, 200)
@@ -223,7 +223,7 @@ class Backups(unittest.TestCase):
             held = leader.request("GET", "/stats").json()["connections"]["bytes_held"]
             self.assertLessEqual(held, 1024 * 1024)
             self.assertEqual(leader.put("small", b"1").status, 200)
-            self.assertEqual(leader.request("GET", "/snapshot", timeout=60).status, 200, "a second download is allowed")
+            self.assertEqual(leader.request("GET", "/snapshot").status, 200, "a second download is allowed")
 
             def spool_files():
                 return subprocess.run(["ls", "-l", f"/proc/{leader.process.pid}/fd"], capture_output=True, text=True,
@@ -232,14 +232,14 @@ class Backups(unittest.TestCase):
             with leader.client() as db:
                 db.delete_prefix("big/")
                 db.compact(db.put("small", b"2"))
-            self.assertEqual(leader.request("GET", "/snapshot", timeout=60).status, 200) # sweeps and flushes
+            self.assertEqual(leader.request("GET", "/snapshot").status, 200) # sweeps and flushes
             wait_for("it stops pinning the deleted values", lambda: "moved a snapshot to a temp" in leader.log())
             self.assertEqual((spool_files(), len(response.read(10_000_000))), (1, 10_000_000))
             response.close()
             slow.close()
             wait_for("the snapshot is removed", lambda: spool_files() == 0)
             wait_for("the next may be taken",
-                     lambda: leader.request("GET", "/snapshot", timeout=60).status == 200)
+                     lambda: leader.request("GET", "/snapshot").status == 200)
 
     def test_an_interrupt_leaves_no_file(self):
         with Cluster(1, environment=PATIENT) as cluster:
@@ -262,7 +262,7 @@ class Backups(unittest.TestCase):
             fill(leader, 5000, 2000)
             follower = cluster.followers()[0]
             file = os.path.join(cluster.directory, "b.mdb")
-            connection = follower.connect(30)
+            connection = follower.connect()
             connection.http.request("GET", "/snapshot")
             response = connection.http.getresponse()
             response.read(1000)

@@ -10,7 +10,7 @@ import threading
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENT, PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.disk_faults import flip
 from support.peer_protocol import xxhash
 
@@ -22,7 +22,7 @@ setUpModule = ram_disk.use_in_module
 def doctor(*arguments, expect=0):
     """Findings as (severity, about, sentence)."""
     ran = subprocess.run([PROGRAM, "doctor", *arguments, "--output=json"], capture_output=True,
-                         text=True, timeout=60)
+                         text=True, timeout=HANG_S)
     if ran.returncode != expect:
         raise AssertionError(f"{arguments}: status {ran.returncode}, expected {expect}:\n{ran.stdout}{ran.stderr}")
     found = [json.loads(line) for line in ran.stdout.splitlines()]
@@ -69,7 +69,7 @@ class Directory(unittest.TestCase):
         seed = xxhash.XXH3_64bits_withSeed(key.encode(), len(key), 0)
         value += f" #{xxhash.XXH3_64bits_withSeed(value.encode(), len(value), seed):016x}"
         subprocess.run(["mdb_load", "-f", "/dev/stdin", "-s", "meta", os.path.join(self.path, environment)],
-                       input=ROWS.format(key, value), text=True, check=True, timeout=30)
+                       input=ROWS.format(key, value), text=True, check=True, timeout=HANG_S)
 
     def test_a_healthy_directory_passes_whether_its_node_runs_or_not(self):
         stopped = doctor(f"--data-dir={os.path.dirname(self.data)}", "--id=node1")
@@ -82,7 +82,7 @@ class Directory(unittest.TestCase):
     def test_a_corrupt_log_entry_is_reported(self):
         flip(os.path.join(self.path, "log", "data.mdb"), b"value-0013")
         shown = subprocess.run([PROGRAM, "inspect", "log", f"--data-dir={self.path}", "--output=json"],
-                               capture_output=True, text=True, timeout=30)
+                               capture_output=True, text=True, timeout=HANG_S)
         index, = [entry["index"] for entry in map(json.loads, shown.stdout.splitlines()) if entry.get("damaged")]
         found = self.expect_problem("log", f"entry {index} does not match its checksum", "holdfast recover")
         self.assertEqual(len(found), 1, "nothing else is wrong")
@@ -103,7 +103,8 @@ class Directory(unittest.TestCase):
     def test_a_corrupt_metadata_row_is_reported(self):
         flip(os.path.join(self.path, "log", "data.mdb"), b"vote")
         self.expect_problem("log", 'row "wote" of meta', "does not match its checksum")
-        shown = subprocess.run([PROGRAM, "inspect", "meta", f"--data-dir={self.path}"], capture_output=True, text=True, timeout=30)
+        shown = subprocess.run([PROGRAM, "inspect", "meta", f"--data-dir={self.path}"],
+                               capture_output=True, text=True, timeout=HANG_S)
         self.assertEqual(shown.returncode, 1)
         self.assertIn('row "wote" of meta', shown.stderr)
         flip(os.path.join(self.path, "state", "data.mdb"), b" voter,incarnation=")
@@ -126,7 +127,7 @@ class Directory(unittest.TestCase):
                 self.set_row(environment, key, value)
                 self.expect_problem(about, *words)
                 subprocess.run([PROGRAM, "recover", "--yes", f"--data-dir={self.copy}"], stdout=subprocess.DEVNULL,
-                               check=True, timeout=60)
+                               check=True, timeout=HANG_S)
                 self.run_doctor(expect=0)
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
@@ -148,7 +149,7 @@ class Directory(unittest.TestCase):
         new = os.path.join(self.copy, "new")
         ran = subprocess.run([PROGRAM, "restore", os.path.join(self.path, "state", "data.mdb"), "--id=x",
                               f"--data-dir={new}", "--raft-addr=127.0.0.1:1", "--http-addr=127.0.0.1:2"],
-                             capture_output=True, text=True, timeout=60)
+                             capture_output=True, text=True, timeout=HANG_S)
         self.assertEqual(ran.returncode, 65, ran.stderr)
         self.assertIn(words, ran.stderr)
         self.assertFalse(os.path.exists(new))
@@ -193,7 +194,7 @@ class Directory(unittest.TestCase):
                     digests.update(f[2] for f in found if "the digest matches" in f[2])
                     return len(digests) >= 10
 
-                wait_for("ten different states are verified", check)
+                wait_for("ten different states are verified", check, progress=lambda: len(digests))
             finally:
                 done.set()
                 writer.join()
@@ -236,7 +237,7 @@ class Online(unittest.TestCase):
 
     def is_healthy(self):
         ran = subprocess.run([PROGRAM, "doctor", f"--endpoints={self.cluster.nodes[0].url}"],
-                             capture_output=True, text=True, timeout=60)
+                             capture_output=True, text=True, timeout=HANG_S)
         return ran.returncode == 0 and "nothing is wrong" in ran.stdout
 
     def test_quorum_is_reported_as_nodes_fail(self):
@@ -275,7 +276,7 @@ class Online(unittest.TestCase):
     def when(self, name, words, *nodes):
         """All findings, once there is such a problem of that node."""
         ran = subprocess.run([PROGRAM, "doctor", "--output=json", f"--endpoints={nodes[0].url}"],
-                             capture_output=True, text=True, timeout=60)
+                             capture_output=True, text=True, timeout=HANG_S)
         found = [json.loads(line) for line in ran.stdout.splitlines()]
         hit = [f for f in found if f["severity"] == "problem" and f["about"] == name and words in f["finding"]]
         return hit and [(f["severity"], f["about"], f["finding"] + "; " + f.get("todo", "")) for f in found]

@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 from support import ram_disk
-from support.cluster import PROGRAM, PATIENT, Cluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, wait_for
 from support.overload import put_leased
 from support.disk_faults import flip
 
@@ -19,7 +19,7 @@ setUpModule = ram_disk.use_in_module
 
 def holdfast(*arguments, expect=0):
     """Standard output; with another status than 0 expected, standard error too."""
-    ran = subprocess.run([PROGRAM, *arguments], capture_output=True, timeout=60,
+    ran = subprocess.run([PROGRAM, *arguments], capture_output=True, timeout=HANG_S,
                          cwd=tempfile.gettempdir())
     if ran.returncode != expect:
         raise AssertionError(f"{arguments}: status {ran.returncode}, expected {expect}:\n"

@@ -6,7 +6,7 @@ import re
 import subprocess
 
 from support import disk_faults as disk, ram_disk
-from support.cluster import HANG_S, PATIENCE, PROGRAM, SharedCluster, ask, main, wait_for
+from support.cluster import HANG_S, PROGRAM, SharedCluster, ask, main, wait_for
 from support.commands import run, run_on_terminal
 from support.members import Joiner
 
@@ -65,7 +65,7 @@ class Progress(SharedCluster):
             status_shows(self.node, f"node1: sending a backup: {LEFT}")
 
     def test_a_defragmentation(self):
-        self.faults.set(disk.SYNC_DELAY_MS, int(400 * PATIENCE))
+        self.faults.set(disk.SYNC_DELAY_MS, 1600)
         self.addCleanup(self.faults.clear)
         with self.on_terminal("defrag") as (_, shows):
             status_shows(self.node, "node1: defragmenting: ")

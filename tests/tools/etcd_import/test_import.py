@@ -127,7 +127,7 @@ class Import(unittest.TestCase):
         self.folder = self.enterContext(tempfile.TemporaryDirectory())
 
     def connect(self, url):
-        channel = Channel(address_of(url), timeout=120, flow_control=True)
+        channel = Channel(address_of(url), timeout=HANG_S, flow_control=True)
         return self.enterContext(contextlib.closing(channel))
 
     def launch_etcd(self, *flags, **options):
@@ -243,7 +243,7 @@ class Import(unittest.TestCase):
         self.check_refuses_clients(node, target)
 
         self.check(holdfast(*importing(etcd, node)), 0, "continuing the copy", "imported 4 keys and 2 leases")
-        self.assertEqual(follower.wait(120), 0)
+        self.assertEqual(follower.wait(HANG_S), 0)
         self.assertEqual(contents(target), contents(source))
         self.assertEqual([target.call(TIME_TO_LIVE, ID=i).get("grantedTTL") for i in (7, 8, 9)], [5000, None, 6000])
 
