@@ -52,6 +52,7 @@ class Commands(unittest.TestCase):
 
     def test_the_examples_in_the_help_work(self):
         with Cluster(1) as cluster:
+            cluster.wait_ready()
             for command in "txn", "batch":
                 examples = re.findall(rf"(?m)^  holdfast ({command} .*)", run("help", command)[1])
                 self.assertTrue(examples, f"the help of {command} has examples")
@@ -331,7 +332,7 @@ class Outage(unittest.TestCase):
             left, lost = cluster.nodes
             environment = {"HOLDFAST_ENDPOINTS": left.url}
             start(self, environment, "lock", "job", "--ttl=1h", "--wait=1m").prints(r"\d+")
-            waiter = start(self, environment, "lock", "job", "--timeout=30s")
+            waiter = start(self, environment, "lock", "job", "--ttl=1h", "--timeout=30s")
             with cluster.client() as db:
                 wait_for("the second command waits", lambda: db.count("job/") == 2)
             lost.kill()

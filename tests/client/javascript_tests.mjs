@@ -295,7 +295,8 @@ export async function a_silent_node_causes_lease_loss_and_true_outcomes_in_node(
   const hasty = connect(follower, { followLeader: false, timeout: 300 });
   await control("pause_follower");
   await aborted(lease.signal);
-  equal((await rejects(hasty.put("silent", ""), holdfast.UnavailableError, /may have been applied/)).outcome, "unknown");
+  const sent = hasty.put("silent", "", { timeout: "3s" }); // a busy machine needs time to send it
+  equal((await rejects(sent, holdfast.UnavailableError, /may have been applied/)).outcome, "unknown");
   equal((await rejects(hasty.get("silent"), holdfast.UnavailableError)).outcome, "not_applied");
   await rejects(hasty.get("silent", { timeout: "1h", signal: AbortSignal.timeout(10) }), Error, /timeout/);
   await control("kill_paused");

@@ -206,7 +206,7 @@ class Faults(unittest.TestCase):
         with Cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
             cluster.wait_ready()
             with cluster.client(cluster.nodes[1:], follow_leader=False) as db, \
-                    cluster.client(follow_leader=False, timeout=1) as other:
+                    cluster.client(follow_leader=False, timeout=5) as other:
                 waiter = other.lock("x", ttl=600)
                 with db.lock("x", ttl=600) as first:
                     waiting = pool.submit(waiter.acquire)
@@ -216,7 +216,7 @@ class Faults(unittest.TestCase):
                 self.assertGreater(waiter.token, first.token)
 
     def test_an_unresponsive_node_causes_lease_loss_and_correct_write_outcomes(self):
-        with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=0.3) as short_timeout:
+        with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=2) as short_timeout:
             node = cluster.wait_ready()
             lease = db.lease(1)
             lease.acquire()

@@ -23,6 +23,7 @@ class Readme(unittest.TestCase):
         key, counter, queue, retry, undo, lock, watch, _etcdctl = blocks("README.md", "A tour with curl")
         self.assertIn('"value":"world"', self.paste(key))
 
+        counter = counter.replace('"1m"', '"1h"')
         self.assertEqual(self.first_results(counter)[0]["value"], "1")
         self.assertEqual(self.node.request("POST", "/batch", '{"operations":[{"type":"add","key":"hits/ann","by":98}]}').status, 200)
         self.assertEqual(self.first_results(counter)[0]["value"], "100")
@@ -36,7 +37,7 @@ class Readme(unittest.TestCase):
         self.assertEqual(json.loads(self.paste(undo))["put"], 1)
         self.assertEqual(self.node.get("app/hello").body, b"world")
 
-        self.paste(lock)
+        self.paste(lock.replace("ttl=15s", "ttl=1h"))
         self.assertEqual(self.node.request("POST", "/locks/deploy").status, 200, "the lock was released")
 
         watcher = self.enterContext(self.cluster.shell(f"exec timeout {HANG_S} {watch}"))

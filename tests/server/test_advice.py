@@ -276,7 +276,7 @@ class ThreeNodes(Copies):
     def test_a_removed_member_is_recovered(self):
         self.reset()
         self.cluster.start().wait_ready()
-        run("member", "remove", "node1", f"--endpoints={self.cluster.nodes[1].url}")
+        run("member", "remove", "node1", f"--endpoints={self.cluster.nodes[1].url}", "--timeout=60s")
         self.assertEqual(self.node.process.wait(HANG_S), 0)
         for node in self.cluster.running():
             node.kill()

@@ -8,7 +8,7 @@ import signal
 import unittest
 
 from support import advice, ram_disk
-from support.cluster import PROGRAM, Cluster, Node, main, wait_for
+from support.cluster import PROGRAM, Cluster, Node, ask, main, wait_for
 from support.commands import Program, backup, failed_start, restore, run
 from support.dns import Dns
 
@@ -153,7 +153,7 @@ class EmptyStart(unittest.TestCase):
 class Member(unittest.TestCase):
     def test_a_member_whose_directory_was_moved_aside_joins_with_the_logged_command(self):
         with Cluster(3) as cluster:
-            self.assertEqual(cluster.wait_ready().put("precious", b"").status, 200)
+            self.assertEqual(ask(cluster.wait_ready(), "PUT", "/kv/precious", {"value": ""}).status, 200)
             node = cluster.nodes[0]
             node.stop()
             os.rename(node.data, node.data + ".old")

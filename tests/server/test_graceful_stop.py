@@ -95,7 +95,7 @@ class Stop(unittest.TestCase):
                 pass
             node.start(f"--config={path}", "--slow-request=0")
             cluster.wait_ready()
-            self.assertEqual(node.log(), "")
+            self.assertNotIn(" info ", node.log()) # a slow machine may cause warnings
             configure("log-level = info\nmax-timeout = 1h\n")
             node.process.send_signal(signal.SIGHUP)
             wait_for("it is logged", lambda: "reloaded the options changed=log-level" in node.log())

@@ -119,7 +119,9 @@ class Logs(unittest.TestCase):
 
     def test_messages_of_libevent_are_json_too(self):
         with Cluster(1, "--log-format=json", "--log-level=debug", environment={"EVENT_SHOW_METHOD": "1"}) as cluster:
-            self.assertIn("libevent", [line["message"] for line in events(cluster.wait_ready())])
+            node = cluster.wait_ready()
+            node.stop() # so its log is complete
+            self.assertIn("libevent", [line["message"] for line in events(node)])
 
     def test_lines_for_the_journal_have_priorities(self):
         with Cluster(1) as cluster:
@@ -139,7 +141,7 @@ class Logs(unittest.TestCase):
                                      {("<3>", "error"), ("<4>", "warn"), ("<6>", "info")})
 
     def test_losing_and_regaining_quorum_is_logged_once_each(self):
-        with Cluster(3) as cluster:
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             left, *others = cluster.nodes
             def logged(text):

@@ -58,12 +58,13 @@ class Service(unittest.TestCase):
             for _ in range(3):
                 self.reports.clear()
                 wait_for("the watchdog is fed", lambda: self.received("WATCHDOG=1"))
-            node.process.send_signal(signal.SIGSTOP)
+            node.pause()
+            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED) # a signal takes effect only when the process runs
             self.received("")
             self.reports.clear()
             time.sleep(1.5)
             self.assertFalse(self.received("WATCHDOG=1"), "a process that hangs feeds no watchdog")
-            node.process.send_signal(signal.SIGCONT)
+            node.resume()
             node.stop()
             wait_for("the node announced its end", lambda: self.received("STOPPING=1"))
             self.assertIn("EXTEND_TIMEOUT_USEC=15500000", self.reports, "the default --stop-timeout, and time to exit")

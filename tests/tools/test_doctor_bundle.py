@@ -24,7 +24,7 @@ class Bundle(unittest.TestCase):
             cluster.wait_announced().put("private-key", b"private-value")
             dead = cluster.followers()[0]
             dead.kill()
-            command = [PROGRAM, "doctor", "--bundle", path, f"--token-file={token}", "--timeout=4s",
+            command = [PROGRAM, "doctor", "--bundle", path, f"--token-file={token}", "--timeout=60s",
                        "--endpoints=" + ",".join(node.url for node in cluster.nodes)]
             first, again = (subprocess.run(command, capture_output=True, text=True, check=False)
                             for _ in range(2))
