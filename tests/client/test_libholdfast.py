@@ -8,10 +8,13 @@ import select
 import subprocess
 import unittest
 
+from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, env_int, main, wait_for
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
 NEVER = "1h" # a client that waits for even a tenth of this timeout fails the test
+
+setUpModule = ram_disk.use_in_module
 
 
 class Shell:

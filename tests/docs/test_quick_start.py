@@ -1,5 +1,8 @@
 """Three nodes started with single-dash flags: the basic requests work at each of them."""
+from support import ram_disk
 from support.cluster import PROGRAM, SharedCluster, main, wait_for
+
+setUpModule = ram_disk.use_in_module
 
 
 def with_one_dash(node):

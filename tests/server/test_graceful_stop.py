@@ -4,8 +4,11 @@ import signal
 import subprocess
 import unittest
 
+from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.load import Load
+
+setUpModule = ram_disk.use_in_module
 
 
 class Stop(unittest.TestCase):

@@ -8,7 +8,7 @@ import shutil
 import time
 import unittest
 
-from support import disk_faults as disk
+from support import disk_faults as disk, ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, series, metrics, wait_for
 from support.commands import Program, backup, failed_start, output_of, restore, run
@@ -16,6 +16,8 @@ from support.members import Joiner, settle
 
 DAY_MS = 24 * 3600 * 1000
 LIMIT = 10**14
+
+setUpModule = ram_disk.use_in_module
 
 
 def revision_clock():
