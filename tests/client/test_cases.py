@@ -228,7 +228,8 @@ def from_json(value):
 def command_call(node, call, arguments):
     is_reversed, value = arguments.get("reverse"), to_bytes(arguments.pop("value", ""))
     command, words = command_words(call, arguments)
-    with subprocess.Popen([PROGRAM, *command, f"--endpoints={node.url}", f"--timeout={HANG_S}s", "--output=json", *map(to_bytes, words)],
+    with subprocess.Popen([PROGRAM, *command, f"--endpoints={node.url}", f"--timeout={HANG_S}s", "--output=json",
+                           *map(to_bytes, words)],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as program:
         if call == "watch":
             printed = program.stdout.readline()

@@ -41,8 +41,8 @@ class Deployments(unittest.TestCase):
             return subprocess.run(["kubectl", f"--server=https://127.0.0.1:{port}", "--insecure-skip-tls-verify", "--token=secret",
                                    f"--cache-dir={folder}/cache", *words], input=text, capture_output=True, text=True, check=False)
         wait_for("the namespace is labelled", lambda: kubectl(
-            "label", "--overwrite", "namespace", "default", "pod-security.kubernetes.io/warn=restricted").returncode == 0,
-                 every=1)
+            "label", "--overwrite", "namespace", "default",
+            "pod-security.kubernetes.io/warn=restricted").returncode == 0, every=1)
         manifest = pathlib.Path(MANIFEST).read_text("utf-8")
         wait_for("a weaker manifest gets a warning", lambda: "would violate PodSecurity" in kubectl(
             "apply", "--dry-run=server", "-f", "-", text=manifest.replace("RuntimeDefault", "Unconfined")).stderr,

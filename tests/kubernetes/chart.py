@@ -88,8 +88,8 @@ def nodes(count):
 
 
 def wait_healthy(names):
-    wait_for(f"{names} are the ready pods and the voters", lambda: ready_pods() == names and set(members()) == set(names), 240,
-             every=1)
+    wait_for(f"{names} are the ready pods and the voters",
+             lambda: ready_pods() == names and set(members()) == set(names), 240, every=1)
 
 
 def signal_pods(names, number):

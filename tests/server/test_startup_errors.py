@@ -50,8 +50,8 @@ class StartupErrors(unittest.TestCase):
         self.refused(f"--config={path}", expected_text=f"{path}:3: there is no option election-timout; "
                                               "did you mean election-timeout?")
         self.refused(f"--config={self.folder}/none", expected_text="No such file")
-        self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text="HOLDFAST_LOG_LEVEL: log-level:",
-                     environment={"HOLDFAST_LOG_LEVEL": "shout"})
+        self.refused(*self.free_addresses(), f"--data-dir={self.folder}",
+                     expected_text="HOLDFAST_LOG_LEVEL: log-level:", environment={"HOLDFAST_LOG_LEVEL": "shout"})
 
     def test_a_non_local_address_is_reported(self):
         self.refused(f"--data-dir={self.folder}", "--http-addr=192.0.2.1:8001",
