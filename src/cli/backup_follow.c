@@ -470,20 +470,38 @@ static int step(struct backup_loop *loop, bool *has_more)
     return COMMAND_CONTINUE;
 }
 
+/* Leaves the child to be reaped by cancel_download, so that its process id stays valid. */
+static bool has_download_exited(const struct backup_loop *loop)
+{
+    siginfo_t info = { 0 };
+    return waitid(P_PID, (id_t)loop->download, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
+           info.si_pid != 0;
+}
+
+/* The new full backup may contain writes that came after the last fetch.  Fetches them before the
+ * current chain ends, or no chain would cover their revisions. */
+static void end_download(struct backup_loop *loop)
+{
+    bool has_more;
+    if (loop->download != 0 && is_open(&loop->current))
+        step(loop, &has_more);
+    cancel_download(loop);
+}
+
 static int follow(struct backup_loop *loop)
 {
     int status = COMMAND_CONTINUE;
     bool has_more;
     while (status == COMMAND_CONTINUE && !is_stopping) {
         uint64_t due_ms = clock_monotonic_ms() + POLL_MS;
-        if (loop->download != 0 && waitpid(loop->download, NULL, WNOHANG) != 0)
-            on_download_ended(loop);
+        if (loop->download != 0 && has_download_exited(loop))
+            end_download(loop);
         check_full_backup(loop);
         status = step(loop, &has_more);
         if (status == COMMAND_CONTINUE && !has_more && !is_stopping)
             usleep((useconds_t)saturating_sub(due_ms, clock_monotonic_ms()) * 1000);
     }
-    cancel_download(loop);
+    end_download(loop);
     /* Fetch once more, to save the writes that were acknowledged just before the signal. */
     if (status == COMMAND_CONTINUE && is_open(&loop->current))
         status = step(loop, &has_more);

@@ -252,7 +252,7 @@ class ContinuousBackup(unittest.TestCase):
         follower = self.follow("--keep=2", "--chain-age=1s")
         first, written = follower.chains()[0], {}
         wait_for("the first chain is removed", lambda: written.update({put(node, "k", str(len(written))): len(written)})
-                 or not first.exists(), every=0.05)
+                 or not first.exists(), every=0.003) # so that writes arrive just before each full backup
         follower.stop()
         self.assertEqual(sorted(self.folder.iterdir()),
                          [pathlib.Path(f"{chain}{end}") for chain in follower.chains() for end in ("", ".log", ".sha256")])
