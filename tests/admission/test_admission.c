@@ -34,7 +34,7 @@ static void remove_directory(void)
     rmdir(directory);
 }
 
-TEST_SETTINGS(.before_all = make_directory, .after_all = remove_directory, .timeout_s = 60);
+TEST_SETTINGS(.before_all = make_directory, .after_all = remove_directory);
 
 /* ---- the header */
 

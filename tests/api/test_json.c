@@ -19,8 +19,6 @@ static void expect_out(struct json *out, const char *expected)
     json_fini(out);
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(commas_appear_only_between_elements)
 {
     struct json out;

@@ -47,7 +47,7 @@ static void tear_down(void)
     admission_close(rest.config.admission);
 }
 
-TEST_SETTINGS(.tear_down = tear_down, .timeout_s = 60);
+TEST_SETTINGS(.tear_down = tear_down);
 
 static bool was_pushed(void *unused)
 {

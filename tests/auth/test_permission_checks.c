@@ -36,8 +36,6 @@ static bool may_read(const struct auth_rights *rights, const char *lower, const 
     return auth_allows_range(rights, ACCESS_READ, slice_text(lower), slice_text(upper));
 }
 
-TEST_SETTINGS(.timeout_s = 10);
-
 TEST(permissions_cover_keys_and_prefixes)
 {
     struct auth_rights rights = RIGHTS("r app/", "w =app/counter", "w tmp/");

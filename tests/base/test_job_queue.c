@@ -18,8 +18,6 @@ static void *send_numbers(void *arg)
     return arg;
 }
 
-TEST_SETTINGS(.timeout_s = 120);
-
 TEST(all_jobs_arrive_in_order_before_the_end)
 {
     pthread_t sender;

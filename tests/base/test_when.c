@@ -13,8 +13,6 @@ static void expect_when(const char *text, enum when_kind kind, uint64_t value)
         ck_abort_msg("\"%s\" should be of kind %d, %llu", text, kind, (unsigned long long)value);
 }
 
-TEST_SETTINGS(.timeout_s = 120);
-
 TEST(each_form_is_read)
 {
     const uint64_t christmas = 1798191000000; /* date -d 2026-12-25T09:30:00Z +%s */

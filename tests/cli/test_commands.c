@@ -99,7 +99,7 @@ static void expect_sentence(void)
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(get_prints_the_value_and_a_newline)
 {

@@ -121,7 +121,7 @@ static void respond_to_greeting(void)
     fake_respond(fake, 200, NULL, "{\"state\":\"follower\",\"version\":\"0.1.0\"}");
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 40);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(the_prompt_shows_the_node_and_then_the_leader)
 {

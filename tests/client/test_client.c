@@ -9,7 +9,7 @@ static void expect_bytes(struct holdfast_bytes bytes, const void *data, size_t s
     ck_assert_int_eq(((const char *)bytes.data)[size], '\0');
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 /* ---- plain responses */
 

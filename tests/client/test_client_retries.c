@@ -20,7 +20,7 @@ static uint64_t now_ms(void)
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 /* ---- what is repeated */
 

@@ -82,7 +82,7 @@ static void expect_value(struct holdfast_bytes key, struct holdfast_bytes value)
     holdfast_result_free(r);
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(values_round_trip_byte_for_byte)
 {

@@ -87,7 +87,7 @@ static void expect_failure(enum http_client_failure failure, const char *why)
     ck_assert_int_eq(result.failure, failure);
 }
 
-TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .timeout_s = 60);
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down);
 
 TEST(a_response_is_read_up_to_its_length)
 {

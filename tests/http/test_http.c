@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-TEST_SETTINGS(.set_up = fixture_setup_patient, .tear_down = fixture_teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = fixture_setup_patient, .tear_down = fixture_teardown);
 
 /* ---- plain service */
 

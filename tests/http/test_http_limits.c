@@ -25,7 +25,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-TEST_SETTINGS(.set_up = fixture_setup, .tear_down = fixture_teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = fixture_setup, .tear_down = fixture_teardown);
 
 TEST(an_oversized_request_is_refused_with_the_limit)
 {

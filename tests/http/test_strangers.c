@@ -70,7 +70,7 @@ static void on_client_ready(evutil_socket_t fd, short what, void *arg)
     strcat(trace, "c");
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(a_busy_client_is_served_before_each_turn_but_cannot_starve_strangers)
 {

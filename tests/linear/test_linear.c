@@ -35,20 +35,18 @@ static void bad(const char *lines)
                   lines);
 }
 
-#define OP(process, text, call, end, outcome)                                                  \
-    "{\"process\":" #process "," text ",\"call\":" #call ",\"return\":" #end ",\"outcome\":\"" \
-    #outcome "\"}\n"
-#define OPEN(process, text, call) \
+#define OP(process, text, call, end, outcome)                                                      \
+    "{\"process\":" #process "," text ",\"call\":" #call ",\"return\":" #end                       \
+    ",\"outcome\":\"" #outcome "\"}\n"
+#define OPEN(process, text, call)                                                                  \
     "{\"process\":" #process "," text ",\"call\":" #call ",\"outcome\":\"unknown\"}\n"
 #define SET(key, value) "\"op\":\"set\",\"key\":\"" #key "\",\"value\":\"" #value "\""
 #define GET(key, value) "\"op\":\"get\",\"key\":\"" #key "\",\"value\":\"" #value "\""
 #define NONE(key) "\"op\":\"get\",\"key\":\"" #key "\""
 #define DELETE(key, found) "\"op\":\"delete\",\"key\":\"" #key "\",\"found\":" #found
-#define CAS(key, value, expected) \
+#define CAS(key, value, expected)                                                                  \
     "\"op\":\"cas\",\"key\":\"" #key "\",\"value\":\"" #value "\",\"expected\":" #expected
 #define AT(revision, version) ",\"revision\":" #revision ",\"version\":" #version
-
-TEST_SETTINGS(.timeout_s = 60);
 
 TEST(empty_and_sequential_histories_are_linearizable)
 {
@@ -167,10 +165,10 @@ TEST(batches_are_all_or_nothing_over_their_keys)
              OP(2, NONE(a), 3, 4, ok));
 }
 
-#define ADD(key, by, value) \
+#define ADD(key, by, value)                                                                        \
     "\"op\":\"add\",\"key\":\"" #key "\",\"by\":\"" #by "\",\"value\":\"" #value "\""
 #define TXN(succeeded, comparisons, then, otherwise)                                               \
-    "\"op\":\"txn\",\"succeeded\":" succeeded ",\"if\":[" comparisons "]," \
+    "\"op\":\"txn\",\"succeeded\":" succeeded ",\"if\":[" comparisons "],"                         \
     "\"then\":[" then "],\"else\":[" otherwise "]"
 #define IF(key, what) "{\"op\":\"compare\",\"key\":\"" #key "\"," what "}"
 #define VALUE(value) "\"value\":\"" #value "\""
@@ -193,8 +191,8 @@ TEST(the_checker_verifies_the_results_of_increments)
 
 TEST(transactions_apply_exactly_one_branch)
 {
-#define TAKE(succeeded) \
-    TXN(succeeded, IF(lock, "\"found\":false"), "{" SET(lock, you) "}", \
+#define TAKE(succeeded)                                                                            \
+    TXN(succeeded, IF(lock, "\"found\":false"), "{" SET(lock, you) "}",                            \
         "{" GET(lock, me) "},{" ADD(tries, 1, 1) "}")
     good(OP(1, SET(lock, me), 1, 2, ok) OP(2, TAKE("false"), 3, 4, ok)
              OP(3, GET(lock, me), 5, 6, ok) OP(3, GET(tries, 1), 7, 8, ok));
@@ -337,8 +335,8 @@ TEST(a_history_round_trips_through_json)
 #define APPEND(value) "\"op\":\"append\",\"prefix\":\"q\",\"value\":\"" #value "\""
 #define POP(value) "\"op\":\"pop\",\"prefix\":\"q\",\"value\":" #value
 #define CLAIM(value) "\"op\":\"claim\",\"prefix\":\"q\",\"value\":" #value
-#define BELOW(what, name, bound, holds) \
-    "\"op\":\"txn\",\"if\":[{\"op\":\"compare\",\"key\":\"" #name "\",\"" #what "_below\":" \
+#define BELOW(what, name, bound, holds)                                                            \
+    "\"op\":\"txn\",\"if\":[{\"op\":\"compare\",\"key\":\"" #name "\",\"" #what "_below\":"        \
     "\"" #bound "\"}],\"succeeded\":" #holds
 #define ADD_BELOW(bound) "\"op\":\"add\",\"key\":\"n\",\"by\":\"2\",\"number_below\":\"" #bound "\""
 

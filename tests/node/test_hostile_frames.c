@@ -78,7 +78,7 @@ static void set_log_level(void)
     log_set_level(getenv("HOLDFAST_HOSTILE_LOG") != NULL ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR);
 }
 
-TEST_SETTINGS(.before_all = set_log_level, .timeout_s = NO_TIMEOUT);
+TEST_SETTINGS(.before_all = set_log_level, .length_variable = "HOLDFAST_HOSTILE_SEEDS");
 
 /* It sends the frame that a leader sends to a member that has lost acknowledged writes. */
 TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)

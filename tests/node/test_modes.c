@@ -116,7 +116,7 @@ static void list_denied(const struct node *node, char *out, size_t size)
     }
 }
 
-TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 60);
+TEST_SETTINGS(.before_all = test_log_errors_only);
 
 LOOP_TEST(each_mode_denies_what_the_table_says, 0, sizeof MODES / sizeof MODES[0])
 {

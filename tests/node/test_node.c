@@ -63,7 +63,7 @@ static void must_get(struct cluster *cluster, uint32_t node, const char *key, co
     ck_assert_str_eq(op.value, value);
 }
 
-TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = NO_TIMEOUT);
+TEST_SETTINGS(.before_all = test_log_errors_only, .length_variable = "NODE_SEEDS");
 
 TEST(any_node_takes_writes_and_reads)
 {

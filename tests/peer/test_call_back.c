@@ -102,7 +102,7 @@ static int forge_call(const char *path, uint64_t ticket, int status)
     return forge_greeting(path, header, status);
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(large_frames_and_replies_travel_on_a_call_back)
 {

@@ -139,7 +139,7 @@ static const struct {
                { BEHIND_NAT, ELSEWHERE } };
 enum { N_PLACES = sizeof PLACES / sizeof PLACES[0] };
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 LOOP_TEST(a_copy_stops_and_exchanges_no_frame_with_any_member, 0, N_PLACES)
 {

@@ -10,7 +10,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 
-TEST_SETTINGS(.set_up = peers_setup, .tear_down = peers_teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = peers_setup, .tear_down = peers_teardown);
 
 TEST(frames_travel_both_ways)
 {

@@ -45,7 +45,7 @@ static void connect_peers(void)
     WAIT(nodes[1].frames, 1);
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(peer_messages_are_pipelined_on_a_slow_link)
 {

@@ -73,10 +73,10 @@ static enum discovery_verdict decide(void)
     return discovery_decide(&discovery, &round_now, why);
 }
 
-#define ck_waits(sentence)                                              \
-    do {                                                                \
-        ck_assert_int_eq(decide(), DISCOVERY_WAIT);                      \
-        ck_assert_msg(strstr(why, sentence) != NULL, "it says: %s", why); \
+#define ck_waits(sentence)                                                                         \
+    do {                                                                                           \
+        ck_assert_int_eq(decide(), DISCOVERY_WAIT);                                                \
+        ck_assert_msg(strstr(why, sentence) != NULL, "it says: %s", why);                          \
     } while (0)
 
 static void see_all_wait(const char *nodes, const char *ready)
@@ -88,8 +88,6 @@ static void see_all_wait(const char *nodes, const char *ready)
             fill(&reply->set, ready);
     }
 }
-
-TEST_SETTINGS(.timeout_s = 600);
 
 TEST(bootstrap_needs_two_equal_dns_lookups_and_all_nodes_ready)
 {

@@ -39,8 +39,6 @@ static void on_client(int fd, short what, void *arg)
     node->served++;
 }
 
-TEST_SETTINGS(.timeout_s = 600);
-
 TEST(clients_are_served_between_slices_that_overrun_a_deadline)
 {
     struct loop loop;

@@ -61,8 +61,6 @@ static void begin(struct machine *m)
     ck_assert_int_eq(machine_apply(m, token_of(2, "two", "look", 0))->err, OK);
 }
 
-TEST_SETTINGS(.timeout_s = 30);
-
 TEST(each_operation_of_a_batch_is_authorized)
 {
     struct machine m;

@@ -96,8 +96,6 @@ static void expect_predicted_charge(struct blob *command /* takes */)
     expect_charge(command, expected_charge(command));
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(a_command_needs_exactly_its_charge)
 {
     struct kv_op ops[] = { op_set("b", "1"), op_set("c", "2"), op_set("d", "3") };

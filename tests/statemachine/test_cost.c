@@ -102,8 +102,6 @@ static void expect_cheap_versions(struct machine *m)
     }
 }
 
-TEST_SETTINGS(.timeout_s = 300);
-
 TEST(old_versions_of_a_hot_key_are_found_without_walking_its_history)
 {
     struct machine m;

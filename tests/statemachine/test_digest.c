@@ -28,8 +28,6 @@ static uint64_t digest_after(const struct kv_op *ops, uint32_t n)
     return digest;
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(the_compaction_revision_affects_the_state_digest_and_the_sweep_does_not)
 {
     struct machine m;

@@ -7,8 +7,6 @@
 
 #include <inttypes.h>
 
-TEST_SETTINGS(.timeout_s = 60);
-
 /* ---- batches */
 
 TEST(nothing_is_flushed_if_no_entry_was_applied)

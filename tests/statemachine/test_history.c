@@ -42,8 +42,6 @@ static const char *changes_from(struct machine *m, uint64_t revision)
     return text;
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(each_change_comes_with_the_version_that_it_replaced)
 {
     struct machine m;

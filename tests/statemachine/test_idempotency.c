@@ -43,8 +43,6 @@ static void restart(struct machine *m)
     ck_assert_uint_eq(statemachine_digest(m->sm), before);
 }
 
-TEST_SETTINGS(.timeout_s = 300);
-
 TEST(a_retry_gets_the_first_result)
 {
     struct machine m;

@@ -97,8 +97,6 @@ static uint64_t import_twice(bool restarts)
     return digest;
 }
 
-TEST_SETTINGS(.timeout_s = 300);
-
 TEST(an_import_keeps_its_numbers_and_leaves_no_rows_whenever_a_node_sweeps)
 {
     ck_assert_uint_eq(import_twice(false), import_twice(true));

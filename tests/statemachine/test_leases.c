@@ -43,8 +43,6 @@ static uint64_t n_keys(struct machine *m, uint64_t id)
     return statemachine_read_lease(m->sm, id, &lease) == OK ? lease.n_keys : UINT64_MAX;
 }
 
-TEST_SETTINGS(.timeout_s = 30);
-
 TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
 {
     struct machine m;

@@ -80,8 +80,6 @@ static void expect_spread(struct machine *m)
     ck_assert(!page.more && page.text[0] == '\0');
 }
 
-TEST_SETTINGS(.timeout_s = 120);
-
 TEST(lists_merge_unflushed_flushing_and_stored_keys)
 {
     struct machine m;

@@ -62,8 +62,6 @@ static void expect_configuration(struct machine *m, const struct configuration *
     blob_unref(b);
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(the_first_configuration_survives_though_nothing_was_applied)
 {
     struct machine m;

@@ -8,8 +8,6 @@
 
 enum { LEASE = 7 };
 
-TEST_SETTINGS(.timeout_s = 120);
-
 static struct kv_op op_append(const char *prefix)
 {
     return (struct kv_op){ KV_APPEND, SCOPE_PREFIX, .key = slice_text(prefix) };

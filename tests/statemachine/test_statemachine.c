@@ -5,8 +5,6 @@
 
 #include <holdfast/statemachine_members.h>
 
-TEST_SETTINGS(.timeout_s = 60);
-
 /* ---- revisions and versions */
 
 TEST(revision_is_1_when_empty)

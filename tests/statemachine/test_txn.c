@@ -64,8 +64,6 @@ static bool holds(struct machine *m, struct kv_op comparison)
     return !result->otherwise;
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 /* ---- comparisons */
 
 TEST(every_comparison_operator_works_on_every_target)

@@ -14,8 +14,6 @@ static struct buffer_node *find(struct write_buffer *buffer, const char *key)
     return buffer_find(buffer, TABLE_KEYS, slice_text(key));
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(a_put_replaces_the_buffered_row)
 {
     struct write_buffer buffer = { 0 };

@@ -110,7 +110,7 @@ static void reopen_checked(void)
     harness_reopen(&h);
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 /* ---- small maps */
 
@@ -373,8 +373,7 @@ static const char *make_mounts_private(void)
     return "the tests with small disks need root";
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120,
-              .skip_reason = make_mounts_private());
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .skip_reason = make_mounts_private());
 
 TEST(allocated_blocks_can_be_used_after_a_restart_on_a_full_disk)
 {

@@ -215,8 +215,6 @@ static int n_trials(void)
     return trials != NULL ? atoi(trials) : 32;
 }
 
-TEST_SETTINGS(.timeout_s = 120);
-
 LOOP_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites, first_seed(),
           first_seed() + n_trials())
 {

@@ -11,8 +11,6 @@
 
 static struct harness h;
 
-TEST_SETTINGS(.timeout_s = 120);
-
 /* ---- the log */
 
 LOOP_TEST(a_new_log_is_empty, 0, KINDS)

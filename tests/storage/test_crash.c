@@ -49,7 +49,7 @@ static void crash_everywhere(bool power_loss, uint64_t seed)
     ck_assert_uint_gt(step, 100); /* else the steps are not reached */
 }
 
-TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 600);
+TEST_SETTINGS(.before_all = test_keep_files_in_ram);
 
 TEST(acknowledged_writes_survive_a_kill_at_any_step)
 {

@@ -141,8 +141,8 @@ static void run(void *arg)
 
 static const struct crash_shared *died; /* for messages */
 
-#define EXPECT(condition) \
-    ck_assert_msg(condition, "died at step %u (%s), phase %u: " #condition, died->die_at, \
+#define EXPECT(condition)                                                                          \
+    ck_assert_msg(condition, "died at step %u (%s), phase %u: " #condition, died->die_at,          \
                   died->where, atomic_load(&died->phase))
 
 static unsigned applied_in(struct harness *h)
@@ -319,7 +319,7 @@ static void make_snapshot(void)
     harness_fini(&h);
 }
 
-TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 600);
+TEST_SETTINGS(.before_all = test_keep_files_in_ram);
 
 LOOP_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state, 0, 2)
 {

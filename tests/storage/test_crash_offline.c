@@ -106,7 +106,7 @@ static bool has_restored(const char *name)
     return access(path, F_OK) == 0;
 }
 
-TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 600);
+TEST_SETTINGS(.before_all = test_keep_files_in_ram);
 
 LOOP_TEST(a_killed_restore_leaves_a_complete_node_or_nothing, 0, 2)
 {

@@ -101,7 +101,7 @@ static unsigned count_names(void)
     return n - 2;
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 /* ---- creation */
 

@@ -108,7 +108,7 @@ static void teardown(void)
     harness_fini(&h);
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(pinned_pages_are_reported_with_their_reader)
 {

@@ -51,8 +51,6 @@ static void verify(void)
     h.state->ops->read_end(h.state);
 }
 
-TEST_SETTINGS(.timeout_s = 600);
-
 TEST(a_flush_that_spills_pages_is_stored_completely)
 {
     for (unsigned i = 0; i < 256; i++)

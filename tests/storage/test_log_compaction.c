@@ -22,8 +22,6 @@ static void init(int kind)
     flush(&h, &applied, 1);
 }
 
-TEST_SETTINGS(.timeout_s = 300);
-
 LOOP_TEST(compaction_removes_entries_and_keeps_the_last_compacted_term, 0, KINDS)
 {
     init(_i);

@@ -133,7 +133,7 @@ static uint64_t used_bytes(struct harness *h)
     return stats.used_bytes;
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(random_operations_agree_with_the_memory_store)
 {

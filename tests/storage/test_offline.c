@@ -82,8 +82,7 @@ static void expect_message(const char *part)
     ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .before_all = test_keep_files_in_ram,
-              .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .before_all = test_keep_files_in_ram);
 
 TEST(a_directory_is_restored_from_a_snapshot)
 {

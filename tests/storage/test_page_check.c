@@ -104,7 +104,7 @@ static void copy_to(char out[160], unsigned flags)
     close(fd);
 }
 
-TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = NO_TIMEOUT);
+TEST_SETTINGS(.before_all = test_keep_files_in_ram, .length_variable = "HOLDFAST_PAGES");
 
 TEST(files_written_by_lmdb_are_accepted)
 {

@@ -62,7 +62,7 @@ static enum err close_and_verify(void)
     return err;
 }
 
-TEST_SETTINGS(.tear_down = teardown, .timeout_s = 120);
+TEST_SETTINGS(.tear_down = teardown);
 
 LOOP_TEST(values_of_any_size_replace_each_other, 0, 4)
 {

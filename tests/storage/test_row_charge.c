@@ -108,7 +108,7 @@ static void append_around(size_t largest_that_fits)
         try_rows((struct rows){ TABLE_REVISIONS, POSITION, largest_that_fits + more, 0 }, 1);
 }
 
-TEST_SETTINGS(.tear_down = teardown, .timeout_s = 300);
+TEST_SETTINGS(.tear_down = teardown);
 
 LOOP_TEST(appended_rows_stay_within_their_charge, 0, 2)
 {

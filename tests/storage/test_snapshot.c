@@ -82,7 +82,7 @@ static bool exists(const struct harness *h, const char *name)
     return access(path, F_OK) == 0;
 }
 
-TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 120);
+TEST_SETTINGS(.before_all = test_keep_files_in_ram);
 
 /* ---- outgoing */
 

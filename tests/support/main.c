@@ -6,6 +6,7 @@
 
 #include <holdfast/log.h>
 
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -13,6 +14,8 @@
 enum {
     ITEMS_MAX = 512,
     EXIT_SKIPPED = 77, /* the status by which Automake recognizes a skipped test */
+    /* Ends a case that hangs.  The longest case needs less than a minute under a sanitizer. */
+    CASE_HANG_S = 20 * 60,
 };
 
 /* A TEST, LOOP_TEST or TEST_SETTINGS of the test file. */
@@ -64,10 +67,10 @@ void test_log_errors_only(void)
 static TCase *new_tcase(const struct item *item, const struct test_settings *settings)
 {
     TCase *tcase = tcase_create(item->case_name);
+    bool is_long = settings->length_variable != NULL && getenv(settings->length_variable) != NULL;
 
     tcase_add_checked_fixture(tcase, settings->set_up, settings->tear_down);
-    if (settings->timeout_s != 0) /* for libcheck, 0 means no timeout */
-        tcase_set_timeout(tcase, settings->timeout_s == NO_TIMEOUT ? 0 : settings->timeout_s);
+    tcase_set_timeout(tcase, is_long ? 0 : CASE_HANG_S); /* 0: no timeout */
     item->add_case(tcase);
     return tcase;
 }

@@ -20,7 +20,9 @@
 
 #include <check.h>
 
-enum { NO_TIMEOUT = -1 };
+/* The limit for one step, such as a request or a flush.  A step takes a hundredth of it, so it says
+ * that something hangs, and never that the machine is slow.  main.c limits each whole case. */
+enum { HANG_MS = 120 * 1000 };
 
 /* Every field is optional. */
 struct test_settings {
@@ -30,9 +32,9 @@ struct test_settings {
     /* These run once, in the parent process: before the file's first case, and after its last. */
     void (*before_all)(void);
     void (*after_all)(void);
-    /* A case that takes longer fails.  `make check` multiplies the time by CK_TIMEOUT_MULTIPLIER.
-     */
-    double timeout_s;
+    /* The environment variable that makes the cases longer, such as a number of seeds.  If it is
+     * set, they have no time limit. */
+    const char *length_variable;
     /* If this is not NULL, the cases do not run, and the reason is printed. */
     const char *skip_reason;
 };

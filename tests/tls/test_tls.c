@@ -190,7 +190,7 @@ static struct tls_files identity(const char *name, const char *ca)
     };
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 /* ---- certificates */
 

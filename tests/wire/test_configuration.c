@@ -55,8 +55,6 @@ static void expect_round_trip(const struct configuration *configuration)
     blob_unref(blob);
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(configurations_round_trip)
 {
     struct configuration one = sample();

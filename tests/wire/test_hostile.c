@@ -87,8 +87,6 @@ static void feed_bit_flips(struct slice bytes, feed_fn *feed, bool flips_must_fa
     free(work);
 }
 
-TEST_SETTINGS(.timeout_s = 120);
-
 TEST(no_flipped_bit_of_a_frame_goes_unnoticed)
 {
     struct samples samples;

@@ -36,8 +36,6 @@ static bool agrees_text(const char *body)
     return agrees(slice_text(body));
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(simple_batches_take_the_fast_path)
 {
     ck_assert(agrees_text("{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"}]}"));

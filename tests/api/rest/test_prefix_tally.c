@@ -4,8 +4,6 @@
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
 
-TEST_SETTINGS(.timeout_s = 300);
-
 TEST(a_tally_ends_at_ten_million_keys)
 {
     struct prefix_tally tally = { 0 };

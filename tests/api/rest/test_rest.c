@@ -39,7 +39,7 @@ static struct slice nothing(void)
     return slice_of(NULL, 0);
 }
 
-TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .timeout_s = 60);
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down);
 
 /* ---- single keys */
 

@@ -44,7 +44,7 @@ static void expect_bad(const struct rest_response *response, const char *message
     ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(rest_member(response, "error"), "retryable")));
 }
 
-TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .timeout_s = 60);
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down);
 
 /* ---- keys and values */
 

@@ -70,8 +70,7 @@ static void ignore_sigpipe(void)
     signal(SIGPIPE, SIG_IGN);
 }
 
-TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = ignore_sigpipe,
-              .timeout_s = 60);
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = ignore_sigpipe);
 
 TEST(a_snapshot_arrives_complete_with_its_headers)
 {

@@ -148,8 +148,6 @@ static struct cluster *with_data(uint32_t n, uint64_t seed, uint32_t *leader)
     return cluster;
 }
 
-TEST_SETTINGS(.timeout_s = 120);
-
 /* ---- tests */
 
 TEST(nodes_that_apply_the_same_entries_have_equal_state_digests)

@@ -56,8 +56,6 @@ static void release_and_free(struct cluster *cluster, uint32_t n, struct client_
     cluster_free(cluster);
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 LOOP_TEST(a_slow_machine_serves_in_one_term_and_fails_over, 0, sizeof machines / sizeof machines[0])
 {
     uint32_t n = machines[_i].n;

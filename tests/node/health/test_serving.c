@@ -64,7 +64,7 @@ static void put_large_values(uint32_t n)
     }
 }
 
-TEST_SETTINGS(.tear_down = finish, .before_all = test_log_errors_only, .timeout_s = 60);
+TEST_SETTINGS(.tear_down = finish, .before_all = test_log_errors_only);
 
 LOOP_TEST(an_idle_node_stays_ready, 0, 2)
 {

@@ -75,8 +75,6 @@ static struct cluster *flushed_node(void)
     return cluster;
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(memory_pressure_triggers_an_early_flush)
 {
     struct cluster *cluster = flushed_node();

@@ -63,8 +63,6 @@ static uint32_t follower(struct cluster *cluster, uint32_t leader, bool lingers)
     return 0;
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(followers_needed_for_a_commit_get_entries_immediately)
 {
     static const struct {

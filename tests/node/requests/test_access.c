@@ -200,7 +200,7 @@ static void set_log_level(void)
     log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
 }
 
-TEST_SETTINGS(.before_all = set_log_level, .timeout_s = 60);
+TEST_SETTINGS(.before_all = set_log_level);
 
 /* ---- tests */
 

@@ -47,8 +47,6 @@ static double latency_ms(struct cluster *cluster, uint32_t clients)
     return (double)RUN_MS * clients / writes;
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 TEST(closed_loop_clients_share_one_group_commit)
 {
     struct cluster *cluster = cluster_with_slow_disks();

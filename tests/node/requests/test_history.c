@@ -109,8 +109,6 @@ static void history_begins_at(uint64_t revision)
     }
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 /* ---- compaction */
 
 TEST(the_history_keeps_its_size_and_little_more)

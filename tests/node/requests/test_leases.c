@@ -30,8 +30,6 @@ static bool has_no_leader(struct cluster *cluster, void *arg)
     return cluster_leader(cluster) < 0;
 }
 
-TEST_SETTINGS(.timeout_s = 60);
-
 /* The new term accepts keepalives again, so the old decision must not reach its log. */
 LOOP_TEST(an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6)
 {

@@ -97,8 +97,7 @@ static void drop(struct backup_client *backup_client, uint32_t i)
     cluster_run(cluster, 50);
 }
 
-TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = test_log_errors_only,
-              .timeout_s = 60);
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = test_log_errors_only);
 
 /* It is asked for before the state was written out: still all that is applied is in it. */
 TEST(a_backup_contains_every_applied_write)

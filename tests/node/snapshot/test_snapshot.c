@@ -87,7 +87,7 @@ static void set_log_level(void)
     log_setup(LOG_LEVEL_ERROR, LOG_FORMAT_TEXT, "test");
 }
 
-TEST_SETTINGS(.before_all = set_log_level, .timeout_s = 120);
+TEST_SETTINGS(.before_all = set_log_level);
 
 /* ---- compaction */
 

@@ -17,7 +17,7 @@ static uint32_t must_lead(struct cluster *cluster)
     return (uint32_t)leader;
 }
 
-TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 60);
+TEST_SETTINGS(.before_all = test_log_errors_only);
 
 /* What is kept free for deletions and for pages written anew is not used up, write by write, each
  * time that what was pending is stored. */

@@ -6,11 +6,9 @@
 #include "src/node/space/space_budget.h"
 #include "src/node/space/space_quorum.h"
 #include "src/statemachine/mvcc/rows.h"
+#include "tests/support/test.h"
 
 #include <holdfast/space_reserves.h>
-
-#include <check.h>
-#include <stdlib.h>
 
 enum { KEY_SIZE = 16, LARGE_MAP = 65535 };
 
@@ -47,7 +45,7 @@ static uint64_t charge_of_new_key(size_t value_size)
     return growth.charge;
 }
 
-START_TEST(the_worked_example_of_the_documentation)
+TEST(the_worked_example_of_the_documentation)
 {
     struct state_facts state = example_state();
     struct state_budget budget = space_budget_state(&state);
@@ -77,7 +75,6 @@ START_TEST(the_worked_example_of_the_documentation)
     expect_mib("example", quorum.with_leader.free_bytes, 13);
     expect_mib("example", quorum.without_leader.free_bytes, 0);
 }
-END_TEST
 
 /* ---- the state */
 
@@ -124,7 +121,7 @@ static const struct {
       { 905, 64, 86, false } },
 };
 
-START_TEST(what_the_state_promises)
+LOOP_TEST(what_the_state_promises, 0, ROWS(STATES))
 {
     const char *why = STATES[_i].why;
     struct state_facts facts = example_state();
@@ -140,7 +137,6 @@ START_TEST(what_the_state_promises)
     expect_mib(why, budget.flushable_bytes, STATES[_i].expected.flushable);
     expect_equal(why, budget.is_tight, STATES[_i].expected.is_tight);
 }
-END_TEST
 
 /* The file has 210 MiB, of which 205 are occupied. */
 static const struct {
@@ -161,7 +157,7 @@ static const struct {
     { "and by at most a sixteenth of what the disk has left", { 144, 2, 0, 0, 30 }, 217 },
 };
 
-START_TEST(how_far_the_state_is_allocated_ahead)
+LOOP_TEST(how_far_the_state_is_allocated_ahead, 0, ROWS(ALLOCATIONS))
 {
     struct state_facts facts = example_state();
     facts.file.disk_bytes = mib(ALLOCATIONS[_i].given.disk);
@@ -172,9 +168,8 @@ START_TEST(how_far_the_state_is_allocated_ahead)
     expect_mib(ALLOCATIONS[_i].why, space_budget_state(&facts).allocate_bytes,
                ALLOCATIONS[_i].allocate);
 }
-END_TEST
 
-START_TEST(a_restored_state_needs_the_same_reserves)
+TEST(a_restored_state_needs_the_same_reserves)
 {
     struct state_stats state = { .space = file_with(190, 30), .used_bytes = mib(190) };
     uint64_t needed;
@@ -183,13 +178,11 @@ START_TEST(a_restored_state_needs_the_same_reserves)
     state.space.disk_bytes--;
     ck_assert(!space_reserves_fit(&state, example_state().flushed, &needed));
 }
-END_TEST
 
-START_TEST(no_write_charges_more_than_16_times_its_command_and_the_state)
+TEST(no_write_charges_more_than_16_times_its_command_and_the_state)
 {
     expect_mib("a command has up to 11 MiB", space_budget_largest_charge(mib(89)), 1600);
 }
-END_TEST
 
 /* ---- the write buffer.  A row may make a flush copy 8 pages, so each spare MiB allows 32 rows. */
 
@@ -211,7 +204,7 @@ static const struct {
     { "an entry stores at most the 3 MiB that may be charged", { 35, 190, 0, 0, 0, 10 }, 30 * 32 },
 };
 
-START_TEST(how_many_rows_may_be_applied_before_a_flush)
+LOOP_TEST(how_many_rows_may_be_applied_before_a_flush, 0, ROWS(BUFFERS))
 {
     const struct state_stats state = { .space = file_with(210, 24),
                                        .used_bytes = mib(BUFFERS[_i].given.used) };
@@ -225,7 +218,6 @@ START_TEST(how_many_rows_may_be_applied_before_a_flush)
                                       mib(BUFFERS[_i].given.entry));
     expect_equal(BUFFERS[_i].why, rows, BUFFERS[_i].rows);
 }
-END_TEST
 
 /* ---- the log */
 
@@ -266,7 +258,7 @@ static const struct {
       { 0.125, 0.125, 1.125, 0, true, true } },
 };
 
-START_TEST(what_the_log_accepts)
+LOOP_TEST(what_the_log_accepts, 0, ROWS(LOGS))
 {
     const char *why = LOGS[_i].why;
     struct log_facts facts = example_log();
@@ -283,7 +275,6 @@ START_TEST(what_the_log_accepts)
     expect_equal(why, budget.is_short, LOGS[_i].expected.is_short);
     expect_equal(why, budget.is_full, LOGS[_i].expected.is_full);
 }
-END_TEST
 
 /* ---- a majority.  The leader has 50 MiB. */
 
@@ -315,7 +306,7 @@ static struct space_report report_with(double space)
                                   .entry_bytes = mib(space) };
 }
 
-START_TEST(what_a_majority_has)
+LOOP_TEST(what_a_majority_has, 0, ROWS(QUORUMS))
 {
     const char *why = QUORUMS[_i].why;
     struct space_report leader = report_with(50), followers[4];
@@ -328,25 +319,4 @@ START_TEST(what_a_majority_has)
     expect_mib(why, quorum.with_leader.free_bytes, QUORUMS[_i].expected.with_leader);
     expect_mib(why, quorum.with_leader.entry_bytes, QUORUMS[_i].expected.with_leader);
     expect_mib(why, quorum.without_leader.free_bytes, QUORUMS[_i].expected.without_leader);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("space budget");
-    TCase *all = tcase_create("all");
-    tcase_add_test(all, the_worked_example_of_the_documentation);
-    tcase_add_loop_test(all, what_the_state_promises, 0, ROWS(STATES));
-    tcase_add_loop_test(all, how_far_the_state_is_allocated_ahead, 0, ROWS(ALLOCATIONS));
-    tcase_add_test(all, a_restored_state_needs_the_same_reserves);
-    tcase_add_test(all, no_write_charges_more_than_16_times_its_command_and_the_state);
-    tcase_add_loop_test(all, how_many_rows_may_be_applied_before_a_flush, 0, ROWS(BUFFERS));
-    tcase_add_loop_test(all, what_the_log_accepts, 0, ROWS(LOGS));
-    tcase_add_loop_test(all, what_a_majority_has, 0, ROWS(QUORUMS));
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

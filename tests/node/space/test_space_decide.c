@@ -4,9 +4,7 @@
  * step is a quarter of a MiB.  All sizes are in MiB. */
 #include "mebibytes.h"
 #include "src/node/space/space_decide.h"
-
-#include <check.h>
-#include <stdlib.h>
+#include "tests/support/test.h"
 
 /* Each row names the ways in which it differs from an ordinary write to an ordinary leader. */
 enum {
@@ -142,7 +140,7 @@ static const struct {
       { WRITE_REFUSE_FULL, 0.5 } },
 };
 
-START_TEST(what_happens_to_a_write)
+LOOP_TEST(what_happens_to_a_write, 0, ROWS(WRITES))
 {
     unsigned flags = WRITES[_i].given.flags;
     const struct leader_facts leader = leader_with(WRITES[_i].given.space, flags);
@@ -156,7 +154,6 @@ START_TEST(what_happens_to_a_write)
     expect_equal(WRITES[_i].why, decision.verdict, WRITES[_i].expected.verdict);
     expect_mib(WRITES[_i].why, decision.bytes, WRITES[_i].expected.bytes);
 }
-END_TEST
 
 static const struct {
     const char *why;
@@ -175,7 +172,7 @@ static const struct {
     { "nothing is logged before a majority has reported", 905, 0, NO_REPORTS, true, false },
 };
 
-START_TEST(when_a_new_limit_is_logged)
+LOOP_TEST(when_a_new_limit_is_logged, 0, ROWS(LIMITS))
 {
     const struct cluster_space space = { LIMITS[_i].logged_limit, LIMITS[_i].promised_limit, 13,
                                          0 };
@@ -183,7 +180,6 @@ START_TEST(when_a_new_limit_is_logged)
     expect_equal(LIMITS[_i].why, space_decide_new_limit(&leader, LIMITS[_i].has_waiter),
                  LIMITS[_i].is_due);
 }
-END_TEST
 
 /* ---- the history.  A write was refused at revision 70, when the live data had 150 MiB. */
 
@@ -206,7 +202,7 @@ static const struct {
     { "but not if two steps are free", { 0, 100, 0.5, 0, 70 }, { 0, 100 } },
 };
 
-START_TEST(how_much_space_a_compaction_should_make)
+LOOP_TEST(how_much_space_a_compaction_should_make, 0, ROWS(NEEDS))
 {
     const struct cluster_space space = { 902, 902, NEEDS[_i].given.free,
                                          NEEDS[_i].given.others_free };
@@ -219,15 +215,13 @@ START_TEST(how_much_space_a_compaction_should_make)
     expect_mib(NEEDS[_i].why, need.free_bytes, NEEDS[_i].expected.need);
     expect_mib(NEEDS[_i].why, need.peak_data_bytes, NEEDS[_i].expected.peak_data);
 }
-END_TEST
 
-START_TEST(the_history_is_kept_if_the_others_have_clearly_more_space)
+TEST(the_history_is_kept_if_the_others_have_clearly_more_space)
 {
     const struct leader_facts leader = leader_with((struct cluster_space){ 902, 902, 0, 3 }, 0);
     ck_assert(space_decide_others_suffice(&leader, mib(1)));
     ck_assert(!space_decide_others_suffice(&leader, mib(1) + 1));
 }
-END_TEST
 
 /* ---- flushes and reports */
 
@@ -253,11 +247,10 @@ static const struct {
 };
 
 /* This table is in bytes. */
-START_TEST(when_space_demands_a_flush)
+LOOP_TEST(when_space_demands_a_flush, 0, ROWS(FLUSHES))
 {
     expect_equal(FLUSHES[_i].why, space_decide_flush(&FLUSHES[_i].facts), FLUSHES[_i].is_due);
 }
-END_TEST
 
 /* Before, the report had a charge limit of 905, 13 free, entries of 11, and 1 wanted. */
 static const struct {
@@ -275,7 +268,7 @@ static const struct {
     { "a smaller log may not", 905, 13, 10, 1, false, true },
 };
 
-START_TEST(which_reports_are_sent_at_once)
+LOOP_TEST(which_reports_are_sent_at_once, 0, ROWS(REPORTS))
 {
     const struct space_report before = { mib(905), mib(13), mib(11), mib(1) };
     const struct space_report now = { mib(REPORTS[_i].charge_limit), mib(REPORTS[_i].free),
@@ -283,7 +276,6 @@ START_TEST(which_reports_are_sent_at_once)
     expect_equal(REPORTS[_i].why, space_decide_report(&now, &before, REPORTS[_i].is_tight),
                  REPORTS[_i].is_sent);
 }
-END_TEST
 
 /* ---- outgoing snapshots.  The state's file has 210 MiB, of which 1 was pinned at the start. */
 
@@ -321,7 +313,7 @@ static const struct {
     { "but may stay while space is ample", { HELD_STUCK, 1, 0, 100, FILE_REPLACED }, KEEP },
 };
 
-START_TEST(what_happens_to_an_outgoing_snapshot)
+LOOP_TEST(what_happens_to_an_outgoing_snapshot, 0, ROWS(SNAPSHOTS))
 {
     unsigned flags = SNAPSHOTS[_i].given.flags;
     const struct snapshot_facts facts = { .held = SNAPSHOTS[_i].given.held,
@@ -337,24 +329,4 @@ START_TEST(what_happens_to_an_outgoing_snapshot)
     const char *why = SNAPSHOTS[_i].why;
     expect_equal(why, space_decide_spool(&facts), SNAPSHOTS[_i].action == SPOOL);
     expect_equal(why, space_decide_abort_transfer(&facts), SNAPSHOTS[_i].action == ABORT);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("space decisions");
-    TCase *all = tcase_create("all");
-    tcase_add_loop_test(all, what_happens_to_a_write, 0, ROWS(WRITES));
-    tcase_add_loop_test(all, when_a_new_limit_is_logged, 0, ROWS(LIMITS));
-    tcase_add_loop_test(all, how_much_space_a_compaction_should_make, 0, ROWS(NEEDS));
-    tcase_add_test(all, the_history_is_kept_if_the_others_have_clearly_more_space);
-    tcase_add_loop_test(all, when_space_demands_a_flush, 0, ROWS(FLUSHES));
-    tcase_add_loop_test(all, which_reports_are_sent_at_once, 0, ROWS(REPORTS));
-    tcase_add_loop_test(all, what_happens_to_an_outgoing_snapshot, 0, ROWS(SNAPSHOTS));
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -152,8 +152,6 @@ static struct kv_op list(uint32_t limit)
     return (struct kv_op){ KV_GET, SCOPE_PREFIX, slice_text("k"), .number = limit };
 }
 
-TEST_SETTINGS(.timeout_s = 300);
-
 TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
 {
     const struct kv_op reads[] = { guard(SCOPE_PREFIX, ASPECT_VERSION),

@@ -306,7 +306,7 @@ static void prepare_process(void)
     keep_freed_memory();
 }
 
-TEST_SETTINGS(.before_all = prepare_process, .timeout_s = 600,
+TEST_SETTINGS(.before_all = prepare_process, .length_variable = "HOLDFAST_WORK_DRAWS",
               .skip_reason = reference_unfit_reason());
 
 LOOP_TEST(units_of_work_predict_the_time_of_each_kind_of_request, 0, N_DATASET_SHAPES)

@@ -72,8 +72,6 @@ static void compare(const char *path, char *found)
                   "the lines above differ from %s: this change needs a new cluster version", path);
 }
 
-TEST_SETTINGS(.timeout_s = 900);
-
 TEST(each_cluster_version_computes_what_it_always_has)
 {
     static char found[FILE_MAX];

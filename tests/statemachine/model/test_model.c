@@ -732,8 +732,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.expired_keys > 0 && seen.orphans > 0);
 }
 
-TEST_SETTINGS(.before_all = test_log_errors_only,
-              .timeout_s = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0));
+TEST_SETTINGS(.before_all = test_log_errors_only, .length_variable = "HOLDFAST_MODEL_SEEDS");
 
 TEST(replicas_match_the_model)
 {
