@@ -20,7 +20,7 @@ static const char *program(void)
     static char path[4096];
     const char *given = getenv("HOLDFAST"), *top = getenv("top_builddir");
     if (given == NULL)
-        snprintf(path, sizeof path, "%s/holdfast", top == NULL ? "." : top);
+        snprintf(path, sizeof path, "%s/tests/cli/holdfast", top == NULL ? "." : top);
     return given == NULL ? path : given;
 }
 

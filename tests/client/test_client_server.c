@@ -5,28 +5,36 @@
 
 #include <holdfast/client.h>
 
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 static struct holdfast *db;
 static pid_t serving;
+static int to_server;
 static char url[64];
 
-static void serve(int port_pipe)
+/* Sends its port to the test, and serves until the test closes that socket. */
+static void serve(int to_test)
 {
     struct rest rest;
     struct cluster *cluster = one_node_new(NULL);
     struct rest_backend backend = one_node_backend(cluster);
     rest_init(&rest, &backend, NULL);
     uint16_t port = api_port(rest.server);
-    if (write(port_pipe, &port, sizeof port) != sizeof port)
+    if (write(to_test, &port, sizeof port) != sizeof port)
         _exit(1);
-    for (;;)
+    while (poll(&(struct pollfd){ .fd = to_test, .events = POLLIN }, 1, 1) == 0)
         rest_turn(&rest);
+    api_detach(rest.server);
+    cluster_free(cluster);
+    rest_fini(&rest);
+    exit(EXIT_SUCCESS); /* _exit would skip the check for leaks */
 }
 
 static void setup(void)
@@ -35,25 +43,29 @@ static void setup(void)
     char why[HOLDFAST_MESSAGE_MAX];
     uint16_t port;
     int ends[2];
-    ck_assert_int_eq(pipe(ends), 0);
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
     serving = fork();
     if (serving == 0) {
         prctl(PR_SET_PDEATHSIG, SIGKILL);
+        close(ends[0]);
         serve(ends[1]);
     }
-    ck_assert_int_eq(read(ends[0], &port, sizeof port), sizeof port);
-    close(ends[0]);
     close(ends[1]);
+    to_server = ends[0];
+    ck_assert_int_eq(read(to_server, &port, sizeof port), sizeof port);
     snprintf(url, sizeof url, "http://127.0.0.1:%u", port);
     options.only_endpoints = true;
+    options.timeout_ms = HANG_MS;
     ck_assert_msg(holdfast_open(url, &options, &db, why) == HOLDFAST_OK, "%s", why);
 }
 
 static void teardown(void)
 {
+    int status;
     holdfast_close(db);
-    kill(serving, SIGKILL);
-    waitpid(serving, NULL, 0);
+    close(to_server);
+    ck_assert_int_eq(waitpid(serving, &status, 0), serving);
+    ck_assert_int_eq(status, 0);
 }
 
 static void expect(struct holdfast_result *r, enum holdfast_error error)

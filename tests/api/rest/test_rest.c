@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 static struct cluster *cluster;
 static struct rest rest;
@@ -596,8 +597,8 @@ TEST(every_response_has_the_common_headers)
         if (i < sizeof targets / sizeof targets[0])
             response = rest_get(&rest, targets[i]);
         else
-            do { /* the HTTP server's own error; an HTTP thread learns of a new leader within 50 ms
-                  */
+            do {              /* the HTTP server's own error */
+                usleep(1000); /* an HTTP thread learns of a new leader within 50 ms */
                 response = rest_raw(&rest, slice_text("GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n"));
             } while (rest_header(response, "Holdfast-Revision")[0] == '\0');
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
