@@ -4,7 +4,6 @@
 #include <holdfast/panic.h>
 
 #include <arpa/inet.h>
-#include <check.h>
 #include <errno.h>
 #include <event2/event.h>
 #include <fcntl.h>
@@ -17,8 +16,7 @@
 
 #include "rest_fixture.h"
 #include "tests/support/secure_socket.h"
-
-enum { PATIENCE_MS = 30 * 1000 };
+#include "tests/support/test.h"
 
 static uint64_t now_ms(void *arg)
 {
@@ -105,7 +103,7 @@ void rest_turn(struct rest *rest)
 
 void rest_until(struct rest *rest, bool (*condition)(void *arg), void *arg)
 {
-    uint64_t until = clock_monotonic_ms() + PATIENCE_MS;
+    uint64_t until = clock_monotonic_ms() + HANG_MS;
     while (!condition(arg)) {
         ck_assert_msg(clock_monotonic_ms() < until, "waited too long");
         rest_turn(rest);
@@ -174,7 +172,7 @@ static void wait_a_little(struct rest *rest, int fd, short events)
 
 static void send_all(struct rest *rest, int fd, struct slice bytes)
 {
-    uint64_t until = clock_monotonic_ms() + PATIENCE_MS;
+    uint64_t until = clock_monotonic_ms() + HANG_MS;
     const char *from = bytes.data;
     while (bytes.size > 0) {
         ssize_t n = secure_send(fd, from, bytes.size);
@@ -204,7 +202,7 @@ static bool complete(const char *bytes, size_t size, bool head_only, size_t *hea
 
 static const struct rest_response *receive(struct rest *rest, int fd, bool head_only)
 {
-    uint64_t until = clock_monotonic_ms() + PATIENCE_MS;
+    uint64_t until = clock_monotonic_ms() + HANG_MS;
     size_t size = 0, capacity = 64 * 1024, head_size = 0;
     char *bytes = malloc(capacity + 1);
 

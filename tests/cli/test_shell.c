@@ -75,7 +75,7 @@ static void expect(const char *text)
             return;
         }
         struct pollfd ready = { .fd = terminal, .events = POLLIN };
-        ck_assert_msg(poll(&ready, 1, 10 * 1000) == 1, "\"%s\" did not come; on the screen: %.*s",
+        ck_assert_msg(poll(&ready, 1, HANG_MS) == 1, "\"%s\" did not come; on the screen: %.*s",
                       text, (int)(screen_size - seen), screen + seen);
         ssize_t n = read(terminal, screen + screen_size, sizeof screen - screen_size);
         ck_assert_msg(n > 0, "the shell ended without \"%s\"; on the screen: %.*s", text,
@@ -104,7 +104,7 @@ static int wait_for_end(void)
  */
 static void type_end(void)
 {
-    for (int i = 0; i < 1000; i++) {
+    for (int i = 0; i < HANG_MS / 10; i++) {
         struct termios modes;
         ck_assert_int_eq(tcgetattr(terminal, &modes), 0);
         if ((modes.c_lflag & ICANON) == 0) {

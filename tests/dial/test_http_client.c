@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { BODY_MAX = 5, HEAD_MAX = 8192, PATIENT_MS = 20000 };
+enum { BODY_MAX = 5, HEAD_MAX = 8192 };
 
 static struct event_base *base;
 static int listener;
@@ -36,8 +36,8 @@ static void set_up(void)
                                             .headers = "A: b\r\n",
                                             .body = slice_text("hi"),
                                             .response_max = BODY_MAX,
-                                            .connect_timeout_ms = PATIENT_MS,
-                                            .response_timeout_ms = PATIENT_MS };
+                                            .connect_timeout_ms = HANG_MS,
+                                            .response_timeout_ms = HANG_MS };
 }
 
 static void tear_down(void)

@@ -2,8 +2,10 @@
  * the corpus: for the program fuzz_NAME the archive NAME.tar and the regressions in the folder
  * NAME, both in $top_srcdir/tests/fuzz/corpus. */
 #include "tests/fuzz/fuzz.h"
+#include "tests/support/test.h"
 
 #include <glob.h>
+#include <unistd.h>
 
 /* A ustar archive has a header block before each file, and ends with a block of zeros. */
 enum { TAR_BLOCK = 512, TAR_SIZE_AT = 124, TAR_MAGIC_AT = 257 };
@@ -25,6 +27,7 @@ static void replay(const char *path, const char *member, size_t size)
     printf("%s %.100s\n", path, member); /* the last line is the one that failed */
     fflush(stdout);
     unsigned char *exact = fuzz_copy(slice_of(bytes, size));
+    alarm(HANG_MS / 1000);
     LLVMFuzzerTestOneInput(exact, size);
     free(exact);
 }

@@ -5,6 +5,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 #include "tests/node/one_node.h"
+#include "tests/support/test.h"
 
 #include <holdfast/api.h>
 #include <holdfast/http.h>
@@ -61,7 +62,7 @@ void rest_server_turn(void)
 
 void rest_server_limit_turns(int turns, int max)
 {
-    FUZZ_MUST(turns < max + 15000);
+    FUZZ_MUST(turns < max + HANG_MS);
     if (turns >= max)
         usleep(1000);
 }

@@ -2,6 +2,8 @@
  * completions, and compares the stored data with expectations. */
 #include "harness.h"
 
+#include "tests/support/test.h"
+
 #include <holdfast/clock.h>
 #include <holdfast/lmdb_stores.h>
 #include <holdfast/log_record.h>
@@ -15,8 +17,6 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
-
-enum { DEADLINE_MS = 120 * 1000 };
 
 struct identity identity_example(void)
 {
@@ -153,7 +153,7 @@ static bool sleep_until_woken(struct harness *h, uint64_t deadline_ms)
 
 void wait_log(struct harness *h, uint32_t n)
 {
-    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+    uint64_t deadline = clock_monotonic_ms() + HANG_MS;
     for (;;) {
         h->log->ops->drain(h->log, on_log_done, h);
         if (h->n_done >= n)
@@ -164,7 +164,7 @@ void wait_log(struct harness *h, uint32_t n)
 
 void wait_state(struct harness *h, uint32_t n)
 {
-    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+    uint64_t deadline = clock_monotonic_ms() + HANG_MS;
     for (;;) {
         h->state->ops->drain(h->state, on_state_done, h);
         if (h->n_flushed >= n)
@@ -182,7 +182,7 @@ static void on_snapshot_done(void *arg, struct snapshot_job *job)
 
 enum err snapshot_do(struct harness *h, struct snapshot_job *job)
 {
-    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+    uint64_t deadline = clock_monotonic_ms() + HANG_MS;
     h->snapshot_done = NULL;
     h->snapshots->ops->submit(h->snapshots, job);
     while (h->snapshots->ops->drain(h->snapshots, on_snapshot_done, h), h->snapshot_done == NULL)
@@ -236,7 +236,7 @@ static struct log_job *job_install(const struct snapshot_info *info)
 static void install_after(struct harness *h, struct log_job *job)
 {
     uint32_t installed = h->n_installed, n_done = h->n_done;
-    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+    uint64_t deadline = clock_monotonic_ms() + HANG_MS;
     submit(h, job);
     wait_log(h, n_done + 1);
     h->state->ops->install(h->state, on_installed, h);
@@ -271,7 +271,7 @@ static void on_rewritten(void *arg, enum err err, enum shortage shortage)
 enum err rewrite_log(struct harness *h, struct log_job *next)
 {
     int err = -1;
-    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+    uint64_t deadline = clock_monotonic_ms() + HANG_MS;
     h->log->ops->rewrite(h->log, on_rewritten, &err);
     if (next != NULL)
         submit(h, next);

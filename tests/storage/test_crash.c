@@ -71,7 +71,7 @@ static void sleep_us(uint64_t us)
 /* Until a job of this round has come back. */
 static void wait_for_work(const struct crash_shared *shared, unsigned log_from)
 {
-    uint64_t deadline_ms = clock_monotonic_ms() + 60000;
+    uint64_t deadline_ms = clock_monotonic_ms() + HANG_MS;
     while (atomic_load(&shared->durable) <= log_from) {
         ck_assert_uint_lt(clock_monotonic_ms(), deadline_ms);
         sleep_us(200);

@@ -572,7 +572,7 @@ TEST(dead_lmdb_readers_are_cleared_at_the_start)
     path_in_directory(full, "log");
     pid_t alive = read_in_child(&env, full), dead = read_in_child(&env, full);
     for (unsigned i = 0; readers_in(path) < 2; i++) {
-        ck_assert_uint_lt(i, 1000);
+        ck_assert_uint_lt(i, HANG_MS / 10);
         usleep(10000);
     }
     ck_assert_int_eq(kill(dead, SIGKILL), 0);

@@ -98,7 +98,7 @@ static void setup(void)
         data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
     ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
     write_entry();
-    ck_assert(all_written(120000));
+    ck_assert(all_written(HANG_MS));
 }
 
 static void teardown(void)
@@ -115,7 +115,7 @@ TEST(pinned_pages_are_reported_with_their_reader)
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 20; i++)
         write_entry();
-    ck_assert(all_written(120000));
+    ck_assert(all_written(HANG_MS));
     struct store_space now = space();
     ck_assert_int_eq(now.pinned_by, reader);
     ck_assert_uint_ge(now.pinned_bytes, 18 * SIZE);
@@ -134,7 +134,7 @@ TEST(dead_lmdb_readers_pin_no_pages)
         end_reader(start_reader("log"));
         for (unsigned j = 0; j < 20; j++)
             write_entry();
-        ck_assert(all_written(120000));
+        ck_assert(all_written(HANG_MS));
     }
 }
 
@@ -146,7 +146,7 @@ TEST(writes_wait_while_a_reader_pins_all_free_pages)
         write_entry();
     ck_assert(!all_written(300));
     end_reader(reader);
-    ck_assert(all_written(120000));
+    ck_assert(all_written(HANG_MS));
     expect_bounds(&h, written - 1, 1, written);
 }
 

@@ -2,11 +2,11 @@
 #include "net_tool.h"
 
 #include "tests/support/secure_socket.h"
+#include "tests/support/test.h"
 
 #include <holdfast/clock.h>
 
 #include <arpa/inet.h>
-#include <check.h>
 #include <errno.h>
 #include <event2/event.h>
 #include <netinet/in.h>
@@ -95,7 +95,7 @@ bool tool_send(struct event_base *base, int fd, const void *data, size_t size)
         if (sent < 0 && errno != EAGAIN)
             return false;
         if (sent < 0) {
-            if (clock_monotonic_ms() - start > 20000)
+            if (clock_monotonic_ms() - start > HANG_MS)
                 return false;
             tool_turn(base, 2);
             continue;
