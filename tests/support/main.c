@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum {
@@ -16,6 +17,7 @@ enum {
     EXIT_SKIPPED = 77, /* the status by which Automake recognizes a skipped test */
     /* Ends a case that hangs.  The longest case needs less than a minute under a sanitizer. */
     CASE_HANG_S = 20 * 60,
+    SHM_FREE_MIN = 1 << 30, /* a container has only 64 MiB by default */
 };
 
 /* A TEST, LOOP_TEST or TEST_SETTINGS of the test file. */
@@ -55,7 +57,9 @@ void test_register_settings(int line, struct test_settings (*get)(void))
 
 void test_keep_files_in_ram(void)
 {
-    if (access("/dev/shm", W_OK) == 0)
+    struct statvfs shm;
+    if (access("/dev/shm", W_OK) == 0 && statvfs("/dev/shm", &shm) == 0 &&
+        shm.f_bavail * shm.f_frsize >= SHM_FREE_MIN)
         setenv("TMPDIR", "/dev/shm", 0);
 }
 

@@ -63,8 +63,8 @@ struct test_settings {
 
 /* ---- Common values of before_all */
 
-/* Puts temporary files in /dev/shm, if it exists.  Thousands of flushes of a real disk take minutes
- * when the disk is busy. */
+/* Puts temporary files in /dev/shm, if it is large.  Thousands of flushes of a real disk take
+ * minutes when the disk is busy. */
 void test_keep_files_in_ram(void);
 void test_log_errors_only(void);
 
