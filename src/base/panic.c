@@ -10,12 +10,19 @@
 
 #ifdef __SANITIZE_ADDRESS__
 /* In the build of `scripts/check --asan`, undefined behaviour executes a trap instruction.  These
- * options make AddressSanitizer report that trap with a stack trace.  The function is in this file
- * because the program and every C test link it. */
+ * options make AddressSanitizer report that trap with a stack trace.  A finding gets an exit status
+ * of its own, because a test may expect the default, 1, from a command.  The functions are in this
+ * file because the program and every C test link it. */
 const char *__asan_default_options(void);
 const char *__asan_default_options(void)
 {
-    return "handle_sigill=1:handle_sigtrap=1";
+    return "handle_sigill=1:handle_sigtrap=1:exitcode=99";
+}
+
+const char *__ubsan_default_options(void);
+const char *__ubsan_default_options(void)
+{
+    return "exitcode=99";
 }
 #endif
 

@@ -6,6 +6,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#ifdef __SANITIZE_ADDRESS__
+/* Prints a stack trace if undefined behaviour executes a trap instruction. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
+{
+    return "handle_sigill=1:handle_sigtrap=1";
+}
+#endif
+
 _Noreturn void assert_failed(const char *file, int line, const char *what)
 {
     fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, what);
