@@ -210,7 +210,7 @@ static void mutate(unsigned char *all, size_t size)
     memcpy(&first, all + page + 16, sizeof first);
     if (rand() % 3 == 0 && first < 4080)
         at = page + first + (size_t)rand() % 16;
-    all[at] = rand() % 2 == 0 ? (unsigned char)rand() : (unsigned char)(all[at] ^ 1 << rand() % 8);
+    all[at] = (unsigned char)(rand() % 2 == 0 ? rand() : all[at] ^ 1 << rand() % 8);
 }
 
 TEST(mutated_files_that_are_accepted_do_not_crash_lmdb)
