@@ -108,7 +108,7 @@ class Run:
             if self.all_problems():
                 raise Aborted
             return condition()
-        wait_for(what, checked, self.step_s, progress=progress)
+        wait_for(what, checked, seconds=self.step_s, progress=progress)
 
     def wait_count(self, what, count, target):
         self.wait(what, lambda: count() >= target, count)
@@ -273,7 +273,7 @@ class Run:
         def ended():
             response = self.cluster.data_nodes()[0].request("GET", f"/kv?prefix={LEASED}")
             return response.status == 200 and not response.json()["kvs"]
-        wait_for("the leases that were not renewed have ended", ended, self.step_s)
+        wait_for("the leases that were not renewed have ended", ended, seconds=self.step_s)
 
     def execute(self):
         cluster = self.cluster

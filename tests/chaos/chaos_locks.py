@@ -144,7 +144,7 @@ class Locks(Checker):
         def served():
             return {hold.api for hold in self.holds if hold.begin > since}
         wait_for("each API gets the lock after healing", lambda: served() == set(self.APIS),
-                 HANG_S + 200 * self.cluster.commit_s, progress=served)
+                 seconds=HANG_S + 200 * self.cluster.commit_s, progress=served)
 
     def problems(self):
         for earlier, later in itertools.pairwise(sorted(self.holds)):

@@ -77,7 +77,7 @@ class Queues(Checker):
     def problems(self, listing):
         """`listing(query)` reads keys.  A job that is submitted after the queue was empty is not counted."""
         submitted = set(self.submitted)
-        wait_for("all jobs are finished", lambda: not listing("&prefix=" + JOBS), HANG_S + 200 * self.cluster.commit_s,
+        wait_for("all jobs are finished", lambda: not listing("&prefix=" + JOBS), seconds=HANG_S + 200 * self.cluster.commit_s,
                  progress=lambda: len(listing("&prefix=" + JOBS)))
         counts = {key.removeprefix(DONE): kv["value"] for key, kv in listing("&prefix=" + DONE).items()}
         for name in submitted | counts.keys():

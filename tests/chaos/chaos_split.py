@@ -100,7 +100,7 @@ def supersede(run):
         for node in old:
             if again:
                 node.start()
-            wait_for(f"{node.name} is fenced", lambda node=node: health_code(node) == "fenced", run.step_s)
+            wait_for(f"{node.name} is fenced", lambda node=node: health_code(node) == "fenced", seconds=run.step_s)
         for node in old:
             node.stop()
         if not again:

@@ -118,7 +118,7 @@ class ControlPlane(Cluster):
     def start_api_server(self, on_holdfast=True):
         self.kubeadm("control-plane all", on_holdfast=on_holdfast)
         self.start_pod("kube-apiserver")
-        wait_for("the API server is ready", self.api_ready, 600, every=0.2)
+        wait_for("the API server is ready", self.api_ready, seconds=600, every=0.2)
 
     def api_ready(self):
         assert self.processes["kube-apiserver"].poll() is None, "the API server has ended"
@@ -180,7 +180,7 @@ class ControlPlane(Cluster):
             response = self.request("POST", path, {"metadata": {"name": name}, **fields})
             assert not response or response.status not in (400, 422), response
             return response and response.status in (201, 409)
-        wait_for(f"{path}/{name} is created", exists, 300, every=0.2)
+        wait_for(f"{path}/{name} is created", exists, seconds=300, every=0.2)
 
     def count(self, path):
         page = self.get(f"{path}?limit=1").json()
@@ -218,7 +218,7 @@ class ControlPlane(Cluster):
             self.revive_controllers()
             pods = self.get(f"/api/v1/namespaces/kube-public/pods?labelSelector=app={name}").json()["items"]
             return [pod["spec"].get("nodeName") for pod in pods] == ["worker"] * 3
-        wait_for(f"the pods of {name} are scheduled", placed, 300, every=0.5)
+        wait_for(f"the pods of {name} are scheduled", placed, seconds=300, every=0.5)
 
 
 class Informer:
@@ -247,7 +247,7 @@ class Informer:
     def wait_current(self, plane):
         wait_for("the informer has what the API server lists", lambda: self.contents() == {
             item["metadata"]["name"]: item["metadata"]["resourceVersion"] for item in plane.get(MAPS).json()["items"]
-        }, 300, every=0.5)
+        }, seconds=300, every=0.5)
 
 
 class Writers(contextlib.AbstractContextManager):
@@ -272,7 +272,7 @@ class Writers(contextlib.AbstractContextManager):
 
     def wait_progress(self):
         wanted = len(self.written) + 100
-        wait_for("writes succeed", lambda: len(self.written) >= wanted, 300)
+        wait_for("writes succeed", lambda: len(self.written) >= wanted, seconds=300)
 
     def __exit__(self, *_):
         self.stopping = True

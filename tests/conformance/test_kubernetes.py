@@ -87,7 +87,7 @@ class Kubernetes(SharedCluster):
         self.plane.start().wait_ready()
         self.plane.create(MAPS, "after-restore")
         wait_for("the informer has the restored state", lambda: self.informer.contents().keys() & {
-            "before-backup", "after-backup", "after-restore"} == {"before-backup", "after-restore"}, 300, every=0.5)
+            "before-backup", "after-backup", "after-restore"} == {"before-backup", "after-restore"}, seconds=300, every=0.5)
         self.informer.wait_current(self.plane)
         self.assertGreater(len(self.informer.lines("list")), lists)
         self.plane.deploy("after-restore")

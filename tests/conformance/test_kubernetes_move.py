@@ -38,7 +38,7 @@ class Move(unittest.TestCase):
                 def following():
                     self.assertIsNone(follower.poll(), "etcd-import --follow has ended")
                     return "following" in (plane.root / "follower.out").read_text()
-                wait_for("the first copy is complete", following, 600, every=0.2)
+                wait_for("the first copy is complete", following, seconds=600, every=0.2)
                 writers.wait_progress()
 
                 plane.kill("kube-apiserver")

@@ -49,14 +49,14 @@ class Database:
         return False
 
     def wait_role(self, role):
-        wait_for(f"{self.data.name} is a {role}", lambda: self.has_role(role), 180, every=0.5)
+        wait_for(f"{self.data.name} is a {role}", lambda: self.has_role(role), seconds=180, every=0.5)
 
     def sql(self, statement):
         return subprocess.run(["psql", "-Atq", "-h127.0.0.1", f"-p{self.port}", "-Upostgres", "-c", statement],
                               capture_output=True, text=True, check=False).stdout.strip()
 
     def wait_result(self, statement, wanted):
-        wait_for(f"{statement} returns {wanted}", lambda: self.sql(statement) == wanted, 180, every=0.5)
+        wait_for(f"{statement} returns {wanted}", lambda: self.sql(statement) == wanted, seconds=180, every=0.5)
 
 
 class Patroni(unittest.TestCase):
@@ -85,7 +85,7 @@ class Patroni(unittest.TestCase):
                 with contextlib.closing(Connection(first.api_port)) as connection:
                     renewed.add(connection.request("GET", "/patroni").json()["dcs_last_seen"])
                 return max(renewed) - min(renewed) > 20
-            wait_for("the primary has renewed its lease for longer than the TTL", heartbeats, 180, every=0.5)
+            wait_for("the primary has renewed its lease for longer than the TTL", heartbeats, seconds=180, every=0.5)
             self.assertEqual((first.has_role("primary"), first.sql("select timeline_id from pg_control_checkpoint()")), (True, "1"))
 
             first.crash()

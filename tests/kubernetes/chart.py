@@ -89,7 +89,7 @@ def nodes(count):
 
 def wait_healthy(names):
     wait_for(f"{names} are the ready pods and the voters",
-             lambda: ready_pods() == names and set(members()) == set(names), 240, every=1)
+             lambda: ready_pods() == names and set(members()) == set(names), seconds=240, every=1)
 
 
 def signal_pods(names, number):

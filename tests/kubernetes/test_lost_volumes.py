@@ -53,7 +53,7 @@ class LostVolumes(ChartTest):
         with self.step("lose all volumes: the pods wait, and one command restores", may_lose=True):
             destroy(nodes(3))
             wait_for("the donor has seen the loss",
-                     lambda: "all nodes have lost" in paste("kubectl logs deploy/holdfast-backup"), 180, every=1)
+                     lambda: "all nodes have lost" in paste("kubectl logs deploy/holdfast-backup"), seconds=180, every=1)
             assert_shows(Page(RESTORE).outputs("All volumes are lost")[0], paste(read_log))
             self.assertEqual(ready_pods(), [])
             paste(restore)

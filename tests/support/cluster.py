@@ -44,7 +44,6 @@ SANITIZED = bool(INSTRUMENTATION & {b"asan", b"tsan"})
 # A test fails if nothing at all happens for this long.  It is the limit for one step, such as a request or a start, which
 # takes a hundredth of it.  So it says that something hangs, and never that the machine is slow.
 HANG_S = 120
-PATIENCE = 4 # scales the times that tests do not yet state themselves
 
 # Half of the tests have HTTP threads, as nodes on larger machines do.  The name of the test decides, not this machine.
 os.environ.setdefault("HOLDFAST_HTTP_THREADS", str(zlib.crc32(os.path.basename(sys.argv[0]).encode()) % 2 * 2))
@@ -68,7 +67,7 @@ def env_int(name, default):
     return int(os.environ.get(name, default))
 
 
-def wait_for(what, condition, seconds=HANG_S, every=None, progress=lambda: None):
+def wait_for(what, condition, *, seconds=HANG_S, every=None, progress=lambda: None):
     """Returns the condition's first true value.  Fails with `what` if nothing happens for `seconds`.
 
     If many steps lead to the condition, pass a function that counts them as `progress`.  Each new value restarts the time.

@@ -102,7 +102,7 @@ class LargeDelete(unittest.TestCase):
     def wait_middle(self, node):
         """The node's state file stays there."""
         wait_for(f"{node.name} has flushed a part",
-                 lambda: node.faults.step_state_until(lambda: is_half_done(node.data + "/state")), SECONDS)
+                 lambda: node.faults.step_state_until(lambda: is_half_done(node.data + "/state")), seconds=SECONDS)
 
     def kill_in_the_middle(self, nodes):
         for node in nodes:
@@ -203,7 +203,7 @@ class LargeDelete(unittest.TestCase):
             leader.kill()
             second.kill()
             first.start()
-            wait_for("it answers", first.status, SECONDS)
+            wait_for("it answers", first.status, seconds=SECONDS)
             stale = take(first, "stale")
             with open(stale, "rb") as file:
                 self.assertIn(b"unfinished_changes", file.read(64 * 1024)) # the first block has `meta`

@@ -46,7 +46,7 @@ class LargeRevert(unittest.TestCase):
         for i, item in enumerate(items):
             self.assertTrue((item.key, item.value) == (key_of(i), value_of(i)), item.key)
         wait_for("the digests are equal", lambda: len({(node.status() or {}).get("digest", node.name)
-                                                        for node in cluster.nodes}) == 1, SECONDS)
+                                                        for node in cluster.nodes}) == 1, seconds=SECONDS)
 
     def command(self, cluster, *words):
         began = time.monotonic()
@@ -77,7 +77,7 @@ class LargeRevert(unittest.TestCase):
 
             def others_write():
                 then = list(written)
-                wait_for("the others write", lambda: all(now > old + 1 for now, old in zip(written, then)), SECONDS)
+                wait_for("the others write", lambda: all(now > old + 1 for now, old in zip(written, then)), seconds=SECONDS)
 
             def follow():
                 while "last" not in copy:
@@ -116,15 +116,15 @@ class LargeRevert(unittest.TestCase):
             db.delete_prefix("many/")
             slow = cluster.followers()[0]
             wait_for("it has flushed the delete", lambda: (status := slow.status()) and status["revision"] > before and
-                     status["durable_index"] == status["applied_index"], SECONDS)
+                     status["durable_index"] == status["applied_index"], seconds=SECONDS)
             slow.faults.hold_state()
             first = pool.submit(db.revert, prefix="many/", to=before, idempotency_key="undo")
-            wait_for("it has flushed a part", lambda: slow.faults.step_state_until(lambda: is_half_done(slow)), SECONDS)
+            wait_for("it has flushed a part", lambda: slow.faults.step_state_until(lambda: is_half_done(slow)), seconds=SECONDS)
             slow.kill()
             self.assertTrue(is_half_done(slow))
             done = first.result()
             wait_for("the source is compacted",
-                     lambda: (cluster.wait_leader().status() or {}).get("compacted_revision", 0) > before, SECONDS)
+                     lambda: (cluster.wait_leader().status() or {}).get("compacted_revision", 0) > before, seconds=SECONDS)
             slow.faults.release_state()
             slow.start()
             self.expect_restored(cluster)
