@@ -87,7 +87,8 @@ static struct connection *stall_http2_client(int *fd)
     struct connection *connection, *newest = NULL;
     uint32_t earlier = n_held;
     *fd = tool_connect(port);
-    ck_assert_int_eq(setsockopt(*fd, SOL_SOCKET, SO_RCVBUF, &(int){ 4096 }, sizeof(int)), 0);
+    /* With less than one segment of the loopback device, TCP would crawl once the client reads. */
+    ck_assert_int_eq(setsockopt(*fd, SOL_SOCKET, SO_RCVBUF, &(int){ 48 * 1024 }, sizeof(int)), 0);
     ck_assert(tool_send(base, *fd, request, sizeof request - 1));
     wait_held(earlier + 1);
     TAILQ_FOREACH (connection, &server->connections, entry)
@@ -107,7 +108,8 @@ TEST(few_http2_connections_have_a_large_output_outside_the_memory_limit)
         return;
     fixture_restart(HELD);
     server->config.grpc_too_large = "too large";
-    event_del(server->tick); /* The test calls h2_tick itself. */
+    server->config.connections_max = 2 * CONNECTIONS; /* At the limit, it would evict one. */
+    event_del(server->tick);                          /* The test calls h2_tick itself. */
     for (unsigned i = 0; i <= LARGE_MAX; i++) {
         stalled[i] = stall_http2_client(&fds[i]);
         ck_assert_uint_le(connection_unsent(stalled[i]), i < LARGE_MAX ? LARGE : SMALL);
@@ -128,7 +130,6 @@ TEST(few_http2_connections_have_a_large_output_outside_the_memory_limit)
     /* A client that reads again is no longer charged for its output. */
     for (uint64_t end_ms = clock_boot_ms() + WAIT_MS; stalled[0]->buffered > 0;) {
         ck_assert_uint_lt(clock_boot_ms(), end_ms);
-        (void)setsockopt(fds[0], SOL_SOCKET, SO_RCVBUF, &(int){ sizeof got }, sizeof(int));
         tool_read(base, fds[0], got, sizeof got, NULL, 10, NULL);
     }
     for (unsigned i = 0; i < LARGE_MAX + 2; i++)
