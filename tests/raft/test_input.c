@@ -227,6 +227,10 @@ TEST(random_messages_cause_no_crash)
             } else if (msg.type == RAFT_VOTE_REPLY) {
                 msg.vote_reply.pre = rand() % 2 == 0;
                 msg.vote_reply.granted = rand() % 2 == 0;
+                msg.vote_reply.witness = rand() % 4 == 0;
+            } else if (msg.type == RAFT_HEARTBEAT) {
+                msg.heartbeat.fewer_copies = rand() % 2 == 0;
+                msg.heartbeat.bypassed = rand() % 2 == 0;
             } else if (msg.type == RAFT_APPEND_REPLY) {
                 msg.append_reply.ok = rand() % 2 == 0;
             }
