@@ -98,6 +98,7 @@ static void exchange(void)
         keep_sending(&copy, members[i], "C");
         keep_sending(members[i], &original, "heartbeat");
     }
+    usleep(1000); /* With constant traffic the loop never waits, so no time would pass. */
 }
 
 static bool is_served(void *node)

@@ -15,7 +15,7 @@
 enum {
     ITEMS_MAX = 512,
     EXIT_SKIPPED = 77, /* the status by which Automake recognizes a skipped test */
-    /* Ends a case that hangs.  The longest case needs less than a minute under a sanitizer. */
+    /* Ends a case that hangs.  The longest case needs about a minute under a sanitizer. */
     CASE_HANG_S = 20 * 60,
     SHM_FREE_MIN = 1 << 30, /* a container has only 64 MiB by default */
 };
