@@ -202,8 +202,8 @@ class Limits(unittest.TestCase):
             bystander = Bystander(cluster)
             node = bystander.node
             with bystander.watch(self, "the limit of connections", SECONDS), many(node.http_port, 150):
-                for _ in range(5):
-                    self.assertEqual(node.get("well/1").status, 200)
+                for _ in range(5): # after two minutes, the idle timeout would make room too
+                    self.assertEqual(node.get("well/1", timeout=60).status, 200)
                 self.assertLessEqual(node.request("GET", "/stats").json()["connections"]["open"], 64)
             bystander.close()
 

@@ -18,6 +18,7 @@ from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Response, holdfast,
 from support.commands import Program, backup
 
 FORGET_S, SILENCE_S = 12, 30
+CLOSED_S = 2 * SILENCE_S # ends before a node's idle timeout of two minutes closes the connections anyway
 REQUEST_S = 20 # ends before the kernel gives up a forgotten connection
 SNAPSHOT = g.Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 LARGE_VALUES, TCP_RTO_MAX_MS = 4, 44
@@ -136,7 +137,8 @@ class Keepalive(unittest.TestCase):
 
     def wait_closed(self, node):
         self.assertTrue(self.before[node])
-        wait_for("the node closes its connections", lambda: not self.before[node] & connections(node.inside), every=1)
+        wait_for("the node closes its connections", lambda: not self.before[node] & connections(node.inside),
+                 seconds=CLOSED_S, every=1)
 
     def test_a_forgotten_pooled_connection_costs_no_request(self):
         time.sleep(max(0, self.forgotten_at + 3 - time.monotonic())) # the clients trust a connection that was just used
@@ -156,7 +158,7 @@ class Keepalive(unittest.TestCase):
         self.assertEqual(backup(node, os.path.join(node.cluster.directory, "backup")).returncode, 0)
 
     def test_our_clients_notice_a_vanished_node(self):
-        wait_for("they close their connections", lambda: not self.ours & connections(), every=1)
+        wait_for("they close their connections", lambda: not self.ours & connections(), seconds=CLOSED_S, every=1)
         self.vanished.request("DELETE", f"/locks/lock?lease={self.holder}")
         self.assertEqual(self.locker.wait_end(), 0, self.locker.lines)
 

@@ -144,6 +144,7 @@ class Https(unittest.TestCase):
         idle_clients = [socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=HANG_S) for _ in range(300)]
         self.assertEqual(self.plain("/livez").status, 200)
         for idle_client in idle_clients:
+            idle_client.settimeout(60) # less than the idle timeout of the ordinary client port
             self.assertIn(idle_client.recv(1), (b"", b"H"))
             idle_client.close()
 
