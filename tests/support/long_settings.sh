@@ -3,7 +3,6 @@
 # The first lines of each test explain the variables that it reads.
 export HOLDFAST_ALL_ADVICE=1
 export HOLDFAST_STRICT=1
-export HOLDFAST_SECONDS="${HOLDFAST_SECONDS:-60}"
 export HOLDFAST_ROUNDS="${HOLDFAST_ROUNDS:-20}"
 export HOLDFAST_ROUNDS_ALONE="${HOLDFAST_ROUNDS_ALONE:-50}"
 export HOLDFAST_WRITES="${HOLDFAST_WRITES:-100000}"

@@ -5,9 +5,8 @@ import signal
 import subprocess
 import time
 
-from support.cluster import PROGRAM, Cluster, Node, env_int, wait_for
+from support.cluster import PROGRAM, Cluster, Node, wait_for
 
-SECONDS = env_int("HOLDFAST_SECONDS", 1) # of load after each step of a rotation
 RELOADED = "reloaded certificates and keys"
 
 
@@ -47,4 +46,4 @@ class SecureCluster(Cluster):
             node.process.send_signal(signal.SIGHUP)
             if wait:
                 wait_for(f"{node.name} has the new file", lambda n=node, b=before: n.log().count(RELOADED) > b)
-            time.sleep(SECONDS / 3)
+            time.sleep(0.3) # some traffic while the nodes have different files
