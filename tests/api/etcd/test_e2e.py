@@ -77,4 +77,4 @@ class EndToEnd(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    main(timeouts={})
