@@ -4,9 +4,12 @@
  * a processor then take no time.  So a timeout expires only if the other side really does not
  * respond, and a test may assert how long something took: a slow machine gives the same result.
  *
- * Time passes in a sleep, and in poll or epoll_wait while no other thread can run.  That includes
- * the threads of the parent process, which may be the other side.  The waits still take real time,
- * because the kernel's TCP timers need it.  pthread_cond_timedwait does not follow these clocks. */
+ * Time passes in usleep and clock_nanosleep, and in poll or epoll_wait while no other thread can
+ * run.  That includes the threads of the parent process, which may be the other side.  The waits
+ * still take real time, because the kernel's TCP timers need it.
+ *
+ * Any other blocking call, such as connect, read, nanosleep or pthread_cond_timedwait, takes no
+ * time on these clocks.  So they cannot show that such a call has blocked an event loop. */
 #undef _FORTIFY_SOURCE /* it defines poll */
 
 #include <dirent.h>
