@@ -482,8 +482,11 @@ static bool has_download_exited(const struct backup_loop *loop)
  * current chain ends, or no chain would cover their revisions. */
 static void end_download(struct backup_loop *loop)
 {
-    bool has_more;
-    if (loop->download != 0 && is_open(&loop->current))
+    struct backup_position position = { 0 };
+    char path[SUMS_PATH_MAX];
+    path_of(loop, loop->next.name, path);
+    bool has_more = loop->download != 0 && backup_file_read_position(path, &position);
+    while (has_more && is_open(&loop->current) && loop->place.index < position.index)
         step(loop, &has_more);
     cancel_download(loop);
 }
