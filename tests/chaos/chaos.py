@@ -316,7 +316,9 @@ class Run:
                 self.backup.maybe_kill(chance=0)
             healed, queues.draining = time.monotonic(), True
             cluster.wait_ready()
-            self.wait("after healing, most requests are answered and the term stops growing", self.is_stable)
+            if not self.is_stable(): # a stall can spoil a sample, but one good sample among many could be luck
+                self.wait("after healing, most requests are answered and the term stops growing",
+                          lambda: self.is_stable() and self.is_stable())
             self.wait_count("requests succeed", lambda: pool.snapshot()["ok"],
                             PER_ROUND * self.rounds / self.request_scale)
             self.wait("a condition fails", lambda: pool.snapshot()["condition"])
