@@ -5,8 +5,8 @@ HOLDFAST_OVERLOAD_SECONDS: the length of each attack (2)."""
 import time
 
 from support import overload, ram_disk
-from support.cluster import STABLE_LEADER, SharedCluster, env_int, main, wait_for
-from support.hostile import Bystander
+from support.cluster import SharedCluster, env_int, main, wait_for
+from support.hostile import ATTACKED, Bystander
 
 KEYS = env_int("HOLDFAST_OVERLOAD_KEYS", 200_000)
 SECONDS = env_int("HOLDFAST_OVERLOAD_SECONDS", 2)
@@ -15,7 +15,7 @@ setUpModule = ram_disk.use_in_module
 
 
 class Overload(SharedCluster):
-    ENVIRONMENT = STABLE_LEADER # a long election timeout would hide a starved leader
+    ENVIRONMENT = ATTACKED
 
     def test_overload_neither_starves_a_normal_client_nor_causes_an_election(self):
         leader = self.cluster.wait_leader()

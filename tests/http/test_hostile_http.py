@@ -9,8 +9,8 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, SharedCluster, env_int, main
-from support.hostile import (BODY_MAX, MIB, Bystander, affordable, cpu_seconds, descriptors, dial, drain, many, push,
+from support.cluster import PROGRAM, Cluster, SharedCluster, env_int, main
+from support.hostile import (ATTACKED, BODY_MAX, MIB, Bystander, affordable, cpu_seconds, descriptors, dial, drain, many, push,
                              reset, response_statuses, send_raw, with_descriptors)
 
 N = affordable(env_int("HOLDFAST_HOSTILE_CONNECTIONS", 2000))
@@ -27,7 +27,7 @@ def put(key, length, more=b""):
 
 
 class Attacks(SharedCluster):
-    ENVIRONMENT = STABLE_LEADER # a long election timeout would hide a starved leader
+    ENVIRONMENT = ATTACKED
 
     @classmethod
     def setUpClass(cls):
@@ -173,7 +173,7 @@ class Limits(unittest.TestCase):
         self.assertIn("ulimit -n", ran.stderr)
 
     def test_a_node_serves_with_a_limit_of_64_file_descriptors(self):
-        with Cluster(3, wrapper=with_descriptors(64), environment=STABLE_LEADER) as cluster:
+        with Cluster(3, wrapper=with_descriptors(64), environment=ATTACKED) as cluster:
             bystander = Bystander(cluster)
             leader, pid = bystander.leader, bystander.leader.process.pid
             with bystander.watch(self, "64 descriptors", SECONDS), many(leader.http_port, 100), \
@@ -198,7 +198,7 @@ class Limits(unittest.TestCase):
 
     def test_idle_connections_are_evicted_at_the_connection_limit(self):
         """Idle connections are evicted; active ones stay."""
-        with Cluster(1, "--max-connections=64", environment=STABLE_LEADER) as cluster:
+        with Cluster(1, "--max-connections=64", environment=ATTACKED) as cluster:
             bystander = Bystander(cluster)
             node = bystander.node
             with bystander.watch(self, "the limit of connections", SECONDS), many(node.http_port, 150):

@@ -11,8 +11,8 @@ import unittest
 
 from support import ram_disk
 from support.chaos_cluster import ChaosCluster, seeded
-from support.cluster import HANG_S, SANITIZED, SEED, STABLE_LEADER, env_int, main, wait_for
-from support.hostile import MIB, Bystander, dial, drain, many, private_bytes, push, response_statuses, send_raw
+from support.cluster import HANG_S, SANITIZED, SEED, env_int, main, wait_for
+from support.hostile import ATTACKED, MIB, Bystander, dial, drain, many, private_bytes, push, response_statuses, send_raw
 from support.load import Load
 from support.peer_protocol import (BODY_MAX, Body, checksum, damaged, exchange, handshake, recorded,
                                    shuffled_for_ever, streamed)
@@ -54,7 +54,7 @@ def replay(ports, exchanges, seed, stopping):
 class Peers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = ChaosCluster(3, environment=STABLE_LEADER)
+        cls.cluster = ChaosCluster(3, environment=ATTACKED)
         cls.folder = os.path.join(cls.cluster.directory, "recorded")
         os.mkdir(cls.folder)
         cls.cluster.network.command(f"record {cls.folder}")

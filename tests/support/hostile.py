@@ -17,7 +17,7 @@ import struct
 import time
 import unittest
 
-from support.cluster import HANG_S, PATIENT, SANITIZED, Cluster, path_of, wait_for
+from support.cluster import HANG_S, PATIENT, SANITIZED, STABLE_LEADER, Cluster, path_of, wait_for
 
 # The limits in holdfast-server(8), MEMORY: the baseline, large requests in flight, and each connection.
 MIB = 1 << 20
@@ -26,6 +26,9 @@ HTTP_BYTES = 128 * MIB
 CONNECTION_BYTES = 64 * 1024
 BODY_MAX = 1536 * 1024 # of the largest raw value
 
+# The environment of an attacked cluster.  A long election timeout would hide a starved leader.  The plain build
+# checks that, because a sanitizer multiplies the time of each piece of work.
+ATTACKED = STABLE_LEADER if SANITIZED else {"HOLDFAST_ELECTION_TIMEOUT": "600-1000ms", "HOLDFAST_HEARTBEAT_INTERVAL": "50ms"}
 # An attack may add this much to the latency that the machine explains.
 DELAY_MAX_S = 1.0
 
