@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh and scripts/check set the variables
 # Builds and runs the suites of tests/rules.mk, and counts the results; sourced by scripts/check.
 
-# A cluster test waits for most of its time, so two of them do not crowd a processor.
-tests_at_once=$((2 * jobs))
+# A cluster test waits for most of its time.  On average it uses less than two fifths of a processor.
+tests_at_once=$((5 * jobs / 2))
 passed=0 failed=0 skips=() failures=()
 
 # record_failure LINE...: the lines are for the summary.

@@ -15,13 +15,11 @@ FOUND_TESTS := $(FUZZ_TARGETS) $(LINT_TESTS) \
 
 # The tests that the words and patterns of a class stand for.
 tests_in = $(filter $1,$(FOUND_TESTS))
-# The long tests start first, so that a run does not end with one of them alone.
-slow_first = $(filter $(SLOW_TESTS),$1) $(filter-out $(SLOW_TESTS),$1)
 
 # Each of these needs a flag of scripts/check.  A fuzz target that is linked with libFuzzer never ends.
 NOT_IN_MAKE_CHECK = tests/conformance/% tests/kubernetes/% tests/platforms/% $(VALGRIND_RUN) $(LONG_ONLY_TESTS) \
     $(if $(FUZZ_ENGINE),$(FUZZ_TARGETS))
-IN_MAKE_CHECK = $(call slow_first,$(filter-out $(NOT_IN_MAKE_CHECK),$(FOUND_TESTS)))
+IN_MAKE_CHECK = $(filter-out $(NOT_IN_MAKE_CHECK),$(FOUND_TESTS))
 C_TESTS = $(filter %.c,$(IN_MAKE_CHECK))
 # A cluster test starts real nodes.  That is what the tests in Python and bash do, except in these folders.
 CLUSTER_TESTS = $(filter-out tests/lint/% tests/scripts/%,$(filter %.py %.bash,$(IN_MAKE_CHECK)))
