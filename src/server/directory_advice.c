@@ -28,7 +28,7 @@ void server_print_word(FILE *out, const char *word)
     static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
                                 "-_=.,:/@%+[]";
     fputc(' ', out);
-    if (word[strspn(word, plain)] == '\0') {
+    if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
         fputs(word, out);
         return;
     }

@@ -9,6 +9,7 @@ import glob
 import itertools
 import os
 import pathlib
+import shlex
 import shutil
 import subprocess
 import unittest
@@ -370,6 +371,18 @@ class ThreeNodes(Copies):
                     self.follow_doctor(missing, *running)
                 wait_members(self.cluster, [node.name for node in self.cluster.nodes])
                 self.assertEqual(values(running[1]), first(EARLY if restored else 0))
+
+
+class Rejoining(unittest.TestCase):
+    def test_the_advised_command_keeps_each_word_of_the_flags(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            node.stop()
+            kept = ["--allow-host", "", "--audit-log", f"{cluster.directory}/Ann's $log"]
+            node.start(*kept, "--join", "127.0.0.1:1", "--")
+            command, = wait_for("it advises how to join", lambda: advice.logged(node))
+            own = [flag for flag in node.flags() if flag != "--peers="]
+            self.assertEqual(shlex.split(command.partition("holdfast server")[2]), [*own, *kept, "--join=127.0.0.1:1"])
 
 
 if __name__ == "__main__":
