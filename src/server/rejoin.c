@@ -13,6 +13,7 @@
 #include "rejoin.h"
 
 #include "damage.h"
+#include "mount_check.h"
 #include "process.h"
 #include "stand_in.h"
 #include "supervisor.h"
@@ -48,8 +49,11 @@ static int start_anew(const struct process *process)
     const char *path = process->path;
     char aside[ASIDE_PATH_MAX];
     server_aside_path(path, aside);
-    if (rename(path, aside) != 0) {
-        const char *why = strerror(errno);
+    /* Renaming a symbolic link would succeed, but put the new data on the wrong disk. */
+    bool is_movable = server_is_movable(path);
+    if (!is_movable || rename(path, aside) != 0) {
+        const char *why =
+            is_movable ? strerror(errno) : "it is a link, a mount point or in a read-only folder";
         char *command = server_aside_command(path);
         usage_error("this node was removed from its cluster, and cannot move %s aside to join "
                     "again: %s; run: %s",
