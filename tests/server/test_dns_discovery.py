@@ -2,14 +2,23 @@
 afterwards. No node bootstraps alone by accident."""
 import http.client
 import json
+import os
 import socket
+import socketserver
+import ssl
+import struct
+import subprocess
+import threading
 import unittest
+from http.server import BaseHTTPRequestHandler
 
-from support.cluster import HANG_S, Cluster, Node, ask, main, wait_for
-from support.dns import Dns
+from support.cluster import HANG_S, PROGRAM, Cluster, Node, ask, main, wait_for
+from support.dns import Dns, packed_name
 from support.members import members, wait_members
 
 NAME = "holdfast.test"
+CNAME = 5 # a type of record
+SERVFAIL = b"\x85\x82" # the flags of a response
 
 
 class DiscoveringNode(Node):
@@ -56,6 +65,19 @@ def clusters(nodes):
     return {node.whois().get("cluster_id") for node in nodes}
 
 
+class ReusingServer(socketserver.TCPServer):
+    allow_reuse_address = True
+
+
+class AliasDns(Dns):
+    """Begins each answer with a CNAME record that has the size of an IPv4 address."""
+
+    def respond(self, query):
+        response, answer_at = super().respond(query), query.index(0, 12) + 5
+        alias = b"\xc0\x0c" + struct.pack(">HHIH", CNAME, 1, 0, 4) + packed_name("ab")
+        return response[:7] + bytes([response[7] + 1]) + response[8:answer_at] + alias + response[answer_at:]
+
+
 class Discover(unittest.TestCase):
     def test_all_members_return_on_new_addresses(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
@@ -87,6 +109,43 @@ class Discover(unittest.TestCase):
                 node.start()
             wait_members(cluster, ["node1", "node2", "node3", "node4"])
             self.assertEqual(ask(fourth, "GET", "/kv/key?raw").body, b"value")
+
+    def test_aliases_in_an_answer_are_not_taken_for_nodes(self):
+        with AliasDns() as dns, empty_cluster(dns) as cluster:
+            dns.addresses[NAME], dns.services[NAME] = hosts(1), [(NAME, cluster.raft_port)]
+            DiscoveringNode(cluster, "node1", *hosts(1), dns, source=f"dns-srv:{NAME}", expect=1).start()
+            wait_members(cluster, ["node1"])
+
+    def test_a_node_logs_faults_of_the_dns_server_and_outlasts_them(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
+            dns.addresses[NAME], respond = hosts(1), dns.respond
+            dns.respond = lambda query: query[:2] + SERVFAIL + query[4:]
+            node = DiscoveringNode(cluster, "node1", *hosts(1), dns, expect=1).start()
+            node.wait_logged(f"no DNS response for {NAME}")
+            dns.respond = lambda query: respond(query)[:-1] if packed_name(NAME) in query else respond(query)
+            node.wait_logged(f"cannot parse the DNS response for {NAME}")
+            dns.respond = respond
+            wait_members(cluster, ["node1"])
+
+    def test_a_reply_for_a_host_that_the_certificate_does_not_name_is_ignored(self):
+        class Impostor(BaseHTTPRequestHandler):
+            def do_GET(self):
+                body = json.dumps({"raft_addr": "127.0.7.9:1", "cluster_id": "1" * 16, "first_members": []}).encode()
+                self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        with Dns() as dns, empty_cluster(dns) as cluster:
+            dns.addresses[NAME], folder = hosts(1, 2), cluster.directory
+            for words in ["init", "."], ["issue", "node", *hosts(1, 2)]:
+                subprocess.run([os.path.abspath(PROGRAM), "cert", *words], cwd=folder, capture_output=True, check=True)
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(f"{folder}/node.crt", f"{folder}/node.key")
+            server = self.enterContext(ReusingServer((*hosts(2), cluster.raft_port), Impostor))
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+            threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+            self.addCleanup(server.shutdown)
+            node = DiscoveringNode(cluster, "node1", *hosts(1), dns, f"--peer-ca={folder}/ca.crt",
+                                   f"--peer-cert={folder}/node.crt", f"--peer-key={folder}/node.key").start()
+            wait_for("it refuses twice", lambda: node.log().count("does not name the host of its raft address") > 1)
+            self.assertNotIn("asking to join", node.log())
 
     def test_too_few_nodes_wait_and_log_why(self):
         with Dns() as dns, empty_cluster(dns) as cluster:

@@ -1,15 +1,18 @@
-"""Operational details: addresses behind NAT, JSON logs, and the log lines for a lost quorum."""
+"""Operational details: addresses behind NAT, warnings, JSON logs, and the log lines for a lost quorum."""
 import contextlib
 import json
 import os
 import shutil
 import socket
 import subprocess
+import time
 import unittest
 
 from support import ram_disk
-from support.cluster import STABLE_LEADER, Cluster, Ports, main, wait_for
+from support.auth import ROOT, root_file
+from support.cluster import STABLE_LEADER, Cluster, Ports, ask, main, wait_for
 from support.commands import failed_start
+from support.secure_cluster import SecureCluster
 
 setUpModule = ram_disk.use_in_module
 
@@ -79,6 +82,27 @@ class Addresses(unittest.TestCase):
             shutil.rmtree(node.data)
             node.start(f"--raft-addr={name}:{node.raft_port}")
             wait_for("it logs advice", lambda: f"add --raft-listen=0.0.0.0:{node.raft_port}" in node.log())
+
+
+class Warnings(unittest.TestCase):
+    def test_an_expired_certificate_for_another_host_is_logged(self):
+        cluster = SecureCluster(1, lambda _: [f"--tls-cert={cluster.path('a.crt')}",
+                                              f"--tls-key={cluster.path('a.key')}"])
+        cluster.make("cert", "init", ".")
+        cluster.make("cert", "issue", "a", "elsewhere.test", "--ttl=1s")
+        time.sleep(1.1)
+        with cluster:
+            for text in "its certificate does not name its --http-addr", "a certificate has expired":
+                wait_for(f"it logs: {text}", lambda text=text: text in cluster.nodes[0].log())
+
+    def test_a_reload_reports_an_invalid_root_token_and_keeps_the_old_one(self):
+        cluster = Cluster(1)
+        cluster.extra, cluster.token = ["--auth", f"--root-token-file={root_file(cluster)}"], ROOT
+        with cluster:
+            node = cluster.wait_ready()
+            os.truncate(root_file(cluster), 3)
+            self.assertRegex(ask(node, "POST", "/admin/reload").json()["refused"], "^root-token-file: .")
+            self.assertEqual(ask(node, "GET", "/kv/ready").status, 200)
 
 
 class Logs(unittest.TestCase):

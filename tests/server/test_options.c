@@ -210,6 +210,29 @@ TEST(discovery_sources_are_parsed)
     ck_refused("cannot create a cluster", "--discover=dns:a:1", "--expect=3", "--learner", NULL);
 }
 
+TEST(contradictory_ways_of_joining_are_refused)
+{
+    ck_refused("learner requires join", "--learner", NULL);
+    ck_refused("replace requires join", "--replace=node2", NULL);
+    ck_refused("rejoin requires join", "--rejoin", NULL);
+    ck_refused("and a data directory", "--join=a:1", "--rejoin", "--storage=memory", NULL);
+    ck_refused("a witness only votes", "--join=a:1", "--witness", "--learner", NULL);
+    ck_refused("cannot replace a member", "--join=a:1", "--replace=b", "--storage=memory", NULL);
+}
+
+TEST(a_quota_must_fit_in_the_map)
+{
+    ck_assert_msg(load("--quota=1GiB", "--state-map-size=1GiB", NULL), "%s", why);
+    ck_refused("is never reached", "--quota=1025MiB", "--state-map-size=1GiB", NULL);
+}
+
+TEST(malformed_members_lists_and_urls_are_refused)
+{
+    ck_refused("expected a member's name", "--join=a:1", "--replace=", NULL);
+    ck_refused("commas without spaces", "--allow-host=a, b", NULL);
+    ck_refused("is not a URL", "--trace-collector=localhost:4318", NULL);
+}
+
 TEST(more_than_seven_members_are_refused)
 {
     const char *six = "--peers=a:1,b:1,c:1,d:1,e:1,f:1";

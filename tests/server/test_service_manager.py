@@ -50,6 +50,13 @@ class Service(unittest.TestCase):
         except TimeoutError:
             return report in self.reports
 
+    def test_the_socket_may_be_abstract(self):
+        self.socket = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        self.socket.bind("\0" + self.path)
+        self.socket.settimeout(0.1)
+        with Cluster(1, environment={"NOTIFY_SOCKET": "@" + self.path}):
+            wait_for("the node is ready", lambda: self.received("READY=1"))
+
     def test_sd_notify_reports_ready_watchdog_and_stopping(self):
         environment = {"NOTIFY_SOCKET": self.path, "WATCHDOG_USEC": "1500000"}
         with Cluster(1, environment=environment) as cluster:

@@ -4,9 +4,12 @@ import contextlib
 import os
 import shutil
 import socket
+import socketserver
 import subprocess
 import tempfile
+import threading
 import unittest
+from http.server import BaseHTTPRequestHandler
 
 from support import ram_disk
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, Node, Ports, main, wait_for
@@ -73,6 +76,29 @@ class StartupErrors(unittest.TestCase):
 
     def free_addresses(self):
         return [f"--{kind}-addr=127.0.0.1:{self.ports.take()}" for kind in ("http", "raft")]
+
+    def test_a_node_cannot_join_itself(self):
+        http, raft = self.free_addresses()
+        self.refused(http, raft, raft.replace("--raft-addr", "--join"), f"--data-dir={self.folder}",
+                     expected_text="--join lists only this node")
+
+    def test_an_unprotected_joiner_is_told_to_copy_the_key_of_the_members(self):
+        self.refused(*self.free_addresses(), f"--raft-listen=0.0.0.0:{self.ports.take()}", "--join=127.0.0.1:1",
+                     f"--data-dir={self.folder}", expected_text="copy their key and add --cluster-key-file")
+
+    def test_joining_a_web_server_is_refused(self):
+        class Welcome(BaseHTTPRequestHandler):
+            def do_POST(self):
+                self.rfile.read(int(self.headers["Content-Length"]))
+                self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+        server = self.enterContext(socketserver.TCPServer(("127.0.0.1", 0), Welcome))
+        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+        self.addCleanup(server.shutdown)
+        address = f"127.0.0.1:{server.server_address[1]}"
+        code, output = failed_start(*self.free_addresses(), f"--data-dir={self.folder}", f"--join={address}")
+        self.assertEqual(code, 2, output)
+        self.assertIn(f"the response from {address} is not from a Holdfast node", output)
+        self.assertEqual(os.listdir(self.folder), [])
 
     def test_a_data_directory_that_cannot_be_created_is_reported(self):
         self.refused(*self.free_addresses(), "--data-dir=/proc/holdfast", expected_text="/proc/holdfast")
