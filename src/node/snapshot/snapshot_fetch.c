@@ -111,6 +111,9 @@ struct fetch {
     bool has_configuration;
     struct configuration configuration;
     uint64_t stored; /* How many bytes of the snapshot the store has written so far. */
+    /* True if the store may hold a part of a snapshot.  The part outlives an abandoned fetch, so
+     * that the next one can resume. */
+    bool has_part;
     /* True if the last snapshot did not fit on the disk. The next request then states how large a
      * snapshot may be. */
     bool lacks_space;
@@ -483,6 +486,7 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " already_here=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, job->offset);
     fetch->phase = READING;
+    fetch->has_part = true;
     fetch->stored = fetch->resumed_bytes = job->offset;
     fetch->reading_ms = fetch->logged_ms = fetch->progress_ms = node_now(node);
     request_chunks(node);
@@ -549,6 +553,7 @@ static void on_written(struct node *node, const struct snapshot_job *job)
 static void offer_to_core(struct node *node)
 {
     struct fetch *fetch = node->fetch;
+    fetch->has_part = false;
     if (core_accepts(node)) {
         fetch->ticket = core_last_ticket(node);
         fetch->phase = SAVING;
@@ -566,9 +571,14 @@ static void offer_to_core(struct node *node)
  * fetch. */
 static void drop_if_outdated(struct node *node)
 {
-    const struct fetch *fetch = node->fetch;
-    if (fetch_is_idle(node) && !node->modes.stateless && fetch->info.index <= node->commit)
-        submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
+    struct fetch *fetch = node->fetch;
+    if (!fetch->has_part || node->modes.stateless || fetch->info.index > node->commit)
+        return;
+    /* During a defragmentation, SNAPSHOT_ABORT would delete the new copy of the state. */
+    if (!fetch_is_idle(node) || node->modes.rewriting || !modes_can_begin_background_work(node))
+        return;
+    fetch->has_part = false;
+    submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }
 
 void fetch_done(struct node *node, struct snapshot_job *job)
@@ -587,8 +597,6 @@ void fetch_done(struct node *node, struct snapshot_job *job)
         offer_to_core(node);
     else if (job->type == SNAPSHOT_VERIFY && fetch->phase == VERIFYING)
         on_refused(node, job);
-    else if (job->type == SNAPSHOT_WRITE)
-        drop_if_outdated(node);
 }
 
 /* ---- work per loop iteration */
@@ -637,6 +645,7 @@ void fetch_run(struct node *node)
         fetch->lacks_space &&
         (node->modes.stateless || now < fetch->wanted_ms + timeouts_ms(node, UNWANTED_TIMEOUTS));
     update_logs_only_mode(node);
+    drop_if_outdated(node);
     if (now >= next_attempt_ms(node)) {
         fetch->begun_ms = now;
         reopen(node);
@@ -655,10 +664,7 @@ void fetch_run(struct node *node)
     }
     if (is_obsolete(node, now)) {
         log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
-        bool has_begun = fetch->phase == READING;
         reset(node);
-        if (has_begun)
-            drop_if_outdated(node);
     } else if (now >= fetch->progress_ms + progress_timeout_ms(node)) {
         if (fetch->phase == OPENING)
             fetch->source_index++;

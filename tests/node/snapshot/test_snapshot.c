@@ -1,5 +1,6 @@
 /* test_snapshot.c - log compaction and snapshot transfer, on several real nodes with memory
  * disks and a simulated network and clock. */
+#include "src/node/node_private.h"
 #include "src/node/snapshot/snapshot_send.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
@@ -787,5 +788,44 @@ TEST(snapshot_transfers_obey_the_rate_limit)
     uint64_t sent = stats_of(cluster, leader).snapshot_bytes_out;
     (void)since;
     ck_assert_uint_gt(sent, 0);
+    cluster_free(cluster);
+}
+
+/* ---- fetches that are abandoned */
+
+TEST(a_fetch_starts_again_after_the_disk_fills_in_the_middle)
+{
+    struct cluster *cluster = new_cluster(3, 61, KEEP);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    run_into_the_fetch(cluster, lagging);
+    memory_disk_fill(cluster_disk(cluster, lagging), true);
+    cluster_run(cluster, 3000);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
+    memory_disk_fill(cluster_disk(cluster, lagging), false);
+    must_catch_up(cluster, lagging, leader);
+    must_hold(cluster, lagging, 550);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_damaged, 0);
+    cluster_free(cluster);
+}
+
+/* The later the new leader appears, the further the node has got in giving up the fetch. */
+LOOP_TEST(a_partly_fetched_snapshot_is_deleted_when_a_new_leader_has_the_entries, 0, 4)
+{
+    struct cluster *cluster = new_cluster(3, 62, KEEP);
+    uint32_t lagging, other = (must_lead(cluster) + 2) % 3;
+    cluster_node(cluster, other)->config.log_keep = UINT64_MAX;
+    uint32_t leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    run_into_the_fetch(cluster, lagging);
+    cluster_crash(cluster, leader, 0);
+    cluster_isolate(cluster, lagging, true);
+    cluster_run(cluster, 1500 * (uint64_t)_i);
+    cluster_isolate(cluster, lagging, false);
+    ck_assert(cluster_disk(cluster, lagging)->incoming.begun);
+    must_hold(cluster, lagging, 550);
+    cluster_run(cluster, 10000);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
+    ck_assert(!cluster_disk(cluster, lagging)->incoming.begun);
     cluster_free(cluster);
 }
