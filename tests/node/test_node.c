@@ -1,5 +1,6 @@
 /* test_node.c - the node's promises, on several real nodes with memory disks, a network and a
  * clock that the test owns. */
+#include "src/node/node_private.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
@@ -7,6 +8,7 @@
 #include <holdfast/cluster_version.h>
 #include <holdfast/frame.h>
 #include <holdfast/log.h>
+#include <holdfast/memory_stores.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -730,4 +732,79 @@ TEST(acknowledged_writes_survive_random_faults)
     uint64_t count = seeds != NULL ? strtoull(seeds, NULL, 10) : 60;
     for (uint64_t seed = first; seed < first + count; seed++)
         one_seed(seed);
+}
+
+/* ---- refusals and limits */
+
+TEST(a_node_does_not_start_with_a_state_that_ends_before_its_log_begins)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .log_keep = 1 });
+    for (int i = 0; i < 100; i++)
+        must_put(cluster, 0, "k", "v");
+    cluster_run(cluster, 4000);
+    struct node *node = cluster_node(cluster, 0);
+    const struct node_config config = node->config;
+    const struct node_host host = node->host;
+    cluster_crash(cluster, 0, 0);
+
+    struct memory_disk *empty = memory_disk_new(&config.identity);
+    struct log_store *log = log_memory_open(cluster_disk(cluster, 0), NULL);
+    struct state_store *state = state_memory_open(empty, NULL);
+    char message[STORAGE_MESSAGE_MAX];
+    ck_assert_int_eq(node_new(&config, &host, log, state, NULL, NULL, &node, message), ERR_CORRUPT);
+    ck_assert_ptr_nonnull(strstr(message, "the state directory was lost or replaced"));
+    log->ops->close(log);
+    state->ops->close(state);
+    memory_disk_free(empty);
+    cluster_free(cluster);
+}
+
+TEST(a_sender_with_the_id_of_the_receiver_is_refused)
+{
+    struct cluster *cluster = reliable_cluster(3, 1);
+    uint32_t leader = must_lead(cluster);
+    must_put(cluster, leader, "k", "v");
+    const struct identity *own = node_identity(cluster_node(cluster, leader));
+    const struct envelope envelope = { .cluster = own->cluster,
+                                       .from = own->id,
+                                       .to = own->id,
+                                       .cluster_version = cluster_version_supported() };
+    struct network_events events = node_network_events(cluster_node(cluster, leader));
+    char why[REFUSAL_MAX];
+    ck_assert_int_eq(events.on_body(events.arg, &envelope, NULL, slice_text(""), why),
+                     VERDICT_REFUSED);
+    ck_assert_str_eq(why, "the sender has the id of this node");
+    cluster_free(cluster);
+}
+
+static void count_success(struct op *op)
+{
+    *(uint32_t *)op->user += op->err == OK;
+    op_clear(op);
+}
+
+LOOP_TEST(only_the_read_or_write_beyond_the_limit_is_refused, 0, 2)
+{
+    const struct kv_op set = { KV_SET, .key = slice_text("k") };
+    bool is_write = _i == 1;
+    uint32_t limit = is_write ? PROPOSALS_MAX : READS_MAX, n_succeeded = 0;
+    struct op *ops = memory_new_array(limit + 1, sizeof *ops);
+    struct cluster *cluster = reliable_cluster(3, 1);
+    uint32_t leader = must_lead(cluster);
+    cluster_run(cluster, 2000);
+    for (uint32_t i = 0; i <= limit; i++) {
+        ops[i] = (struct op){ .type = is_write ? OP_WRITE : OP_BARRIER,
+                              .deadline_ms = cluster_now(cluster) + 5000,
+                              .read.consistency = CONSISTENCY_LINEARIZABLE,
+                              .write.command = is_write ? command_encode_program(&set, 1) : NULL,
+                              .done = count_success,
+                              .user = &n_succeeded };
+        node_submit(cluster_node(cluster, leader), &ops[i]);
+    }
+    cluster_run(cluster, 5000);
+    ck_assert_int_eq(ops[limit].err, ERR_OVERLOADED);
+    ck_assert_int_eq(ops[limit].outcome, OUTCOME_NOT_APPLIED);
+    ck_assert_uint_eq(n_succeeded, limit);
+    cluster_free(cluster);
+    free(ops);
 }

@@ -1,5 +1,7 @@
 /* test_priority.c - --leader-priority: which node leads, and when it takes over. */
+#include "src/node/health/probation.h"
 #include "src/node/node_private.h"
+#include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/raft/raft_fixture.h"
 #include "tests/support/test.h"
@@ -137,5 +139,36 @@ TEST(a_stopping_leader_prefers_a_node_that_reaches_a_majority)
     cluster_run(cluster, 6000);
     node_stop(cluster_node(cluster, a), 5000);
     ck_assert_uint_eq(leader_after(100), c);
+    cluster_free(cluster);
+}
+
+/* No client writes after the stall, so only the node's own test writes can show the recovery. */
+TEST(a_node_whose_disk_stalled_takes_over_only_after_quick_test_writes)
+{
+    struct client_op op;
+    set_up(1, 5, 1);
+    cluster_run(cluster, 1000);
+    cluster_hold_disk(cluster, b, true);
+    client_put(cluster, a, &op, "k", "v", 5000);
+    cluster_run(cluster, 5000);
+    cluster_hold_disk(cluster, b, false);
+    ck_assert_uint_eq(leader_after(PREFERRED_AFTER_MS - 1000), a);
+    ck_assert_int_eq(cluster_node(cluster, b)->best_reportable_health, HEALTH_SLOW);
+    ck_assert_uint_eq(leader_after(PREFERRED_AFTER_MS - 1000), a);
+    ck_assert_uint_eq(leader_after(PREFERRED_AFTER_MS), b);
+    cluster_free(cluster);
+}
+
+TEST(a_node_that_lacked_space_takes_over_only_when_it_has_enough)
+{
+    const uint64_t needed = UINT64_C(1) << 30;
+    set_up(1, 5, 1);
+    cluster_disk(cluster, b)->free_bytes = needed / 2;
+    cluster_run(cluster, 3000);
+    probation_require_space(cluster_node(cluster, b), needed);
+    ck_assert_uint_eq(leader_after(30000), a);
+    ck_assert_int_eq(cluster_node(cluster, b)->best_reportable_health, HEALTH_FULL);
+    cluster_disk(cluster, b)->free_bytes = UINT64_MAX;
+    ck_assert_uint_eq(leader_after(15000), b);
     cluster_free(cluster);
 }

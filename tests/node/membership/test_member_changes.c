@@ -1,5 +1,6 @@
 /* test_member_changes.c - changes of the members, on several real nodes with memory disks, a
  * network and a clock that the test owns. */
+#include "src/node/membership/member_plan.h"
 #include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
@@ -698,4 +699,120 @@ TEST(leadership_is_transferred_to_the_requested_member)
             ck_assert_uint_eq(must_lead(cluster), to);
     }
     cluster_free(cluster);
+}
+
+/* ---- requests that fail or are sent again */
+
+static void must_refuse(struct cluster *cluster, struct member_change wish, enum err err,
+                        const char *why)
+{
+    struct client_op op;
+    uint32_t leader = must_lead(cluster);
+    ck_assert_int_eq(change(cluster, leader, &wish, &op), err);
+    ck_assert_int_eq(op.outcome, OUTCOME_NOT_APPLIED);
+    ck_assert_msg(strstr(op.why, why) != NULL, "the reason is \"%s\"", op.why);
+    ck_assert_uint_eq(must_lead(cluster), leader);
+}
+
+TEST(leadership_is_transferred_only_to_a_voter)
+{
+    struct cluster *cluster = reliable_cluster(1, 47);
+    struct member_change wish = about(MEMBER_ADD, cluster, cluster_add_joiner(cluster, 0));
+    wish.stay_learner = true;
+    must_change(cluster, 0, wish);
+    wish = about(MEMBER_TRANSFER_LEADER, cluster, 1);
+    must_refuse(cluster, wish, ERR_BAD_REQUEST, "a learner cannot lead");
+    wish.id = 0;
+    must_refuse(cluster, wish, ERR_BAD_REQUEST, "no other voter");
+    wish.id = 99;
+    must_refuse(cluster, wish, ERR_NO_MEMBER, "");
+    cluster_free(cluster);
+}
+
+TEST(a_second_transfer_does_not_disturb_the_first)
+{
+    struct cluster *cluster = reliable_cluster(3, 48);
+    uint32_t leader = must_lead(cluster), to = (leader + 1) % 3;
+    struct client_op first;
+    client_transfer(cluster, leader, &first, cluster_id(cluster, to), 5000);
+    struct client_op second;
+    client_transfer(cluster, leader, &second, cluster_id(cluster, 3 - leader - to), 5000);
+    client_wait(&first);
+    ck_assert_int_eq(first.err, OK);
+    ck_assert_int_eq(second.err, ERR_CHANGE_UNDER_WAY);
+    ck_assert_uint_eq(must_lead(cluster), to);
+    cluster_free(cluster);
+}
+
+TEST(a_transfer_fails_if_another_member_wins_the_election)
+{
+    struct cluster *cluster = reliable_cluster(5, 49);
+    uint32_t leader = must_lead(cluster), to = (leader + 1) % 5;
+    struct client_op op;
+    cluster_crash(cluster, to, 0);
+    client_transfer(cluster, leader, &op, cluster_id(cluster, to), 5000);
+    cluster_run(cluster, 1);
+    for (uint32_t i = 0; i < 5; i++)
+        cluster_link(cluster, leader, i, false);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, ERR_TIMEOUT);
+    ck_assert_str_eq(op.why, "another node has since become the leader");
+    cluster_free(cluster);
+}
+
+TEST(a_request_cannot_move_a_member_or_add_one_without_an_address)
+{
+    struct cluster *cluster = reliable_cluster(1, 50);
+    must_refuse(cluster, about(MEMBER_MOVE, cluster, 0), ERR_BAD_REQUEST, "its own new address");
+    must_refuse(cluster, (struct member_change){ .type = MEMBER_ADD, .id = 99 }, ERR_BAD_REQUEST,
+                "needs a raft address");
+    cluster_free(cluster);
+}
+
+TEST(no_promotion_is_planned_beyond_the_limit_on_voters)
+{
+    struct cluster *cluster = reliable_cluster(VOTERS_MAX, 51);
+    const struct member_change add = { MEMBER_ADD, 99, .raft_addr = "x:1", .stay_learner = true };
+    must_change(cluster, 0, add);
+    static struct plan plan;
+    plan_init(cluster_node(cluster, must_lead(cluster)), &plan);
+    ck_assert_int_eq(plan_promote(&plan, add.id), ERR_TOO_LARGE);
+    cluster_free(cluster);
+}
+
+TEST(pending_changes_are_limited)
+{
+    enum { LIMIT = 64 };
+    static struct client_op ops[LIMIT + 1];
+    struct cluster *cluster = reliable_cluster(1, 52);
+    for (uint32_t i = 0; i <= LIMIT; i++)
+        client_transfer(cluster, 0, &ops[i], cluster_id(cluster, 0), 5000);
+    for (uint32_t i = 0; i <= LIMIT; i++) {
+        client_wait(&ops[i]);
+        ck_assert_int_eq(ops[i].err, i < LIMIT ? OK : ERR_OVERLOADED);
+    }
+    must_change(cluster, 0, about(MEMBER_TRANSFER_LEADER, cluster, 0));
+    cluster_free(cluster);
+}
+
+/* The network loses the change, and reports that for some of the seeds. */
+TEST(a_forwarded_change_that_is_reported_as_unsent_is_sent_again)
+{
+    uint32_t n_resent = 0;
+    for (uint64_t seed = 1; seed <= 16; seed++) {
+        struct cluster *cluster = reliable_cluster(3, seed);
+        uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
+        const struct member_change removal = about(MEMBER_REMOVE, cluster, 3 - leader - follower);
+        struct client_op op;
+        cluster_link(cluster, follower, leader, false);
+        client_change(cluster, follower, &op, &removal, 1000);
+        cluster_run(cluster, 3);
+        cluster_link(cluster, follower, leader, true);
+        client_wait(&op);
+        ck_assert_int_eq(op.outcome, op.err == OK ? OUTCOME_APPLIED : OUTCOME_UNKNOWN);
+        await(cluster, leader, 3 - leader - follower, op.err != OK, true);
+        n_resent += op.err == OK;
+        cluster_free(cluster);
+    }
+    ck_assert_uint_gt(n_resent, 0);
 }

@@ -321,6 +321,28 @@ TEST(a_key_that_is_put_every_second_costs_one_entry_for_each_put)
     cluster_free(cluster);
 }
 
+/* Only a per-key lease is renewed by the entry itself, which may still commit. */
+LOOP_TEST(a_keepalive_fails_if_its_entry_does_not_commit_in_time, 0, 2)
+{
+    bool is_per_key = _i == 1;
+    const struct lease_info lease = { .id = LEASE, .ttl_ms = LONG_TTL_MS };
+    struct cluster *cluster = start_three(1);
+    commit(cluster, is_per_key ? put_with_ttl(LONG_TTL_MS) : command_encode_lease(&lease));
+    cluster_run(cluster, 100);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_hold_disk(cluster, i, true);
+    struct op op = { .type = OP_KEEPALIVE,
+                     .deadline_ms = cluster_now(cluster) + 100,
+                     .keepalive.lease = LEASE,
+                     .done = note_done };
+    node_submit(leading(cluster), &op);
+    cluster_run(cluster, 1000);
+    ck_assert_int_eq(op.err, ERR_TIMEOUT);
+    ck_assert_int_eq(op.outcome, is_per_key ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED);
+    op_clear(&op);
+    cluster_free(cluster);
+}
+
 /* ---- a backlog of keys that are due together */
 
 enum { BACKLOG_KEYS = 12000, BACKLOG_BATCH = 1000, BACKLOG_KEY_MAX = 500 };

@@ -310,6 +310,33 @@ TEST(the_operations_before_a_pop_count_but_do_not_hold_up_other_waiters)
     cluster_free(cluster);
 }
 
+TEST(a_claim_in_another_queue_can_decide_whether_a_batch_frees_its_own_job)
+{
+    struct request waiter;
+    start(21);
+    write_and_settle(command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = LONG_MS }));
+    write_and_settle(BATCH(APPEND, CLAIM, on_key(KV_SET, "c/other/1")));
+    submit(&waiter, follower, BATCH(on_prefix(KV_POP, "c/"), CLAIM), LONG_MS);
+    cluster_run(cluster, 1000);
+    ck_assert(!waiter.done);
+    write_and_settle(BATCH(on_key(KV_DELETE, "c/other/1")));
+    ck_assert(await(&waiter) == OK && waiter.found);
+    cluster_free(cluster);
+}
+
+TEST(a_pop_does_not_wait_for_a_claim_that_its_own_batch_creates)
+{
+    struct request waiter;
+    start(22);
+    write_and_settle(command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = LONG_MS }));
+    submit(&waiter, follower, BATCH(CLAIM, on_prefix(KV_POP, "c/q/")), LONG_MS);
+    cluster_run(cluster, 1000);
+    ck_assert(!waiter.done);
+    write_and_settle(BATCH(APPEND));
+    ck_assert(await(&waiter) == OK && waiter.found);
+    cluster_free(cluster);
+}
+
 TEST(changes_that_cannot_make_a_condition_hold_cause_no_test)
 {
     struct request pop, slot;
@@ -563,5 +590,29 @@ LOOP_TEST(a_job_that_arrives_in_a_snapshot_wakes_its_waiter, 0, 2)
     cluster_link(cluster, leader, follower, true);
     ck_assert(await(&waiter) == OK && waiter.found);
     ck_assert_uint_gt(stats_of(follower)->snapshots_installed, 0);
+    cluster_free(cluster);
+}
+
+/* The first attempt is never answered.  Its repetition finds no job, so the request waits again. */
+TEST(a_waiter_whose_attempt_got_no_answer_ends_with_an_unknown_outcome)
+{
+    struct request waiter, other, rival;
+    start(20);
+    submit(&waiter, follower, with_key("once", BATCH(POP)), LONG_MS);
+    cluster_run(cluster, SETTLE_MS);
+    uint64_t forwarded = stats_of(follower)->forwarded_out;
+    submit(&other, leader, BATCH(APPEND), 0);
+    for (uint64_t end_ms = cluster_now(cluster) + ATTEMPT_MS;
+         stats_of(follower)->forwarded_out == forwarded;)
+        ck_assert(cluster_step(cluster, end_ms));
+    submit(&rival, leader, BATCH(POP), 0);
+    cluster_link(cluster, leader, follower, false);
+    ck_assert(await(&rival) == OK && rival.found);
+    cluster_crash(cluster, leader, 0);
+    cluster_run(cluster, 2000);
+    ck_assert(!waiter.done && stats_of(follower)->wait_attempts_lost == 1);
+    node_stop(cluster_node(cluster, follower), LONG_MS);
+    ck_assert_int_eq(await(&waiter), ERR_SHUTTING_DOWN);
+    ck_assert_int_eq(waiter.op.outcome, OUTCOME_UNKNOWN);
     cluster_free(cluster);
 }
