@@ -4,6 +4,8 @@
 # A cluster test waits for most of its time.  On average it uses less than two fifths of a processor.
 tests_at_once=$((5 * jobs / 2))
 passed=0 failed=0 skips=() failures=()
+# A failure in a thread of Python, or in a program whose status a test ignores, shows only in the log.
+unnoticed_failure='Exception in thread|(ERROR|WARNING): \w+Sanitizer'
 
 # record_failure LINE...: the lines are for the summary.
 record_failure() {
@@ -20,12 +22,14 @@ skip_reasons() {
 # record_result PASS|SKIP|FAIL LOG
 record_result() {
     local result=$1 log=$2 lines reason
+    ! grep -aqE "$unnoticed_failure" "$log" || result=FAIL
     case $result in
     PASS) passed=$((passed + 1)) ;;
     SKIP) [ -n "$(skip_reasons "$log")" ] || record_failure "${log#"$top"/}: skipped without a line \"SKIPPED: reason\"" ;;
     *)
         tail -n 60 "$log"
-        mapfile -t lines < <(grep -aE '^(FAIL|ERROR|SUMMARY): |^  File .*/test_|^\w+Error|:[FE]:' "$log" | cut -c 1-200 | tail -n 5)
+        mapfile -t lines < <(grep -aE "^(FAIL|ERROR): |^  File .*/test_|^\w+Error|:[FE]:|$unnoticed_failure" "$log" |
+            cut -c 1-200 | tail -n 5)
         record_failure "${log#"$top"/}" "${lines[@]/#/    }"
         ;;
     esac
@@ -58,6 +62,7 @@ run_suite() {
     local folder=$1 arguments=("TESTS=\$($2)" "${@:3}" "${make_arguments[@]}") total ended=0 result test log
     build_in "$folder" test-programs "${arguments[@]}"
     total=$(make -C "$folder" -s list-TESTS "${arguments[@]}" | wc -w)
+    [ "$total" != 0 ] || die "there are no tests in ${arguments[*]}"
     say "running $total tests, $tests_at_once at a time"
     while read -r result test; do
         [[ $result =~ ^(PASS|SKIP|FAIL|ERROR):$ ]] || continue

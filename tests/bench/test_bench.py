@@ -120,4 +120,4 @@ if __name__ == "__main__":
     if shutil.which("wrk") is None:
         print("SKIPPED: wrk is not installed")
         sys.exit(77)
-    unittest.main()
+    unittest.main(verbosity=2)

@@ -13,6 +13,8 @@ PROJECT = {
                    "test-programs:\n\t$(BUILD)\nlist-TESTS:\n\techo $(TESTS)\n",
     "passes.sh": "true",
     "fails.sh": "echo 'AssertionError: 1 != 2'; exit 1",
+    "fails_in_a_thread.sh": "python3 -c 'import threading; threading.Thread(target=lambda: 1 / 0).start()'",
+    "leaks_in_a_pipe.sh": "echo '==1==ERROR: LeakSanitizer: detected memory leaks' | cat",
     "needs_root.sh": "echo 'SKIPPED: needs root'; exit 77",
     "skips_silently.sh": "exit 77",
     "lacks_a_program.sh": "echo \"test_a (A.test_a) ... skipped 'nginx is not installed'\"",
@@ -46,9 +48,13 @@ class Check(unittest.TestCase):
         self.assertRegex(self.check("fails.sh passes.sh", 1),
                          r"(?s)failed: ./fails.log\nfailed: +AssertionError: 1 != 2\n.*\n1 passed, 1 failed\n$")
 
+    def test_a_failure_counts_although_the_test_exits_with_0(self):
+        self.assertIn("1 passed, 2 failed", self.check("passes.sh fails_in_a_thread.sh leaks_in_a_pipe.sh", 1))
+
     def test_a_test_that_does_not_run_is_a_failure(self):
         self.assertIn("of 2 tests ran", self.check("passes.sh missing.sh", 1))
         self.assertIn("skipped without", self.check("passes.sh skips_silently.sh", 1))
+        self.assertIn("there are no tests", self.check("", 1))
         self.assertIn("0 passed", self.check("needs_root.sh", 1))
         self.assertIn("the build in . failed", self.check("passes.sh", 1, build="false"))
 
