@@ -47,6 +47,13 @@ class ClusterKey(Files):
             subprocess.run([os.path.abspath(PROGRAM), "keygen"], stdout=out, check=True, timeout=HANG_S)
         self.assertEqual(self.mode("out"), 0o600)
 
+    def test_rotation_needs_a_file_with_a_cluster_key(self):
+        self.assertIn("--add needs the file", self.run_command("keygen", "--add", expect=2))
+        self.run_command("cert", "init")
+        before = self.read("ca.key")
+        self.assertIn("holds no cluster key", self.run_command("keygen", "--add", "ca.key", expect=2))
+        self.assertEqual(self.read("ca.key"), before)
+
     def test_rotation_keeps_the_key_that_was_in_use(self):
         self.run_command("keygen", "cluster.key")
         keys = [self.read("cluster.key").strip()]
@@ -164,6 +171,30 @@ class Certificates(Files):
         self.run_command("cert", "issue", "--dir=other", "node1")
         self.assertIn("holdfast cert init", self.run_command("cert", "issue", "--dir=none", "x", expect=2))
         self.assertNotEqual(self.read("other/ca.crt"), self.read("ca.crt"))
+
+    def test_a_refused_command_gives_its_reason_and_writes_nothing(self):
+        os.mkdir(self.path("empty"))
+        before = sorted(os.listdir(self.dir))
+        for words, reason in ((("init", "--renew", "empty"), "there is no authority in empty"),
+                              (("init", "a/b"), "cannot create the directory a/b"),
+                              (("issue", "--renew", "x"), "leave out --renew"),
+                              (("issue", "::1"), "addresses go after the name"),
+                              (("issue", "x", *(f"host{i}" for i in range(32))), "at most 32 names"),
+                              (("show", "x.crt"), "cannot read x.crt"),
+                              (("show", "localhost:x"), "port"),
+                              (("show", "https://127.0.0.1:1"), "cannot connect to 127.0.0.1:1")):
+            self.assertIn(reason, self.run_command("cert", *words, expect=2))
+        self.assertEqual((sorted(os.listdir(self.dir)), os.listdir(self.path("empty"))), (before, []))
+
+    def test_issuing_needs_the_key_of_the_authority(self):
+        for file, reason in ("node1.key", "is not the key of"), ("ca.crt", "contains no readable private key"):
+            shutil.copyfile(self.path(file), self.path("ca.key"))
+            self.assertIn(reason, self.run_command("cert", "issue", "x", expect=2))
+        self.assertFalse(os.path.exists(self.path("x.key")))
+
+    def test_cert_show_counts_the_last_day_in_minutes(self):
+        self.run_command("cert", "issue", "short", "--ttl=10h")
+        self.assertRegex(self.run_command("cert", "show", "short.crt"), r", (5\d\d|600) minutes left")
 
     def test_invalid_host_names_are_rejected(self):
         for host in ("10.0.0.1:8001", "a b", "DNS:x,IP:1.1.1.1", "https://db1", "-x.de", "", "x" * 300):
