@@ -149,6 +149,15 @@ class Certificates(Files):
         self.run_command("cert", "init", "--renew")
         self.assertIn("node1", self.connect(self.serve("node1"), "node1"))
 
+    def test_an_authority_is_renewed_only_with_its_own_key(self):
+        before = self.read("ca.crt")
+        os.remove(self.path("ca.key"))
+        self.assertIn("ca.key", self.run_command("cert", "init", "--renew", expect=2))
+        self.assertFalse(os.path.exists(self.path("ca.key")))
+        os.rename(self.path("node1.key"), self.path("ca.key"))
+        self.assertIn("is not the key of", self.run_command("cert", "init", "--renew", expect=2))
+        self.assertEqual(self.read("ca.crt"), before)
+
     def test_a_revoked_certificate_is_refused(self):
         self.run_command("cert", "issue", "billing")
         self.run_command("cert", "issue", "stolen")

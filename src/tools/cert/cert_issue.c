@@ -208,9 +208,13 @@ static bool make_authority(const struct cert_options *options, const char *crt,
     if (options->renew && before == NULL)
         return reject(
             why, "there is no authority in %s to renew; create one with: holdfast cert init", crt);
-    EVP_PKEY *key = load_or_create_key(key_path, options->renew, why);
+    EVP_PKEY *key =
+        options->renew ? read_key(key_path, why) : load_or_create_key(key_path, false, why);
     X509 *ca = X509_new();
     bool ok = key != NULL;
+    /* With another key, the authority would not verify the certificates that it has issued. */
+    if (ok && options->renew && X509_check_private_key(before, key) != 1)
+        ok = reject(why, "%s is not the key of %s", key_path, crt);
     if (ok && !fill_authority(ca, before, key,
                               options->valid_ms != 0 ? options->valid_ms : CA_DAYS * DAY_MS))
         ok = reject(why, "cannot create the certificate: %s", cert_reason());
