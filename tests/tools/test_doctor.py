@@ -11,9 +11,11 @@ import unittest
 
 from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
+from support.commands import run, run_on_terminal
 from support.disk_faults import flip
 from support.peer_protocol import xxhash
 
+NOOP = 0 # enum raft_kind
 ROWS = "VERSION=3\nformat=print\ntype=btree\nHEADER=END\n {}\n {}\nDATA=END\n"
 
 setUpModule = ram_disk.use_in_module
@@ -118,6 +120,7 @@ class Directory(unittest.TestCase):
                 ("state", "incarnation", "0" * 32, "identity", ("different incarnations",)),
                 ("state", "applied_index", "1000", "log", ("the state has reached 1000", "lost its tail")),
                 ("state", "divergence", "differs 12", "state", ("agree on different data (differs 12)",)),
+                ("state", "divergence", "undecided 12", "state", ("none has a majority (undecided 12)",)),
                 ("log", "removed", "nobody wants it", "membership", ("was removed", "nobody wants it")),
                 ("log", "lost_writes", "the log ends early", "log", ("has lost data that it acknowledged",)),
                 ("log", "install", "5000 2", "state", ("snapshot at entry 5000", "not in snapshot.incoming"))):
@@ -134,6 +137,115 @@ class Directory(unittest.TestCase):
     def test_a_gap_between_state_and_log_is_reported(self):
         self.set_row("log", "base_index", "5000")
         self.expect_problem("log", "begins after entry 5000", "entries are missing between them")
+
+    def append_entry(self, index, term, kind=NOOP):
+        """The entry has no payload, and a correct checksum.  STORAGE_FORMATS.md has the layout."""
+        header = struct.pack("<QB15x", term, kind)
+        seed = xxhash.XXH3_64bits_withSeed(header, len(header), index)
+        record = header + struct.pack("<Q", xxhash.XXH3_64bits_withSeed(b"", 0, seed))
+        table = "-s", "log", os.path.join(self.path, "log")
+        last_row = subprocess.check_output(["mdb_dump", *table], text=True, timeout=HANG_S).split()[-2]
+        number, = struct.unpack_from("<I", bytes.fromhex(last_row))
+        row = struct.pack("<III", number + 1, 1, len(record)) + record
+        subprocess.run(["mdb_load", *table], text=True, check=True, timeout=HANG_S,
+                       input=ROWS.replace("print", "bytevalue").format(f"{index:016x}ffff", row.hex()))
+
+    def inspect_log(self, *flags, expect=0):
+        ran = run("inspect", "log", f"--data-dir={self.path}", *flags)
+        self.assertEqual(ran.returncode, expect, ran.stderr)
+        return ran.stdout.splitlines()
+
+    def last_entry(self):
+        entry = json.loads(self.inspect_log("--output=json")[-1])
+        return entry["index"], entry["term"]
+
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
+    def test_doctor_and_inspect_find_missing_entries(self):
+        last, term = self.last_entry()
+        self.append_entry(last + 2, term)
+        self.append_entry(last + 6, term)
+        one, several = self.expect_problem("log")
+        self.assertIn(f"entry {last + 1} is missing; {last + 2} comes next", one[2])
+        self.assertIn(f"entry {last + 3} is missing, and others; {last + 6} comes next", several[2])
+        self.assertEqual(json.loads(self.inspect_log("--output=json", expect=1)[-2]),
+                         {"index": last + 3, "kind": "missing", "up_to": last + 5, "damaged": True})
+        *_, entry, gap = self.inspect_log(f"--last={last + 4}", expect=1)
+        self.assertRegex(entry, f"^{last + 2} .* a leader's first entry$")
+        self.assertRegex(gap, f"^{last + 3} +missing up to {last + 4}$")
+
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
+    def test_impossible_terms_and_unknown_entries_are_reported(self):
+        last, term = self.last_entry()
+        self.append_entry(last + 1, term + 1)
+        self.append_entry(last + 2, term)
+        self.append_entry(last + 3, term, kind=99)
+        higher, lower, unknown = self.expect_problem("log")
+        self.assertIn(f"entry {last + 1} has a higher term than the node has ever seen", higher[2])
+        self.assertIn(f"entry {last + 2} has a lower term than the entry before it", lower[2])
+        self.assertIn(f"entry {last + 3} has an unknown type; use the version of the program", unknown[2])
+        self.assertIn("unknown to this version", self.inspect_log()[-1])
+
+    def test_only_ten_damaged_entries_are_listed(self):
+        flip(os.path.join(self.path, "log", "data.mdb"), b"value-00")
+        self.assertEqual(len(self.expect_problem("log", "has 20 more damaged entries")), 11)
+
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
+    def test_a_log_without_an_identity_is_reported(self):
+        self.set_row("log", "node_id", "1")
+        self.expect_problem("identity", "the log has no node identity")
+
+    @unittest.skipUnless(shutil.which("mdb_dump"), "lmdb-utils is not installed")
+    def test_a_stalled_reader_is_reported_once_the_file_has_changed(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            self.assertEqual(node.put("key", bytes(900_000)).status, 200)
+            with subprocess.Popen(["mdb_dump", "-a", f"{node.data}/log"], stdout=subprocess.PIPE) as reader:
+                self.assertTrue(reader.stdout.read(1)) # it blocks when the pipe is full
+                self.assertEqual(node.put("key", b"").status, 200)
+                warning, = [f[2] for f in doctor(f"--data-dir={node.data}") if f[:2] == ("warning", "log")]
+                self.assertIn(f"process {reader.pid} has been reading since transaction", warning)
+                reader.kill()
+            self.assertNotIn("has been reading", str(doctor(f"--data-dir={node.data}")))
+
+    def test_an_interrupted_swap_of_the_state_is_only_a_warning(self):
+        os.rename(os.path.join(self.path, "state"), os.path.join(self.path, "state.old"))
+        os.mkdir(os.path.join(self.path, "snapshot.incoming"))
+        self.assertIn("the installation of a snapshot was interrupted", str(self.run_doctor(0)))
+
+    def test_advice_names_the_node_if_the_path_is_a_dot(self):
+        flip(os.path.join(self.path, "log", "data.mdb"), b"value-0013")
+        self.assertIn("--id node1", run("doctor", f"--data-dir={self.path}/.").stdout)
+
+    def test_one_of_several_nodes_must_be_chosen(self):
+        shutil.copytree(self.data, os.path.join(self.copy, "node2"))
+        ran = run("doctor", f"--data-dir={self.copy}")
+        self.assertEqual(ran.returncode, 2)
+        self.assertRegex(ran.stderr, "choose one with --id: (node1, node2|node2, node1)")
+
+    def test_recover_on_a_terminal_needs_the_answer_yes(self):
+        before = self.last_entry()
+        status, screen = run_on_terminal("recover", f"--data-dir={self.copy}", typed="y\n")
+        self.assertIn("Type yes to continue: nothing was done", screen)
+        self.assertEqual((status, self.last_entry()), (2, before))
+        status, screen = run_on_terminal("recover", f"--data-dir={self.copy}", typed="yes\n")
+        self.assertEqual(status, 0, screen)
+        self.assertGreater(self.last_entry(), before)
+
+    def test_the_tools_reject_flags_that_make_no_sense(self):
+        for words, reason in ((("doctor", "--backup=file"), "--backup checks only that backup"),
+                              (("doctor", "--bundle=file"), "--bundle is for a cluster"),
+                              (("doctor", "--id=../node1"), "--id: "),
+                              (("inspect", "state", "--first=1"), "are for inspect log"),
+                              (("inspect", "log", "--export"), "--export is for inspect state"),
+                              (("inspect", "state", "--percent", "--prefix=%f"), "two hexadecimal"),
+                              (("recover", "--yes", "--storage=memory"), "--storage=memory has none"),
+                              (("recover", "--yes", "--from-cluster=12"), "16 hexadecimal digits"),
+                              (("restore", "file", "--storage=memory"), "--storage=memory has none"),
+                              (("restore", "file", "--join=127.0.0.1:1"), "name its nodes with --peers")):
+            with self.subTest(words):
+                ran = run(*words, f"--data-dir={self.copy}")
+                self.assertIn(reason, ran.stderr)
+                self.assertEqual(ran.returncode, 2)
 
     def test_corrupt_pages_are_reported(self):
         """LMDB returns an error or crashes on them; doctor reports both."""

@@ -473,6 +473,38 @@ TEST(bootstrap_needs_all_initial_members)
     ck_assert_ptr_null(strstr(text, "quorum"));
 }
 
+LOOP_TEST(a_founder_in_another_cluster_gets_advice_on_its_peers, 0, 2)
+{
+    set_bootstrapping();
+    strcpy(cluster.id, "c");
+    strcpy(cluster.nodes[2].cluster, "other");
+    cluster.nodes[2].witness = _i == 1;
+    expect(2, 0,
+           cluster.nodes[2].witness ? "start it again with the same --peers as the others"
+                                    : "compare their --peers");
+}
+
+TEST(a_founder_that_refuses_the_others_is_reported_with_its_reason)
+{
+    set_bootstrapping();
+    take_down(2);
+    fail_link(0, (struct observed_link){ "3", "refused", "another cluster", "h:9003", false });
+    expect(2, 0, "n3: is running, but refuses: another cluster\n");
+    ck_assert_ptr_nonnull(strstr(text, "some run in another cluster"));
+}
+
+TEST(a_link_that_cannot_connect_points_to_the_firewall)
+{
+    fail_link(1, (struct observed_link){ "3", "connect", "timed out", "h:9003", false });
+    expect(1, 0, "n2 cannot reach it at h:9003: timed out; check the firewall");
+}
+
+TEST(a_node_that_is_stopping_is_a_warning)
+{
+    cluster.nodes[1].stopping = true;
+    expect(0, 1, "n2: is stopping\n");
+}
+
 TEST(a_backup_must_be_restored_on_every_node)
 {
     const raft_id ids[] = { 1, 2, 3 };
