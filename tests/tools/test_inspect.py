@@ -77,6 +77,11 @@ class StoppedNode(NodeWithKeys):
         self.assertIn('"key3"  damaged', shown)
         self.assertIn('"key4"  revision', shown)
         self.assertIn("1 damaged", shown)
+        item, = lines("inspect", "state", f"--data-dir={copy}", "--prefix=key3", expect=1)
+        self.assertEqual((item["damaged"], item.get("value")), (True, None))
+        flip(os.path.join(copy, "state", "data.mdb"), self.node.http_addr.encode())
+        self.assertIn("damaged: the checksum does not match",
+                      holdfast("inspect", "state", f"--data-dir={copy}", "--table=members", expect=1))
 
 
 class EmptyLog(unittest.TestCase):
@@ -112,6 +117,27 @@ class Tables(NodeWithKeys):
         for table in ("kv", "history", "leases"):
             self.assertEqual(len(holdfast("inspect", "state", self.where, f"--table={table}", "--limit=1500").splitlines()),
                              1500)
+
+
+class ExpiringRows(NodeWithKeys):
+    def test_an_export_has_times_to_live_and_shared_leases(self):
+        with self.node.client() as db:
+            lease = db.request("POST", "/leases", {"ttl": "1h"})["lease"]
+        self.assertEqual(self.node.put("ttl/leased", b"a", f"?lease={lease}").status, 200)
+        self.assertEqual(self.node.put("ttl/own", b"b", "?ttl=2h").status, 200)
+        wait_for("all is on the disk", lambda: self.on_disk(self.node))
+        self.assertEqual(lines("inspect", "state", self.where, "--export", "--prefix=ttl/"),
+                         [{"key": "ttl/leased", "value": "a", "ttl_ms": 3600_000, "lease": lease},
+                          {"key": "ttl/own", "value": "b", "ttl_ms": 7200_000}])
+
+    def test_the_stored_answer_to_an_idempotent_write_is_shown(self):
+        key = "order-0123456789abcdef"
+        written = self.node.request("DELETE", "/kv/key0", headers={"Idempotency-Key": key}).json()
+        wait_for("all is on the disk", lambda: self.on_disk(self.node))
+        clock, *rows = lines("inspect", "state", self.where, "--table=idempotency")
+        row, = [row for row in rows if row["idempotency_key"] == key]
+        self.assertEqual((row["answer"], row["revision"]), ("ok", written["revision"]))
+        self.assertGreater(row["until_ms"], clock["idempotency_clock_ms"])
 
 
 class Inspect(NodeWithKeys):
@@ -154,6 +180,10 @@ class Inspect(NodeWithKeys):
         self.assertEqual(len(lines("inspect", "state", self.where, "--prefix=%00%ff", "--percent")), 1)
         member, = lines("inspect", "state", self.where, "--table=members")
         self.assertEqual((member["id"], member["name"]), (self.status["id"], self.node.name))
+        self.assertEqual(holdfast("inspect", "state", self.where, "--table=members"),
+                         f'{member["id"]}  "node1"  raft {self.node.raft_addr}  http {self.node.http_addr}\n')
+        self.assertIn({"table": "meta", "key": "keys", "text": str(len(items))},
+                      lines("inspect", "state", self.where, "--table=meta"))
         self.assertIn('"key2"  revision', holdfast("inspect", "state", self.where))
         self.assertIn("one of", holdfast("inspect", "state", self.where, "--table=x", expect=2))
 

@@ -263,3 +263,106 @@ TEST(the_row_that_enables_authentication_is_not_a_clock)
     expect("enable auth\n");
     blob_unref(enable);
 }
+
+/* Expects that what was printed since the last time ends with these two parts. */
+static void expect_end(const char *part, const char *last_part)
+{
+    char end[256];
+    size_t length = (size_t)snprintf(end, sizeof end, "%s%s", part, last_part);
+    fflush(out);
+    ck_assert_msg(size >= length && strcmp(text + size - length, end) == 0,
+                  "expected %s at the end of %s", end, text);
+    rewind(out);
+    memset(text, 0, size);
+}
+
+/* Takes ownership of the command, and checks its entry as text and as JSON. */
+static void expect_command(struct blob *command, const char *kind, const char *description,
+                           const char *members)
+{
+    char shown_kind[16] = "";
+    ck_assert_msg(command != NULL, "invalid command: %s", description);
+    write_entry(false, 1, RAFT_DATA, blob_slice(command));
+    fflush(out);
+    sscanf(text, "1 term 7 %15s", shown_kind);
+    ck_assert_str_eq(shown_kind, kind);
+    expect_end(description, "\n");
+    write_entry(true, 1, RAFT_DATA, blob_slice(command));
+    expect_end(members, "}\n");
+    blob_unref(command);
+}
+
+static void expect_op(struct kv_op op, const char *description, const char *members)
+{
+    char list_end[200];
+    op.key = slice_text("k");
+    snprintf(list_end, sizeof list_end, "%s}]", members);
+    expect_command(command_encode_program(&op, 1), "program", description, list_end);
+}
+
+TEST(the_options_of_operations_are_shown)
+{
+    expect_op((struct kv_op){ KV_DELETE, SCOPE_RANGE, .end = slice_text("m") },
+              "delete-range \"k\"..\"m\"", "\"key\":\"k\",\"end\":\"m\"");
+    expect_op((struct kv_op){ KV_ADD, .number = 2, .has_min = true, .min = -5, .has_max = true,
+                              .max = 9 },
+              "add \"k\" +2 min -5 max 9", "\"by\":2,\"min\":-5,\"max\":9");
+    expect_op((struct kv_op){ KV_GET, SCOPE_PREFIX, .number = 1, .delimiter = slice_text("/") },
+              "list \"k\" delimiter \"/\"", "\"delimiter\":\"/\"");
+    expect_op((struct kv_op){ KV_GET, SCOPE_PREFIX, .number = 1, .match = slice_text("k*") },
+              "list \"k\" match \"k*\"", "\"match\":\"k*\"");
+    expect_op((struct kv_op){ KV_REVERT, .as_of = 4, .revision = 8 },
+              "revert \"k\" to revision 4 if unchanged since revision 8",
+              "\"revision\":4,\"if_unchanged_since\":8");
+    expect_op((struct kv_op){ KV_SET, .condition = CONDITION_EXISTS, .keep_value = true },
+              "keeping its value if it exists", "\"keep_value\":true,\"if_exists\":true");
+    expect_op((struct kv_op){ KV_SET, .keep_lease = true }, "keeping its lease",
+              "\"keep_lease\":true");
+    expect_op((struct kv_op){ KV_SET, .condition = CONDITION_EXISTS, .keep_value = true,
+                              .keep_lease = true },
+              "keeping its value and lease if it exists",
+              "\"keep_value\":true,\"keep_lease\":true,\"if_exists\":true");
+    expect_op((struct kv_op){ KV_SET, .lease = 10, .ttl_ms = 5000 },
+              "with lease 000000000000000a of 5000 ms",
+              "\"lease\":\"000000000000000a\",\"ttl_ms\":5000");
+}
+
+TEST(commands_without_keys_are_shown)
+{
+    const char *only_time = "54.009Z\"";
+    const struct import_step step = { .action = IMPORT_BEGIN, .session = 1, .source = 1 };
+    const struct lease_info lease = { .id = 10, .ttl_ms = 5000, .owner = 11 };
+    expect_command(command_encode_compact(5), "compact", "compact at revision 5", "\"compact\":5");
+    expect_command(command_encode_jump(6), "jump", "revision jumps, to at least 6",
+                   "\"min_revision\":6");
+    expect_command(command_encode_import(&step), "import", "step of an import, 0 bytes",
+                   "\"import_bytes\":0");
+    expect_command(command_encode_time(), "time", "clock update for token expiry", only_time);
+    expect_command(command_encode_backup_verified(), "backup", "a backup was verified", only_time);
+    expect_command(command_encode_renew_lease(10), "lease", "a keepalive that must be logged",
+                   only_time);
+    expect_command(command_encode_lease(&lease), "lease",
+                   "set lease 000000000000000a of 5000 ms, token 000000000000000b",
+                   "\"ttl_ms\":5000,\"single\":false,\"token\":\"000000000000000b\"");
+    expect_command(command_encode_end_lease(10), "lease", "end lease 000000000000000a",
+                   "\"lease\":\"000000000000000a\",\"ends\":true");
+}
+
+TEST(changes_to_users_and_roles_are_shown_without_secrets)
+{
+    const struct auth_edit password = { EDIT_SET_PASSWORD, .user = slice_text("ann"),
+                                        .salt = "salt", .digest = "digest" };
+    const struct auth_edit grant = {
+        EDIT_GRANT_PERMISSION, .role = slice_text("app"),
+        .permission = { GRANT_RANGE, ACCESS_READ, .key = slice_text("a"), .end = slice_text("m") }
+    };
+    expect_command(command_encode_edit(&password), "auth", "set password, user ann",
+                   "\"edit\":\"set password\",\"user\":\"ann\"");
+    expect_command(command_encode_edit(&grant), "auth",
+                   "grant permission, role app: read start \"a\" end \"m\"",
+                   "\"role\":\"app\",\"start\":\"a\",\"end\":\"m\",\"access\":\"read\"");
+    expect_command(command_encode_delete_role(slice_text("app")), "auth", "delete role app",
+                   "\"delete_role\":\"app\"");
+    expect_command(command_encode_delete_token(slice_text("ann")), "auth", "delete token ann",
+                   "\"delete_token\":\"ann\"");
+}
