@@ -349,7 +349,9 @@ class Cluster:
         return self.start()
 
     def __exit__(self, kind, problem, trace):
-        if kind is not None:
+        if kind is KeyboardInterrupt:
+            self.close()
+        elif kind is not None:
             self.keep = True
             self.print_logs()
             self.close()
@@ -493,9 +495,7 @@ class SharedCluster(unittest.TestCase):
             cls.start()
             cls.cluster.wait_announced()
         except BaseException:
-            cls.cluster.keep = True
-            cls.cluster.print_logs()
-            cls.cluster.close()
+            cls.cluster.__exit__(*sys.exc_info())
             raise
 
     @classmethod
@@ -506,7 +506,11 @@ class SharedCluster(unittest.TestCase):
 
     def run(self, result=None):
         failures = len(result.failures) + len(result.errors)
-        super().run(result)
+        try:
+            super().run(result)
+        except KeyboardInterrupt: # unittest then omits tearDownClass
+            self.cluster.close()
+            raise
         if len(result.failures) + len(result.errors) > failures:
             self.cluster.keep = True
 
