@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import subprocess
+import tempfile
 import unittest
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -26,11 +27,18 @@ def like_nohup_in_the_background():
 
 class Launch(unittest.TestCase):
     def test_a_test_inherits_nothing_from_the_users_shell(self):
+        test = self.enterContext(tempfile.NamedTemporaryFile("w", suffix=".py"))
+        print(REPORT, file=test, flush=True)
         for launcher in LAUNCHERS:
             def report(launcher=launcher, **options):
-                return json.loads(subprocess.run([*launcher, "-c", REPORT], capture_output=True, check=True, **options).stdout)
+                return json.loads(subprocess.run([*launcher, test.name], capture_output=True, check=True, **options).stdout)
             self.assertEqual(report(env={**os.environ, **USER_SETTINGS}, preexec_fn=like_nohup_in_the_background, input=b"typed"),
                              report())
+
+    def test_a_mistyped_test_is_named(self):
+        ran = subprocess.run([f"{TESTS}/run", "tests/raft/test_thesys.c"], capture_output=True, text=True, check=False)
+        self.assertEqual(ran.returncode, 2)
+        self.assertIn("there is no file tests/raft/test_thesys.c", ran.stderr)
 
     def test_a_proxy_is_left_to_npm_and_the_settings_of_tests_stay(self):
         given = {"PATH": os.environ["PATH"], "http_proxy": "http://proxy:1", "HOLDFAST_SEED": "7", "HOLDFAST_HTTP_THREADS": "2"}
