@@ -130,9 +130,12 @@ class ColdCache(unittest.TestCase):
         leader = cluster.wait_ready()
         for i in range(KEYS):
             self.assertEqual(ask(leader, "GET", f"/kv/{i}?raw").body.decode(), VALUE)
-        if loop_reads(leader)[0] < KEYS // 8:
+        if loop_reads(leader)[1] < KEYS // 8 * len(VALUE): # bytes, because readahead leaves few major faults
             self.skipTest("this file system keeps its files in memory")
-        self.assertGreater(loop_metric(leader, "page_wait_seconds_total"), 0)
+        waited_s = loop_metric(leader, "page_wait_seconds_total")
+        self.assertGreater(waited_s, 0)
+        if waited_s < 0.006: # the leader's pause is a hundred times its recent waits
+            self.skipTest("this disk is too fast to hold up a leader")
         return leader
 
     def test_a_leader_that_reads_from_disk_is_given_more_time(self):
