@@ -7,6 +7,7 @@ import subprocess
 import time
 import unittest
 
+from support.auth import ROOT, make_token, root_file, set_role
 from support.chaos_cluster import ChaosCluster
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.disk_faults import flip
@@ -105,6 +106,28 @@ class Repair(unittest.TestCase):
             # It votes and acknowledges again.
             next(other for other in cluster.nodes if other is not node).kill()
             cluster.wait_ready()
+
+    def test_a_node_without_its_state_does_not_call_a_valid_token_wrong(self):
+        cluster = Cluster(2, environment=PATIENT)
+        cluster.token, cluster.extra = ROOT, (*FLAGS, "--auth", f"--root-token-file={root_file(cluster)}")
+        with cluster:
+            node = cluster.wait_ready()
+            set_role(node, "reader", {"prefix": "", "access": "read"})
+            headers = {"Authorization": "Bearer " + make_token(node, "app", "reader")["token"]}
+            fill(cluster)
+            wait_log_dropped(node)
+            other = next(each for each in cluster.nodes if each is not node)
+            other.kill()
+            flip(state_file(node), b"value-0011")
+            try_get(node, "key-0011")
+            wait_alarm(node)
+            # So many wrong tokens would lock this address out, which changes how requests for keys are checked.
+            for path in ["/status", "/cluster/info", "/kv/key-0011"] * 50:
+                self.assertEqual(node.request("GET", path, headers=headers).status, 503, path)
+            self.assertEqual(node.request("GET", "/status", headers={"Authorization": "Bearer wrong"}).status, 401)
+            other.start()
+            self.expect_repaired(node, 1)
+            self.assertEqual(node.request("GET", "/status", headers=headers).status, 200)
 
     def test_a_start_finds_damage_of_any_kind(self):
         def zero_meta_pages(path):
