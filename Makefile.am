@@ -40,7 +40,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/cluster_version.h include/holdfast/grpc.h include/holdfast/values.h include/holdfast/mark_row.h include/holdfast/row_stream.h include/holdfast/verify.h include/holdfast/when.h
 
 # Top to bottom: each archive links only what is behind it.
-PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libadmission.a libnode.a libstatemachine.a libstorage.a \
+PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libbackup.a libadmission.a libnode.a libstatemachine.a libstorage.a \
 	libpeer.a libdial.a libhttp.a libtls.a libtrace.a libwire.a libauth.a libraft.a libbase.a
 PROGRAM_LIBS = $(PROGRAM_ARCHIVES) libclient.la libbase.a $(LIBRARY_LIBS)
 
@@ -66,6 +66,7 @@ include src/dial/include.am
 include src/peer/include.am
 include src/node/include.am
 include src/admission/include.am
+include src/backup/include.am
 include src/api/include.am
 include src/server/include.am
 include src/tools/include.am

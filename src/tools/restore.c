@@ -7,7 +7,7 @@
  * the flags that affect the restored data.  Nodes with the same data thus get the same id.  Nodes
  * of the old cluster, and nodes that were restored differently, have another id and are refused. */
 #include "new_cluster.h"
-#include "state_flush.h"
+#include <holdfast/state_flush.h>
 
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_source.h>

@@ -1,6 +1,6 @@
 /* state_flush.c - passes the write buffer to the store's writer thread, and polls for the end of
  * that flush. */
-#include "state_flush.h"
+#include <holdfast/state_flush.h>
 
 #include <holdfast/raft.h>
 

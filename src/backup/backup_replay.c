@@ -4,7 +4,7 @@
  * The state machine is deterministic, so the copy goes through exactly the states that the cluster
  * had.  The entries are saved in blocks, and most blocks record the digest of the cluster's state
  * after their last entry.  The replay checks the copy against each of those digests. */
-#include "state_flush.h"
+#include <holdfast/state_flush.h>
 
 #include <holdfast/backup_chain.h>
 #include <holdfast/backup_checksums.h>
