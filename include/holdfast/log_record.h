@@ -17,7 +17,10 @@
 
 enum {
     RECORD_HEADER_SIZE = 32,
-    RECORD_SIZE_MAX = RECORD_HEADER_SIZE + COMMAND_SIZE_MAX,
+    RECORD_STEP_SIZE = 8, /* The header of a record with `stepped_from_ms` is this much longer. */
+    RECORD_SIZE_MAX = RECORD_HEADER_SIZE + RECORD_STEP_SIZE + COMMAND_SIZE_MAX,
+    /* A correction of the cluster's clock by more than this is a *step*. */
+    CLOCK_STEP_MS = 1000,
 };
 
 #define RECORD_ELAPSED_MAX_MS ((UINT64_C(1) << 48) - 1)
@@ -44,7 +47,7 @@ struct record {
     raft_index index;
     raft_term term;
     enum raft_kind kind;
-    uint64_t time_ms; /* The leader's wall clock when it proposed the entry. */
+    uint64_t time_ms; /* The cluster's clock when the leader proposed the entry. */
     /* The payload is an encoded command for RAFT_DATA, an encoded configuration for RAFT_MEMBERS,
      * and empty for RAFT_NOOP. */
     struct slice payload;
@@ -53,11 +56,30 @@ struct record {
      * measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.  Every node
      * adds up these times to get the clock by which leases expire (statemachine_lease_clock). */
     uint64_t elapsed_ms;
+    /* If not 0, the cluster's clock was set from this time to `time_ms` just before the entry.
+     * Between such steps, time stamps do not go back, and a gap is time that has really passed. */
+    uint64_t stepped_from_ms;
 };
 
-/* Writes only the header that precedes the payload.  The header ends with a checksum of the index,
- * the rest of the header and the payload. */
-void record_encode_header(const struct record *record, unsigned char out[RECORD_HEADER_SIZE]);
+static inline bool record_is_step(const struct record *record)
+{
+    return record->stepped_from_ms != 0;
+}
+
+/* Returns how far the clock was set forward (positive) or back just before the entry. */
+static inline int64_t record_step_ms(const struct record *record)
+{
+    return record_is_step(record) ? (int64_t)(record->time_ms - record->stepped_from_ms) : 0;
+}
+
+static inline size_t record_header_size(const struct record *record)
+{
+    return RECORD_HEADER_SIZE + (record_is_step(record) ? RECORD_STEP_SIZE : 0);
+}
+
+/* Writes only the record_header_size bytes that precede the payload.  They include a checksum of
+ * the index, the rest of the header and the payload. */
+void record_encode_header(const struct record *record, unsigned char *out);
 
 /* Returns the header and the payload in a new blob, which the caller owns. */
 struct blob *record_encode(const struct record *record);

@@ -1,9 +1,12 @@
-/* log_record.c - encodes and decodes log records: a header of fixed size, then the payload.
+/* log_record.c - encodes and decodes log records: a header, then the payload.
  *
  * The checksum is stored between the header's other fields and the payload, so it is computed in
  * two steps.  The first step hashes the header fields, with the entry's index as the seed.  The
  * second step hashes the payload, with the first hash as the seed.  The checksum thus depends on
- * the index, so a record that is read under the wrong index fails the check. */
+ * the index, so a record that is read under the wrong index fails the check.
+ *
+ * Steps of the clock are rare, so `stepped_from_ms` takes space only if HAS_STEP is set.  It then
+ * follows the checksum, and is added to the seed of the second hash. */
 #include <holdfast/log_record.h>
 
 #include "cursor.h"
@@ -15,32 +18,36 @@
 #include <holdfast/panic.h>
 
 enum { CHECKSUM_SIZE = 8, CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - CHECKSUM_SIZE };
+enum { HAS_STEP = 0x80 }; /* A flag in the byte of the cost. */
 
-static uint64_t record_checksum(raft_index index, const unsigned char *header, struct slice payload)
+static uint64_t record_checksum(const struct record *record, const unsigned char *header)
 {
-    return checksum(checksum(index, slice_of(header, CHECKED_HEADER_SIZE)), payload);
+    uint64_t seed = checksum(record->index, slice_of(header, CHECKED_HEADER_SIZE));
+    return checksum(seed + record->stepped_from_ms, record->payload);
 }
 
-void record_encode_header(const struct record *record, unsigned char out[RECORD_HEADER_SIZE])
+void record_encode_header(const struct record *record, unsigned char *out)
 {
     ASSERT(record->index > 0 && record->term > 0);
     ASSERT(record->payload.size <= COMMAND_SIZE_MAX && record->elapsed_ms <= RECORD_ELAPSED_MAX_MS);
 
-    struct writer writer = writer_of(out, RECORD_HEADER_SIZE);
+    struct writer writer = writer_of(out, record_header_size(record));
     write_u64(&writer, record->term);
     write_u8(&writer, (uint8_t)record->kind);
-    write_u8(&writer, (uint8_t)record->cost);
+    write_u8(&writer, (uint8_t)(record->cost | (record_is_step(record) ? HAS_STEP : 0)));
     write_u32(&writer, (uint32_t)record->elapsed_ms);
     write_u16(&writer, (uint16_t)(record->elapsed_ms >> 32));
     write_u64(&writer, record->time_ms);
-    write_u64(&writer, record_checksum(record->index, out, record->payload));
+    write_u64(&writer, record_checksum(record, out));
+    if (record_is_step(record))
+        write_u64(&writer, record->stepped_from_ms);
 }
 
 struct blob *record_encode(const struct record *record)
 {
-    struct blob *blob = blob_new(RECORD_HEADER_SIZE + record->payload.size);
+    struct blob *blob = blob_new(record_header_size(record) + record->payload.size);
     record_encode_header(record, blob->data);
-    slice_copy(blob->data + RECORD_HEADER_SIZE, record->payload);
+    slice_copy(blob->data + record_header_size(record), record->payload);
     return blob;
 }
 
@@ -48,12 +55,18 @@ static struct record read_record(raft_index index, struct reader *reader, uint64
 {
     struct record record = { .index = index, .term = read_u64(reader) };
     record.kind = (enum raft_kind)read_u8(reader);
-    record.cost = (enum write_cost)read_u8(reader);
+    uint8_t cost = read_u8(reader);
+    record.cost = (enum write_cost)(cost & ~HAS_STEP);
     record.elapsed_ms = read_u32(reader);
     record.elapsed_ms |= (uint64_t)read_u16(reader) << 32;
     record.time_ms = read_u64(reader);
     *sum = read_u64(reader);
+    if (cost & HAS_STEP) {
+        record.stepped_from_ms = read_u64(reader);
+        reader->bad |= !record_is_step(&record);
+    }
     record.payload = read_slice(reader, reader->left);
+    reader->bad |= record.payload.size > COMMAND_SIZE_MAX;
     return record;
 }
 
@@ -72,7 +85,7 @@ enum err record_decode(raft_index index, struct slice bytes, struct record *out)
     uint64_t sum;
     struct reader reader = reader_of(bytes);
     struct record record = read_record(index, &reader, &sum);
-    if (reader.bad || sum != record_checksum(index, bytes.data, record.payload) || record.term == 0)
+    if (reader.bad || sum != record_checksum(&record, bytes.data) || record.term == 0)
         return ERR_CORRUPT;
     *out = record;
     return OK;
