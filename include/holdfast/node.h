@@ -60,7 +60,8 @@ struct node_config {
     /* As leader, the node replaces or removes members that have been down for this long
      * (src/node/membership/dead_members.h).  0 means never. */
     uint64_t remove_dead_after_ms;
-    uint32_t flush_ms; /* Applied changes are written to the state's file within this time. */
+    uint32_t min_voters; /* The removal of dead members keeps this many voters. */
+    uint32_t flush_ms;   /* Applied changes are written to the state's file within this time. */
     /* How often the state's file is checked for damage.  0 turns the check off. */
     uint64_t scrub_ms;
     uint64_t log_keep; /* How many old log entries are kept for followers that lag. */
@@ -163,8 +164,8 @@ void node_damaged(struct node *node, enum err err);
 
 /* Takes new values for the settings that may change while the node runs: degraded_after_ms,
  * linger_ms, flush_ms, log_keep, quota, snapshot_rate, write_buffer_bytes, scrub_ms,
- * leader_priority, remove_dead_after_ms, history_bytes and history_age_ms.  Ignores the other
- * fields of `config`. */
+ * leader_priority, remove_dead_after_ms, min_voters, history_bytes and history_age_ms.  Ignores the
+ * other fields of `config`. */
 void node_reconfigure(struct node *node, const struct node_config *config);
 
 /* Does the node's work for one iteration of the event loop: runs the timers, applies committed

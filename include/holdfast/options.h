@@ -142,6 +142,7 @@ struct options {
     uint64_t trace_per_million;
     uint64_t degraded_after_ms;
     uint64_t remove_dead_after_ms; /* With 0, dead members are never removed. */
+    uint64_t min_voters;
     uint64_t slow_ms; /* Requests that take at least this long are logged.  With 0, none are. */
     /* The amount of memory that the node assumes when it sizes its buffers.  If it is 0, the node
      * detects how much memory is available. */

@@ -45,9 +45,6 @@ bool statemachine_adopt_roster(struct statemachine *sm, struct slice roster);
 /* Copies to *out the configuration with which the cluster was first started.  Returns false if this
  * state does not have it. */
 bool statemachine_first_configuration(const struct statemachine *sm, struct configuration *out);
-/* Returns the smallest number of voters that the cluster has had: the number of its founding
- * members, unless it has since shrunk below that.  Returns 0 if this state does not know. */
-uint32_t statemachine_fewest_voters(const struct statemachine *sm);
 /* The state remembers the ids of this many of the most recently removed members. */
 enum { REMOVED_MAX = 64 };
 /* Returns true if `id` is among the last REMOVED_MAX members that were removed. */

@@ -567,6 +567,7 @@ void node_reconfigure(struct node *node, const struct node_config *config)
     node->config.linger_ms = config->linger_ms;
     node->config.degraded_after_ms = config->degraded_after_ms;
     node->config.remove_dead_after_ms = config->remove_dead_after_ms;
+    node->config.min_voters = config->min_voters;
     node->config.flush_ms = config->flush_ms;
     node->config.scrub_ms = config->scrub_ms;
     node->config.log_keep = config->log_keep;

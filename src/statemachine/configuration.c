@@ -1,13 +1,12 @@
 /* configuration.c - keeps the Raft configuration as of the applied index, and the removed members.
  *
- * This file owns six rows of TABLE_META.  Snapshots include that table.  The rows are text, so
+ * This file owns five rows of TABLE_META.  Snapshots include that table.  The rows are text, so
  * that operators can read them:
  *
  *     configuration           42 simple
  *                             0123456789abcdef voter,incarnation=5a0c6f1e2b3d4f59 localhost:9001
  *                             89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
  *     initial_configuration   (the cluster's first configuration, in the same form)
- *     fewest_voters           3
  *     cluster_version         2
  *     removed                 76543210fedcba98 ...
  *     timeline                3f9d0c27a41be586
@@ -16,8 +15,7 @@
  * line for each member follows.  A new cluster's configuration is in no log entry yet, and has
  * index 0 and the kind "bootstrapping".
  *
- * `removed` lists the ids of removed members.  `fewest_voters` is the smallest number of voters
- * that the cluster has had.  That row is absent until the cluster shrinks below its initial size.
+ * `removed` lists the ids of removed members.
  *
  * A cluster that is rebuilt from an empty store uses the same revision numbers again.  It gets a
  * different `timeline`, so that clients can detect the rebuild (statemachine_timeline).
@@ -46,8 +44,7 @@
 #include <string.h>
 
 static const char ROW[] = "configuration", ROW_FIRST[] = "initial_configuration",
-                  ROW_REMOVED[] = "removed", ROW_TIMELINE[] = "timeline",
-                  ROW_FEWEST_VOTERS[] = "fewest_voters";
+                  ROW_REMOVED[] = "removed", ROW_TIMELINE[] = "timeline";
 
 enum {
     ID_DIGITS = 16,
@@ -250,20 +247,6 @@ static enum err load_version(struct statemachine *sm, uint16_t *out)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-static enum err load_fewest_voters(struct statemachine *sm)
-{
-    struct slice text;
-    uint64_t voters;
-    sm->fewest_voters = 0;
-    enum err err = tables_get_text(&sm->mvcc.tables, ROW_FEWEST_VOTERS, &text);
-    if (err != OK)
-        return err == ERR_NOT_FOUND ? OK : err;
-    if (!text_read_number(text, &voters) || voters == 0 || voters > VOTERS_MAX)
-        return ERR_CORRUPT;
-    sm->fewest_voters = (uint32_t)voters;
-    return OK;
-}
-
 enum err configuration_load(struct statemachine *sm)
 {
     struct slice text;
@@ -273,8 +256,6 @@ enum err configuration_load(struct statemachine *sm)
      * missing.  A state that was restored from a backup has no such row, but still needs its
      * cluster version. */
     sm->configuration.members.version = version;
-    if (err == OK)
-        err = load_fewest_voters(sm);
     if (err == OK)
         err = tables_get_id(&sm->mvcc.tables, ROW_TIMELINE, &sm->timeline);
     if (err == OK || err == ERR_NOT_FOUND)
@@ -327,24 +308,6 @@ static void drop_departed(struct statemachine *sm, const struct configuration *b
         put_removed(sm);
 }
 
-static uint32_t count_voters(const struct configuration *configuration)
-{
-    uint32_t voters = 0;
-    for (uint32_t i = 0; i < configuration->members.n; i++)
-        if (configuration->members.at[i].voter)
-            voters++;
-    return voters;
-}
-
-static void record_fewest_voters(struct statemachine *sm)
-{
-    uint32_t voters = count_voters(&sm->configuration);
-    if (voters >= statemachine_fewest_voters(sm))
-        return;
-    sm->fewest_voters = voters;
-    tables_put_number(&sm->mvcc.tables, ROW_FEWEST_VOTERS, voters);
-}
-
 enum err configuration_apply(struct statemachine *sm, raft_index index, struct slice payload)
 {
     struct configuration before = sm->configuration;
@@ -357,7 +320,6 @@ enum err configuration_apply(struct statemachine *sm, raft_index index, struct s
         begin_timeline(sm, payload);
     if (sm->configured && !sm->configuration.members.joint)
         drop_departed(sm, &before);
-    record_fewest_voters(sm);
     sm->configured = true;
     put_configuration(sm);
     return OK;
@@ -441,13 +403,6 @@ bool statemachine_first_configuration(const struct statemachine *sm, struct conf
     if (sm->has_first)
         *out = sm->first;
     return sm->has_first;
-}
-
-uint32_t statemachine_fewest_voters(const struct statemachine *sm)
-{
-    if (sm->fewest_voters != 0)
-        return sm->fewest_voters;
-    return sm->has_first ? count_voters(&sm->first) : 0;
 }
 
 uint16_t statemachine_version(const struct statemachine *sm)

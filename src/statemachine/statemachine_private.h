@@ -116,9 +116,6 @@ struct statemachine {
     uint64_t configuration_checksum;
     bool has_first;
     struct configuration first; /* The cluster's first configuration.  Valid if `has_first`. */
-    /* Stays 0 until the cluster has fewer voters than in its first configuration.  From then on, it
-     * holds the smallest number of voters that the cluster has had. */
-    uint32_t fewest_voters;
     uint64_t timeline;
     uint32_t n_removed;
     raft_id removed[REMOVED_MAX]; /* The ids of removed members, in order of removal. */

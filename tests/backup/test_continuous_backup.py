@@ -13,10 +13,9 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
-from support.commands import backup, output_of, restore, run
+from support.cluster import STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
+from support.commands import backup, restore, run
 from support.follower import Follower, blocks_of, covered, exported
-from support.members import Joiner, settle, wait_members
 
 DAYS_30_MS = 30 * 24 * 3600 * 1000
 
@@ -52,13 +51,6 @@ def lose_everything(cluster):
     shutil.rmtree(cluster.directory + "/data")
 
 
-def fewest_voters(node):
-    """Stops the node, and returns the size that --remove-dead-after keeps, or None if that is the number of founders."""
-    node.stop()
-    row = re.search(r"fewest_voters\D+(\d)", output_of("inspect", "state", "--table=meta", f"--data-dir={node.data}"))
-    return row and int(row[1])
-
-
 class ContinuousBackup(unittest.TestCase):
     def start(self, n, *flags):
         self.cluster = self.enterContext(Cluster(n, *flags, environment=STABLE_LEADER))
@@ -69,36 +61,6 @@ class ContinuousBackup(unittest.TestCase):
         follower = self.enterContext(Follower(self.folder, nodes or self.cluster.nodes, *flags))
         follower.prints("holdfast: (following the cluster in|continuing) .*")
         return follower
-
-    def test_the_fewest_voters_of_a_cluster_do_not_outlast_a_restore_or_a_recovery(self):
-        self.start(3)
-        cluster = self.cluster
-        leader, other, removed = settle(cluster)
-        follower = self.follow(nodes=[leader])
-        output_of("member", "remove", removed.name, f"--endpoints={leader.http_addr}")
-        follower.wait_saved(put(leader, "shrunk"))
-        follower.stop()
-        file = cluster.directory + "/shrunk.backup"
-        self.assertEqual(backup(leader, file).returncode, 0)
-        self.assertEqual(fewest_voters(other), 2)
-        for source in self.folder, file: # The folder has the removal in its log, and the file in its state.
-            lose_everything(cluster)
-            restore(cluster, source)
-            cluster.start()
-            survivor, *others = settle(cluster)
-            self.assertEqual(survivor.get("shrunk").status, 200)
-            self.assertEqual(len(cluster.digests()), 1)
-            self.assertIsNone(fewest_voters(others[0]))
-
-        flags = survivor.flags()
-        for node in cluster.running():
-            node.kill()
-        output_of("recover", "--yes", *flags)
-        cluster.nodes = [survivor.launch([PROGRAM, "server", *flags])]
-        cluster.nodes.append(Joiner(cluster, "node4").start())
-        wait_members(cluster, [node.name for node in cluster.nodes])
-        self.assertEqual(len(cluster.digests()), 1)
-        self.assertEqual([fewest_voters(node) for node in cluster.nodes], [1, 1])
 
     def test_a_moment_is_restored_with_its_leases_roles_and_tokens(self):
         node = self.start(3)

@@ -57,10 +57,10 @@ static void no_config(void)
     config_path[0] = '\0';
 }
 
-#define ck_refused(sentence, ...)                              \
-    do {                                                       \
-        ck_assert_msg(!load(__VA_ARGS__), "it was accepted");  \
-        ck_assert_msg(strstr(why, sentence), "said: %s", why); \
+#define ck_refused(sentence, ...)                                                                  \
+    do {                                                                                           \
+        ck_assert_msg(!load(__VA_ARGS__), "it was accepted");                                      \
+        ck_assert_msg(strstr(why, sentence), "said: %s", why);                                     \
     } while (0)
 
 TEST_SETTINGS(.tear_down = no_config);
@@ -123,6 +123,9 @@ TEST(values_that_would_be_capped_or_ignored_are_refused)
     ck_refused("at least 1000ms, or 0", "--remove-dead-after=999ms", NULL);
     ck_assert_msg(load("--remove-dead-after=8760h", NULL), "%s", why);
     ck_refused("out of range", "--remove-dead-after=8761h", NULL);
+    ck_assert_msg(load("--min-voters=1", NULL) && load("--min-voters=7", NULL), "%s", why);
+    ck_refused("out of range", "--min-voters=0", NULL);
+    ck_refused("out of range", "--min-voters=8", NULL);
     ck_assert_msg(load("--trace-rate=1", "--trace-collector=http://a", NULL), "%s", why);
     ck_refused("without trace-collector", "--trace-rate=1", NULL);
     ck_assert_msg(load("--tls-min-version=TLSv1.3", "--tls-cert=a", "--tls-key=b", NULL), "%s",

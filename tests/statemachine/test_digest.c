@@ -422,7 +422,6 @@ static bool is_left_out(struct slice name)
         "horizon",
         "swept", /* local */
         "initial_configuration",
-        "fewest_voters",
         "removed", /* no entry reads them, and they depend on a node's start */
     };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)

@@ -155,25 +155,6 @@ TEST(a_removed_member_loses_its_published_attributes_and_is_recorded_as_removed)
     machine_fini(&m);
 }
 
-TEST(the_fewest_voters_are_the_founders_until_the_cluster_shrinks_below_them)
-{
-    static const raft_id ids[] = { 1, 2, 3, 4, 5, 6 };
-    static const uint32_t voters[] = { 5, 6, 5, 4, 6, 3, 5 }, fewest[] = { 5, 5, 5, 4, 4, 3, 3 };
-    struct machine m;
-    struct configuration first = simple(ids, 5);
-    machine_init(&m);
-    statemachine_bootstrap(m.sm, &first);
-    for (size_t i = 0; i < sizeof voters / sizeof *voters; i++) {
-        struct configuration next = simple(ids, voters[i]);
-        apply_configuration(&m, &next);
-        ck_assert_uint_eq(statemachine_fewest_voters(m.sm), fewest[i]);
-        restart(&m);
-        ck_assert_uint_eq(statemachine_fewest_voters(m.sm), fewest[i]);
-    }
-    expect_verified(&m);
-    machine_fini(&m);
-}
-
 TEST(only_the_most_recently_removed_members_are_remembered)
 {
     struct machine m;

@@ -35,7 +35,7 @@ static bool has_spare_voter(const struct dead_facts *facts)
     for (uint32_t i = 0; i < facts->n; i++)
         if (facts->at[i].is_voter)
             voters++;
-    return voters > facts->fewest_voters && voters > DEAD_KEEP_VOTERS_MIN;
+    return voters > facts->min_voters;
 }
 
 static struct dead_decision decide_for(const struct dead_facts *facts,

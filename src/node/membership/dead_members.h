@@ -13,14 +13,9 @@
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
 
-/* The automatic removal of dead voters leaves at least this many voters.  Going from three voters
- * to two would gain nothing: the majority is two in both cases, and the dead voter may yet
- * return. */
-enum { DEAD_KEEP_VOTERS_MIN = 3 };
-
 struct dead_facts {
     uint64_t dead_after_ms; /* The leader's --remove-dead-after.  With 0, no member is dead. */
-    uint32_t fewest_voters; /* The smallest number of voters that the cluster has had. */
+    uint32_t min_voters;    /* The leader's --min-voters. */
     uint32_t n;
     struct member_facts {
         raft_id id;

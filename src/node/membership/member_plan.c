@@ -164,7 +164,7 @@ void plan_collect_dead_facts(const struct node *node, struct dead_facts *out)
 {
     const struct configuration *current = configs_current(node);
     out->dead_after_ms = node->config.remove_dead_after_ms;
-    out->fewest_voters = statemachine_fewest_voters(node->sm);
+    out->min_voters = node->config.min_voters;
     out->n = current->members.n;
     for (uint32_t i = 0; i < out->n; i++) {
         const struct raft_member *member = &current->members.at[i];

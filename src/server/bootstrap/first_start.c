@@ -72,6 +72,7 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->linger_ms = (uint32_t)options->linger_ms;
     config->degraded_after_ms = (uint32_t)options->degraded_after_ms;
     config->remove_dead_after_ms = options->remove_dead_after_ms;
+    config->min_voters = (uint32_t)options->min_voters;
     config->flush_ms = (uint32_t)options->flush_ms;
     config->scrub_ms = options->storage == STORAGE_LMDB ? options->scrub_ms : 0;
     config->log_keep = options->log_keep;

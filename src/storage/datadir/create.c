@@ -94,7 +94,7 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
 /* These rows of the state's `meta` table describe the members of its cluster, so a restore into a
  * new cluster deletes them. */
 static const char *const membership_rows[] = { "configuration", "initial_configuration", "removed",
-                                               "fewest_voters", "divergence" };
+                                               "divergence" };
 
 static void write_state(struct lmdb_txn *txn, const struct creation *creation)
 {

@@ -7,7 +7,6 @@
 
 #include <holdfast/log.h>
 #include <holdfast/options.h>
-#include <holdfast/statemachine_members.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,18 +28,18 @@ TEST_SETTINGS(.before_all = set_log_level);
  */
 static const struct {
     const char *members;
-    uint32_t fewest_voters;
+    uint32_t min_voters;
     struct dead_decision expected;
 } rules[] = {
     { "v v v v", 3, { DEAD_NONE, 0, 0 } },
     { "v v v v-", 3, { DEAD_NONE, 0, 0 } },
     { "v v v v+", 3, { DEAD_REMOVE, 4, 0 } },
-    /* The cluster keeps its size, and three voters. */
+    /* The cluster keeps --min-voters. */
     { "v v v+", 3, { DEAD_KEEP, 3, 0 } },
     { "v v v v v+", 5, { DEAD_KEEP, 5, 0 } },
     { "v v v v v v+", 5, { DEAD_REMOVE, 6, 0 } },
-    { "v v v+", 1, { DEAD_KEEP, 3, 0 } },
-    { "v v v v+", 1, { DEAD_REMOVE, 4, 0 } },
+    { "v v v+", 2, { DEAD_REMOVE, 3, 0 } },
+    { "v v v v+", 5, { DEAD_KEEP, 4, 0 } },
     /* Only a learner that is ready, and free, replaces a voter. */
     { "v v v+ l", 3, { DEAD_KEEP, 3, 0 } },
     { "v v v+ l r", 3, { DEAD_REPLACE, 3, 5 } },
@@ -69,9 +68,9 @@ static const struct {
     { "v v v vw+", 3, { DEAD_REMOVE, 4, 0 } },
 };
 
-static struct dead_facts parse_facts(const char *members, uint32_t fewest_voters)
+static struct dead_facts parse_facts(const char *members, uint32_t min_voters)
 {
-    struct dead_facts facts = { DEAD_MS, fewest_voters, .n = 1 };
+    struct dead_facts facts = { DEAD_MS, min_voters, .n = 1 };
     for (const char *c = members; *c != '\0'; c++) {
         if (*c == ' ')
             facts.n++;
@@ -92,7 +91,7 @@ static struct dead_facts parse_facts(const char *members, uint32_t fewest_voters
 TEST(the_decision_follows_the_rules)
 {
     for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
-        struct dead_facts facts = parse_facts(rules[i].members, rules[i].fewest_voters);
+        struct dead_facts facts = parse_facts(rules[i].members, rules[i].min_voters);
         struct dead_decision got = dead_decide(&facts), expected = rules[i].expected;
         ck_assert_msg(got.action == expected.action && got.id == expected.id &&
                           got.successor == expected.successor,
@@ -110,6 +109,7 @@ static struct cluster *cluster;
 static void configure(struct node_config *config)
 {
     config->remove_dead_after_ms = DEAD_MS;
+    config->min_voters = 3;
 }
 
 static uint32_t leader(void)
@@ -190,6 +190,15 @@ static void set_dead_after_ms(uint32_t n, uint64_t ms)
     for (uint32_t i = 0; i < n; i++) {
         struct node_config config = cluster_node(cluster, i)->config;
         config.remove_dead_after_ms = ms;
+        node_reconfigure(cluster_node(cluster, i), &config);
+    }
+}
+
+static void set_min_voters(uint32_t n, uint32_t min_voters)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        struct node_config config = cluster_node(cluster, i)->config;
+        config.min_voters = min_voters;
         node_reconfigure(cluster_node(cluster, i), &config);
     }
 }
@@ -338,29 +347,21 @@ TEST(a_removal_waits_for_a_majority_that_stores_entries)
     cluster_free(cluster);
 }
 
-TEST(several_dead_voters_are_removed_down_to_the_first_number)
+/* A cluster that was recovered, or restored on one node, also begins with one voter. */
+LOOP_TEST(an_outage_leaves_min_voters_however_the_cluster_began, 0, 2)
 {
-    start((struct cluster_options){ .n = 5 });
-    join();
-    join();
-    for (uint32_t i = 0; i < 3; i++)
+    uint32_t founders = _i == 0 ? 1 : 7;
+    start((struct cluster_options){ .n = founders });
+    for (uint32_t i = founders; i < 7; i++)
+        join();
+    set_min_voters(7, 5);
+    for (uint32_t i = 4; i < 7; i++)
         cluster_crash(cluster, i, 0);
     cluster_run(cluster, LONG_MS);
     expect_members(5, 0);
-    cluster_free(cluster);
-}
-
-TEST(a_cluster_that_was_shrunk_on_purpose_keeps_the_smaller_size)
-{
-    start((struct cluster_options){ .n = 5, .log_keep = 1 });
-    for (uint32_t i = 3; i < 5; i++) {
-        struct member_change removal = { .type = MEMBER_REMOVE, .id = cluster_id(cluster, i) };
-        ck_assert_int_eq(request(removal), OK);
-    }
-    uint32_t newcomer = join();
-    ck_assert_uint_eq(statemachine_fewest_voters(cluster_node(cluster, newcomer)->sm), 3);
-    kill_and_wait(0);
-    expect_members(3, 0);
+    set_min_voters(4, 4);
+    cluster_run(cluster, 1000);
+    expect_members(4, 0);
     cluster_free(cluster);
 }
 

@@ -74,8 +74,7 @@ static void drop(struct network *network, raft_id to, enum lane lane, bool answe
 
 static void copy_state(struct memory_disk *from, bool with_members)
 {
-    static const char *const membership[] = { "configuration", "initial_configuration", "removed",
-                                              "fewest_voters" };
+    static const char *const membership[] = { "configuration", "initial_configuration", "removed" };
     struct slice content;
     for (enum state_table table = 0; table < STATE_TABLES; table++)
         for (struct memory_row *row = memory_table_first(&from->tables[table]); row != NULL;
