@@ -201,14 +201,29 @@ struct holdfast_options {
     const char *cert, *key;
     bool insecure;  /* If true, the token may also be sent over plain HTTP to other machines. */
     uint64_t flags; /* Either 0 or HOLDFAST_NO_IDEMPOTENCY_KEYS. */
+    /* If not NULL, this is called when a node may have refused `token`, from any thread that uses
+     * the handle.  It writes the current token, with its NUL, to the `size` bytes at `out`, or
+     * returns false.  If the token has changed, the request or watch continues with the new one. */
+    bool (*read_token)(void *arg, char *out, size_t size);
+    void *read_token_arg;
 };
 /* With this flag, the library generates no idempotency keys.  A write that may have been applied is
  * then never retried, unless the caller has supplied its own idempotency key. */
 enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
 #define HOLDFAST_OPTIONS_INIT                                                                      \
-    {                                                                                              \
-        sizeof(struct holdfast_options), 0, 0, false, NULL, NULL, NULL, NULL, NULL, false, 0       \
-    }
+    { sizeof(struct holdfast_options),                                                             \
+      0,                                                                                           \
+      0,                                                                                           \
+      false,                                                                                       \
+      NULL,                                                                                        \
+      NULL,                                                                                        \
+      NULL,                                                                                        \
+      NULL,                                                                                        \
+      NULL,                                                                                        \
+      false,                                                                                       \
+      0,                                                                                           \
+      NULL,                                                                                        \
+      NULL }
 
 /* Creates a handle for a cluster in *out, without connecting yet.  `options` may be NULL.
  *
@@ -282,10 +297,19 @@ struct holdfast_call {
 #define HOLDFAST_CALL_WAIT_MAX_MS 600000
 #define HOLDFAST_TTL_KEEP UINT64_MAX
 #define HOLDFAST_CALL_INIT                                                                         \
-    {                                                                                              \
-        sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL,     \
-            NULL, NULL, 0                                                                          \
-    }
+    { sizeof(struct holdfast_call),                                                                \
+      0,                                                                                           \
+      HOLDFAST_LINEARIZABLE,                                                                       \
+      0,                                                                                           \
+      0,                                                                                           \
+      false,                                                                                       \
+      0,                                                                                           \
+      NULL,                                                                                        \
+      0,                                                                                           \
+      NULL,                                                                                        \
+      NULL,                                                                                        \
+      NULL,                                                                                        \
+      0 }
 
 /* ---- what a call returns */
 
@@ -561,10 +585,17 @@ struct holdfast_range {
     struct holdfast_bytes match;
 };
 #define HOLDFAST_RANGE_INIT                                                                        \
-    {                                                                                              \
-        sizeof(struct holdfast_range), { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, NULL, 0, false,      \
-            false, false, { NULL, 0 }, { NULL, 0 }                                                 \
-    }
+    { sizeof(struct holdfast_range),                                                               \
+      { NULL, 0 },                                                                                 \
+      { NULL, 0 },                                                                                 \
+      { NULL, 0 },                                                                                 \
+      NULL,                                                                                        \
+      0,                                                                                           \
+      false,                                                                                       \
+      false,                                                                                       \
+      false,                                                                                       \
+      { NULL, 0 },                                                                                 \
+      { NULL, 0 } }
 
 /* Lists one page of the keys in `range`.  The keys are in result->kvs, and result->more is true if
  * another page follows.  Always check result->more, because even a page with fewer than
@@ -638,9 +669,7 @@ struct holdfast_history {
     struct holdfast_bytes match;
 };
 #define HOLDFAST_HISTORY_INIT                                                                      \
-    {                                                                                              \
-        sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false, { NULL, 0 }     \
-    }
+    { sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false, { NULL, 0 } }
 
 /* Reads one page of past puts and deletes into result->changes, newest first.  Even an empty page
  * need not be the last, so always check result->more. */
@@ -665,9 +694,7 @@ struct holdfast_revert {
     bool all; /* If true, every key in the store is restored. */
 };
 #define HOLDFAST_REVERT_INIT                                                                       \
-    {                                                                                              \
-        sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0, false            \
-    }
+    { sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0, false }
 
 /* Restores keys to their values at an earlier revision, and deletes those that did not exist yet.
  * All changes are made atomically, as one new revision.  The result's `reverted` reports them. */
@@ -730,10 +757,7 @@ struct holdfast_txn {
     const struct holdfast_op *then_ops, *else_ops;
     size_t n_then, n_else;
 };
-#define HOLDFAST_TXN_INIT                                                                          \
-    {                                                                                              \
-        sizeof(struct holdfast_txn), NULL, 0, NULL, NULL, 0, 0                                     \
-    }
+#define HOLDFAST_TXN_INIT { sizeof(struct holdfast_txn), NULL, 0, NULL, NULL, 0, 0 }
 
 /* Applies `then_ops` if all comparisons hold, and `else_ops` otherwise.  Comparing and applying are
  * one atomic step.  A comparison that does not hold is not an error: `succeeded` in the result
@@ -911,10 +935,19 @@ struct holdfast_watch {
     struct holdfast_bytes match;
 };
 #define HOLDFAST_WATCH_INIT                                                                        \
-    {                                                                                              \
-        sizeof(struct holdfast_watch), { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, 0,      \
-            false, false, 0, NULL, NULL, 0, { NULL, 0 }                                            \
-    }
+    { sizeof(struct holdfast_watch),                                                               \
+      { NULL, 0 },                                                                                 \
+      { NULL, 0 },                                                                                 \
+      { NULL, 0 },                                                                                 \
+      { NULL, 0 },                                                                                 \
+      0,                                                                                           \
+      false,                                                                                       \
+      false,                                                                                       \
+      0,                                                                                           \
+      NULL,                                                                                        \
+      NULL,                                                                                        \
+      0,                                                                                           \
+      { NULL, 0 } }
 
 /* Calls `watch->changed` for each change, and blocks until the watch ends.  If the callback returns
  * false, the watch ends with HOLDFAST_OK.  If no node can continue the watch, it ends with an

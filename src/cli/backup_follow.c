@@ -29,6 +29,7 @@
 #include <holdfast/client.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/connect.h>
 #include <holdfast/entry_block.h>
 #include <holdfast/shortage.h>
 #include <holdfast/slice.h>
@@ -83,7 +84,7 @@ struct backup_loop {
     /* The position in the cluster's log up to which entries have been fetched.  The next fetch
      * continues from there.  Valid only while `current.writer` or `next.writer` is open. */
     struct log_place place;
-    bool has_fetched; /* True once a fetch of log entries has worked (or found a gap). */
+    struct connect_retry retry;
     /* The earliest time for the next download of a full backup.  Like the next two times, it is on
      * the monotonic clock. */
     uint64_t next_download_ms;
@@ -434,27 +435,18 @@ static void check_full_backup(struct backup_loop *loop)
     end_chain(&loop->current);
 }
 
-/* Returns true for an error that a retry will not fix, such as a wrong token or certificate. */
-static bool is_permanent_error(const struct holdfast_result *result)
-{
-    return result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN ||
-           result->error == HOLDFAST_UNTRUSTED || result->error == HOLDFAST_BAD_ARGUMENT ||
-           result->error == HOLDFAST_NOT_FOUND;
-}
-
 /* Fetches the next block of committed log entries from the cluster, and stores it.  Sets *has_more
  * if further entries are waiting.
  *
- * Normally returns COMMAND_CONTINUE, even after a failure, so that the caller tries again.  But if
- * no fetch has worked yet, and the error is one that waiting will not fix (is_permanent_error),
- * returns the exit status. */
+ * Normally returns COMMAND_CONTINUE, even after a failure, so that the caller tries again.  After
+ * an error that waiting will not fix, returns the exit status. */
 static int step(struct backup_loop *loop, bool *has_more)
 {
     const struct log_place *place = has_open_chain(loop) ? &loop->place : NULL;
     struct fetched fetched = backup_fetch(&loop->fetcher, place, is_open(&loop->current));
     struct holdfast_result *result = fetched.result;
     *has_more = false;
-    if (fetched.outcome == FETCH_FAILED && !loop->has_fetched && is_permanent_error(result))
+    if (fetched.outcome != FETCH_GAP && !connect_should_retry(&loop->retry, result))
         return client_fail(loop->session, result);
     if (fetched.outcome == FETCH_OK)
         *has_more = on_block(loop, &fetched.block, slice_of(result->json.data, result->json.size));
@@ -465,7 +457,6 @@ static int step(struct backup_loop *loop, bool *has_more)
             result->error != HOLDFAST_OK
                 ? result->message
                 : "the response is damaged, or comes from a later release of Holdfast");
-    loop->has_fetched = loop->has_fetched || fetched.outcome != FETCH_FAILED;
     holdfast_result_free(result);
     return COMMAND_CONTINUE;
 }

@@ -44,12 +44,6 @@ void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, 
 
 /* ---- failure */
 
-bool client_is_auth_error(const struct holdfast_result *result)
-{
-    return result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN ||
-           result->error == HOLDFAST_UNTRUSTED;
-}
-
 enum command_status client_status_of(const struct holdfast_result *result)
 {
     if (result->error == HOLDFAST_OK)
@@ -68,7 +62,7 @@ enum command_status client_status_of(const struct holdfast_result *result)
     case HOLDFAST_TOO_LARGE:
         return COMMAND_USAGE;
     default:
-        return client_is_auth_error(result) ? COMMAND_USAGE : COMMAND_NO_CLUSTER;
+        return connect_is_refusal(result) ? COMMAND_USAGE : COMMAND_NO_CLUSTER;
     }
 }
 

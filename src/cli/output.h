@@ -20,9 +20,6 @@ enum { PATH_TEXT_MAX = 1024 };
  * way.  Example arguments are "/cluster/members/", "node1" and "/promote". */
 void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, const char *rest);
 
-/* Returns true if the call failed because of credentials, permissions or TLS.  Asking other nodes
- * would not help then. */
-bool client_is_auth_error(const struct holdfast_result *result);
 /* Returns the exit status with which a command ends after this result. */
 enum command_status client_status_of(const struct holdfast_result *result);
 

@@ -212,7 +212,7 @@ int client_status(struct session *session, int argc, char **argv)
         session->call.timeout_ms = NODE_TIMEOUT_MS;
     /* holdfast_info also makes the library learn of members that are not among the endpoints. */
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
-    if (client_is_auth_error(info) || connect_is_foreign(info))
+    if (connect_is_refusal(info) || connect_is_foreign(info))
         return client_fail(session, info);
     /* With --only-endpoints, ignore the member list.  Otherwise the members that we never ask would
      * be shown as unreachable. */

@@ -10,6 +10,7 @@
 
 #include <holdfast/client.h>
 #include <holdfast/command_line.h>
+#include <holdfast/connect.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,7 +19,7 @@
 struct printing {
     const struct client_flags *flags;
     bool json;
-    bool connected; /* True once the watch has received anything from a node. */
+    struct connect_retry retry;
     uint64_t timeline;
 };
 
@@ -42,7 +43,7 @@ static void print_event(const struct printing *printing, const struct holdfast_e
 static bool on_change(void *arg, const struct holdfast_change *change)
 {
     struct printing *printing = arg;
-    printing->connected = true;
+    printing->retry = (struct connect_retry){ .has_worked = true };
     printing->timeline = change->timeline;
     if (change->n_events == 0 && !change->synced)
         return true;
@@ -54,20 +55,13 @@ static bool on_change(void *arg, const struct holdfast_change *change)
     return fflush(stdout) == 0;
 }
 
-/* Returns true if the watch ended because the cluster is unavailable, so that it is worth trying
- * again. */
-static bool is_outage(const struct holdfast_result *result)
-{
-    return result->error != HOLDFAST_OK && client_status_of(result) == COMMAND_NO_CLUSTER &&
-           result->error != HOLDFAST_NO_MEMORY;
-}
-
 static struct holdfast_result *watch_on(struct session *session, struct holdfast_watch *watch)
 {
-    const struct printing *printing = watch->arg;
+    struct printing *printing = watch->arg;
     struct holdfast_result *result = holdfast_watch(session->db, watch, &session->call);
     bool reported = false;
-    while (printing->connected && is_outage(result)) {
+    while (result->error != HOLDFAST_OK && printing->retry.has_worked &&
+           connect_should_retry(&printing->retry, result)) {
         if (!reported)
             fprintf(stderr, "holdfast: %s; waiting for the cluster\n", result->message);
         reported = true;

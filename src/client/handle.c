@@ -85,6 +85,8 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
         return open_fail(db, HOLDFAST_BAD_ARGUMENT, why, message);
     }
     snprintf(db->token, sizeof(db->token), "%s", o.token != NULL ? o.token : "");
+    db->read_token = o.read_token;
+    db->read_token_arg = o.read_token_arg;
     db->nodes.only_endpoints = o.only_endpoints;
     db->nodes.protect_token = db->token[0] != '\0' && !o.insecure;
     if (!tls_files_readable(db, why) ||
@@ -128,12 +130,35 @@ enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token)
     /* Refuse a handle that was opened without a token.  For such a handle, holdfast_open has not
      * checked that it is safe to send a token to the endpoints. */
     bool had = db->token[0] != '\0';
-    if (had) {
+    if (had && strcmp(db->token, token) != 0) {
+        db->token_version++;
         memset(db->token, 0, sizeof(db->token));
         memcpy(db->token, token, strlen(token));
     }
     pthread_mutex_unlock(&db->lock);
     return had ? HOLDFAST_OK : HOLDFAST_BAD_ARGUMENT;
+}
+
+unsigned handle_token_version(struct holdfast *db)
+{
+    pthread_mutex_lock(&db->lock);
+    unsigned version = db->token_version;
+    pthread_mutex_unlock(&db->lock);
+    return version;
+}
+
+bool handle_renew_token(struct holdfast *db, const struct holdfast_result *result, unsigned version)
+{
+    /* After many wrong tokens from one address, a node refuses further ones with 429. */
+    bool may_be_refused = result->error == HOLDFAST_UNAUTHENTICATED ||
+                          result->error == HOLDFAST_FORBIDDEN || result->http_status == 429;
+    if (!may_be_refused || db->read_token == NULL)
+        return false;
+    char token[TOKEN_MAX + 1] = "";
+    if (db->read_token(db->read_token_arg, token, sizeof(token)))
+        holdfast_set_token(db, token);
+    wipe_secret(token, sizeof(token));
+    return handle_token_version(db) != version;
 }
 
 size_t holdfast_nodes(struct holdfast *db, char (*urls)[HOLDFAST_URL_MAX], size_t max)

@@ -5,6 +5,8 @@
 #include "curl_handles.h"
 #include "nodes.h"
 
+#include <holdfast/client.h>
+
 #include <pthread.h>
 
 enum {
@@ -27,6 +29,7 @@ struct holdfast {
     uint64_t refresh_members_at_ms;
     /* The token for the Authorization header, or "" if there is none. */
     char token[TOKEN_MAX + 1];
+    unsigned token_version; /* Counts the changes of `token`. */
     /* The idempotency keys of finished writes.  A later write lists these keys in its
      * Idempotency-Done header, so that the cluster can drop the stored results. */
     char done[DONE_MAX][GENERATED_KEY_SIZE + 1];
@@ -42,7 +45,15 @@ struct holdfast {
     size_t answer_max;
     char *user_agent;
     char *cacert, *cert, *key; /* The paths of the TLS files.  Each is NULL if it was not given. */
+    bool (*read_token)(void *arg, char *out, size_t size);
+    void *read_token_arg;
 };
+
+unsigned handle_token_version(struct holdfast *db);
+/* If `result` may be a refusal of the token, asks the application for the current one.  Returns
+ * true if the handle then has another token than at `version`, so that a retry may succeed. */
+bool handle_renew_token(struct holdfast *db, const struct holdfast_result *result,
+                        unsigned version);
 
 /* Takes an idle connection from the handle's pool, or creates one.  Returns NULL if memory ran
  * out. */

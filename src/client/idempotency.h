@@ -17,8 +17,8 @@ struct idempotency {
      * forget. */
     char done[DONE_PER_WRITE * (GENERATED_KEY_SIZE + 1)];
     /* The client's authentication token when the call began.  The cluster stores idempotency keys
-     * per identity, so all attempts must use this token even if the application replaces it
-     * meanwhile. */
+     * per identity, so all attempts that may be applied must use this token, even if the
+     * application replaces it meanwhile. */
     char token[TOKEN_MAX + 1];
     uint32_t window_s; /* For how long the cluster is asked to remember the idempotency key. */
     /* True if the library generated the key, and false if the application supplied it. */

@@ -418,6 +418,7 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
         return unavailable;
     }
     for (;;) {
+        unsigned token_version = handle_token_version(db);
         struct holdfast_result *r = request_lock(lease, name, min_u64(left_ms, WAIT_MAX_MS));
         bool cancelled = r->error != HOLDFAST_FORKED && lease->options.cancelled != NULL &&
                          lease->options.cancelled(lease->options.arg);
@@ -428,7 +429,8 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
         if (cancelled)
             return cancel_lock(lease, r);
         left_ms = wait_ms - min_u64(wait_ms, monotonic_ms() - begun_ms);
-        bool may_wait_on = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT;
+        bool may_wait_on = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT ||
+                           handle_renew_token(db, r, token_version);
         if (!may_wait_on || left_ms < WAIT_MIN_MS)
             return start_renewing(lease, r, out);
         holdfast_result_free(r);

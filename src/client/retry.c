@@ -82,6 +82,8 @@ struct call {
      * again without a key.  That retry is allowed even in a call that normally makes a single
      * attempt because `only_node` is set. */
     bool dropped_key;
+    unsigned token_version; /* The version of the handle's token when the call began. */
+    bool switched_token;    /* True once the call has used its one retry with a new token. */
     struct round round;
     unsigned rounds; /* How many passes over all nodes have failed so far. */
     unsigned redirects;
@@ -372,6 +374,23 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
     return usable;
 }
 
+/* Returns true if the last attempt was refused, and can be repeated with a new token. */
+static bool switch_token(struct call *call)
+{
+    const struct holdfast_result *r = &call->result->public;
+    if (call->switched_token || !handle_renew_token(call->db, r, call->token_version))
+        return false;
+    /* The cluster stores idempotency keys per token, so it would not recognize the write. */
+    if (call->key.outcome_unknown || r->outcome != HOLDFAST_NOT_APPLIED)
+        return false;
+    wipe_secret(call->key.token, sizeof(call->key.token));
+    pthread_mutex_lock(&call->db->lock);
+    strcpy(call->key.token, call->db->token);
+    pthread_mutex_unlock(&call->db->lock);
+    call->switched_token = true;
+    return true;
+}
+
 static enum verdict try_node(struct call *call, const char *node, uint64_t now)
 {
     struct holdfast *db = call->db;
@@ -405,11 +424,13 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
                                : handle_failure(call, node, &exchange);
     buffer_free(&exchange.body);
     enum idempotency_step next = idempotency_next_step(&call->key, &call->result->public);
+    bool has_new_token = switch_token(call);
     result_prefer_response(call->result, &before);
-    if (next == KEY_SEND_WITHOUT) {
+    call->dropped_key |= next == KEY_SEND_WITHOUT;
+    if (next == KEY_SEND_WITHOUT || has_new_token) {
         snprintf(call->next, sizeof(call->next), "%s", node);
         call->retry_after_ms = 0;
-        call->dropped_key = true;
+        return CALL_TRY_NEXT;
     }
     return next == KEY_USUAL_RULES ? verdict : CALL_TRY_NEXT;
 }
@@ -455,7 +476,7 @@ static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
     struct holdfast *db = call->db;
     if (call->only_node != NULL) {
         snprintf(node, HOLDFAST_URL_MAX, "%s", call->only_node);
-        unsigned free_attempts = call->dropped_key ? 1 : 0;
+        unsigned free_attempts = (call->dropped_key ? 1u : 0u) + (call->switched_token ? 1u : 0u);
         return call->result->public.attempts == free_attempts;
     }
     if (call->next[0] != '\0') {
@@ -596,6 +617,7 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
         response_fill(result, RESPONSE_INFO);
         learn_members(db, result);
     }
+    wipe_secret(call.key.token, sizeof(call.key.token));
     holdfast_result_free(&result->public);
     return call.deadline_ms - (now + most_ms);
 }
@@ -625,6 +647,7 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
         }
         call->only_node = only_node;
     }
+    call->token_version = handle_token_version(db);
     const char *refusal =
         idempotency_begin(db, call->request, asked->idempotency_key, timeout_ms, &call->key);
     if (refusal != NULL) {

@@ -58,7 +58,7 @@ struct watching {
     cJSON *events;
     /* The error that the node sent as the last line of the response, or NULL. */
     struct result *end_error;
-    bool is_transient; /* True if the node marked the error in `end_error` as retryable. */
+    bool is_transient; /* True if a new request may not get the error in `end_error`. */
 };
 
 /* ---- lines */
@@ -194,6 +194,7 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
     struct request request = {
         .method = "GET", .takes_timeout = true, .is_stream = true, .sink = &sink
     };
+    unsigned token_version = handle_token_version(db);
     w->received = w->malformed = false;
     w->line.size = 0;
     cJSON_Delete(w->events);
@@ -212,6 +213,8 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
         nodes_on_failure(&db->nodes, result->public.node, monotonic_ms());
         pthread_mutex_unlock(&db->lock);
     }
+    if (w->end_error != NULL && handle_renew_token(db, &w->end_error->public, token_version))
+        w->is_transient = true;
     buffer_free(&target);
     return result;
 }

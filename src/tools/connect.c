@@ -9,12 +9,17 @@
 #include <holdfast/settings.h>
 #include <holdfast/values.h>
 
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-enum { PATH_SIZE_MAX = 4096, TOKEN_FILE_MAX = 4096, KEY_FILE_MAX = 64 * 1024 };
+enum { PATH_SIZE_MAX = 4096, KEY_FILE_MAX = 64 * 1024 };
+enum { EMPTY_FILE_WAIT_MS = 10 * 1000, EMPTY_FILE_POLL_MS = 20 };
+/* Few enough that a node does not lock the address out for guessing tokens. */
+enum { REFUSALS_MAX = 5, REFUSAL_PAUSE_MS = 1000 };
 
 /* ---- Reading the profile, the user's file of default connection settings */
 
@@ -118,11 +123,10 @@ static void fill_all(struct connect *connect, const struct connect *from)
 /* Reads the token from the token file.  The token is the first line that is neither empty nor a
  * comment.  So a server's file of root tokens, which may have comments and several tokens, also
  * works as a client's token file. */
-static bool read_token(struct connect *connect, char *why)
+static bool read_token(const char *path, char text[TOKEN_FILE_MAX + 1], char *why)
 {
-    static char text[TOKEN_FILE_MAX + 1];
     size_t size;
-    if (!secret_file_read(connect->token_file, TOKEN_FILE_MAX, text, &size, why))
+    if (!secret_file_read(path, TOKEN_FILE_MAX, text, &size, why))
         return false;
     char *line = text + strspn(text, " \t\r\n");
     while (*line == '#') {
@@ -130,8 +134,41 @@ static bool read_token(struct connect *connect, char *why)
         line += strspn(line, " \t\r\n");
     }
     line[strcspn(line, " \t\r\n")] = '\0';
-    connect->token = line;
-    return line[0] != '\0' || reject(why, "%s holds no token", connect->token_file);
+    memmove(text, line, strlen(line) + 1);
+    return text[0] != '\0' || reject(why, "%s holds no token", path);
+}
+
+bool connect_can_reread(const char *path)
+{
+    struct stat about;
+    for (unsigned waited_ms = 0; waited_ms < EMPTY_FILE_WAIT_MS; waited_ms += EMPTY_FILE_POLL_MS) {
+        if (stat(path, &about) != 0 || !S_ISREG(about.st_mode))
+            return false;
+        if (about.st_size > 0)
+            return true;
+        poll(NULL, 0, EMPTY_FILE_POLL_MS);
+    }
+    return false;
+}
+
+bool connect_reread_token(const char *path, char *out, size_t size)
+{
+    char text[TOKEN_FILE_MAX + 1], why[WHY_MAX];
+    if (!connect_can_reread(path))
+        return false;
+    bool is_read = read_token(path, text, why);
+    if (!is_read)
+        print_failure("%s", why);
+    bool fits = is_read && strlen(text) < size;
+    if (fits)
+        strcpy(out, text);
+    explicit_bzero(text, sizeof text);
+    return fits;
+}
+
+static bool on_token_refused(void *path, char *out, size_t size)
+{
+    return connect_reread_token(path, out, size);
 }
 
 /* Checks that the private key file at `path` is readable, is not too large, and has permissions
@@ -150,6 +187,7 @@ static bool check_key(const char *path, char *why)
 static bool resolve_settings(struct connect *connect, char *why)
 {
     static struct profile profile;
+    static char token[TOKEN_FILE_MAX + 1];
     char path[PATH_SIZE_MAX];
     struct connect environment = {
         .endpoints = variable("HOLDFAST_ENDPOINTS"),
@@ -169,8 +207,11 @@ static bool resolve_settings(struct connect *connect, char *why)
     if (connect->endpoints == NULL && variable("ETCDCTL_ENDPOINTS") != NULL)
         fputs("holdfast: ETCDCTL_ENDPOINTS is ignored; set HOLDFAST_ENDPOINTS\n", stderr);
     fill(&connect->endpoints, "localhost:8001,8002,8003");
-    if (connect->token == NULL && connect->token_file != NULL && !read_token(connect, why))
-        return false;
+    if (connect->token == NULL && connect->token_file != NULL) {
+        if (!read_token(connect->token_file, token, why))
+            return false;
+        connect->token = token;
+    }
     return connect->key == NULL || check_key(connect->key, why);
 }
 
@@ -182,6 +223,8 @@ int connect_open(struct connect *connect, struct holdfast_options *options, stru
     options->user_agent = "holdfast";
     options->only_endpoints = connect->only_endpoints;
     options->token = connect->token;
+    options->read_token = connect->token_file != NULL ? on_token_refused : NULL;
+    options->read_token_arg = (void *)(uintptr_t)connect->token_file;
     options->cacert = connect->cacert;
     options->cert = connect->cert;
     options->key = connect->key;
@@ -189,6 +232,37 @@ int connect_open(struct connect *connect, struct holdfast_options *options, stru
     if (holdfast_open(connect->endpoints, options, out, why) != HOLDFAST_OK)
         return usage_error("%s", why);
     return COMMAND_OK;
+}
+
+/* ---- Telling lasting errors from outages */
+
+bool connect_is_refusal(const struct holdfast_result *result)
+{
+    return result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN ||
+           result->error == HOLDFAST_UNTRUSTED;
+}
+
+static bool is_outage(enum holdfast_error error)
+{
+    return error == HOLDFAST_OVERLOADED || error == HOLDFAST_NO_LEADER ||
+           error == HOLDFAST_TOO_STALE || error == HOLDFAST_NO_SPACE ||
+           error == HOLDFAST_SHUTTING_DOWN || error == HOLDFAST_STATE_DIFFERS ||
+           error == HOLDFAST_TIMEOUT || error == HOLDFAST_UNREACHABLE ||
+           error == HOLDFAST_BROKEN_ANSWER || error == HOLDFAST_SERVER_ERROR;
+}
+
+bool connect_should_retry(struct connect_retry *retry, const struct holdfast_result *result)
+{
+    if (result->error == HOLDFAST_OK) {
+        *retry = (struct connect_retry){ .has_worked = true };
+        return true;
+    }
+    if (!connect_is_refusal(result) && !connect_is_foreign(result))
+        return is_outage(result->error);
+    if (!retry->has_worked || ++retry->refusals >= REFUSALS_MAX)
+        return false;
+    poll(NULL, 0, REFUSAL_PAUSE_MS);
+    return true;
 }
 
 bool connect_is_foreign(const struct holdfast_result *result)

@@ -424,6 +424,37 @@ TEST(the_token_is_sent_and_can_be_replaced)
     }
 }
 
+static bool read_second_token(void *arg, char *out, size_t size)
+{
+    (void)arg;
+    return snprintf(out, size, "hf_two") > 0;
+}
+
+TEST(a_refused_write_is_repeated_with_a_new_token_unless_it_may_have_been_applied)
+{
+    static const char refused[] =
+        "{\"error\":{\"code\":\"unauthenticated\",\"outcome\":\"not_applied\"}}";
+    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
+    options.token = "hf_one";
+    options.read_token = read_second_token;
+    for (unsigned is_unknown = 0; is_unknown < 2; is_unknown++) {
+        ck_assert(holdfast_open(fake_url(a), &options, &db, NULL) == HOLDFAST_OK);
+        if (is_unknown)
+            fake_respond(a, 504, NULL,
+                         "{\"error\":{\"code\":\"timeout\",\"outcome\":\"unknown\"}}");
+        fake_respond(a, 401, NULL, refused);
+        fake_respond(a, 200, NULL, "{}");
+        struct holdfast_result *r =
+            holdfast_request(db, "POST", "/batch", holdfast_text("{}"), NULL);
+        ck_assert_int_eq(r->outcome, is_unknown ? HOLDFAST_UNKNOWN : HOLDFAST_APPLIED);
+        struct fake_request last = fake_request(a, 2 * is_unknown + 1);
+        ck_assert_ptr_nonnull(strstr(last.headers, is_unknown ? "hf_one" : "hf_two"));
+        holdfast_result_free(r);
+        holdfast_close(db);
+        db = NULL;
+    }
+}
+
 /* What a node says of the others must not make the token cross the network in plain text. */
 TEST(with_a_token_remote_plain_http_nodes_are_not_discovered)
 {

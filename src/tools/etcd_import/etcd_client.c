@@ -3,8 +3,10 @@
 #include "etcd_client.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/connect.h>
 #include <holdfast/grpc.h>
 #include <holdfast/limits.h>
+#include <holdfast/secret_file.h>
 #include <holdfast/slice.h>
 #include <holdfast/values.h>
 
@@ -162,7 +164,7 @@ static bool log_in(struct etcd *etcd)
     if (etcd->user == NULL || etcd->config.token != NULL)
         return true;
     request.name = (char *)(uintptr_t)etcd->user;
-    request.password = (char *)(uintptr_t)etcd->password;
+    request.password = etcd->password;
     Etcd__LoginResponse *response = try_call(etcd, "Auth/Authenticate", &request,
                                              &etcd__login_response__descriptor, MESSAGE_MAX);
     etcd->config.token = response != NULL ? memory_strdup(response->token) : NULL;
@@ -170,8 +172,46 @@ static bool log_in(struct etcd *etcd)
     return etcd->config.token != NULL;
 }
 
+bool etcd_read_password(struct etcd *etcd, char *why)
+{
+    char text[sizeof etcd->password];
+    size_t size;
+    if (!secret_file_read(etcd->password_file, PASSWORD_FILE_MAX, text, &size, why))
+        return false;
+    text[strcspn(text, "\r\n")] = '\0';
+    strcpy(etcd->password, text);
+    return true;
+}
+
+/* Returns true if the password was refused, and its file now has another. */
+static bool renew_password(struct etcd *etcd)
+{
+    char old[sizeof etcd->password], why[WHY_MAX];
+    strcpy(old, etcd->password);
+    return etcd->password_file != NULL && etcd_failed_with(etcd, "authentication failed") &&
+           connect_can_reread(etcd->password_file) && etcd_read_password(etcd, why) &&
+           strcmp(old, etcd->password) != 0;
+}
+
+/* Returns true if the token was refused, and its file now has another. */
+static bool renew_token(struct etcd *etcd)
+{
+    char token[TOKEN_FILE_MAX + 1];
+    bool is_refused =
+        etcd->error.code == GRPC_UNAUTHENTICATED || etcd->error.code == GRPC_PERMISSION_DENIED;
+    if (!is_refused || etcd->token_file == NULL ||
+        !connect_reread_token(etcd->token_file, token, sizeof token) ||
+        strcmp(token, etcd->config.token) == 0)
+        return false;
+    free(etcd->config.token);
+    etcd->config.token = memory_strdup(token);
+    return true;
+}
+
 bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
 {
+    if (renew_password(etcd) || renew_token(etcd))
+        return true;
     const struct channel_error *error = &etcd->error;
     bool is_first = *since_ms == 0;
     bool is_logged_out =

@@ -14,9 +14,13 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
+enum { PASSWORD_FILE_MAX = 1024 };
+
 struct etcd {
     struct channel_config config;
-    const char *user, *password; /* These are NULL if the client does not log in. */
+    const char *user, *password_file; /* These are NULL if the client does not log in. */
+    char password[PASSWORD_FILE_MAX + 1];
+    const char *token_file; /* The file that `config.token` came from, or NULL. */
     uint64_t retry_ms; /* For how long a failed call is retried while the server is unavailable. */
     /* If the server is a Holdfast cluster, this is its client handle, which is used to find a node
      * that responds.  It is NULL for a real etcd. */
@@ -35,6 +39,8 @@ bool etcd_open(struct etcd *etcd, const char *endpoint);
  * Leaving the choice to libholdfast ensures that the auth token goes only to nodes that libholdfast
  * trusts with it.  Returns false if no node is found. */
 bool etcd_open_node(struct etcd *cluster);
+/* Reads `password_file`.  On failure, keeps the old password and writes the reason to `why`. */
+bool etcd_read_password(struct etcd *etcd, char *why);
 void etcd_close(struct etcd *etcd);
 /* Returns the name of the server for use in messages: "etcd" for a real etcd, or "the cluster" for
  * Holdfast. */
@@ -115,7 +121,7 @@ bool etcd_open_watch(struct etcd *etcd, uint64_t from_revision);
 Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd);
 /* Call this after a failure.  Returns true, after a short pause, if the error is temporary and the
  * failures have lasted for less than etcd->retry_ms.  An expired token is dropped, so that the next
- * call logs in again.
+ * call logs in again.  After a refusal, the password or token is read again from its file.
  *
  * Set *since_ms to 0 before the first attempt.  The function stores the time of the first failure
  * there. */

@@ -28,7 +28,6 @@
 #include <holdfast/command_line.h>
 #include <holdfast/connect.h>
 #include <holdfast/flags.h>
-#include <holdfast/secret_file.h>
 #include <holdfast/slice.h>
 #include <holdfast/tools.h>
 #include <holdfast/values.h>
@@ -36,12 +35,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { PASSWORD_FILE_MAX = 1024 };
-
 struct import {
     struct connect connect;
-    const char *password_file;
-    char password[PASSWORD_FILE_MAX + 1];
     uint64_t timeout_ms;
     bool dry_run, follow, abort, back;
     struct etcd etcd, cluster;
@@ -70,7 +65,7 @@ static const struct flag flags[] = {
     { "etcd-user", "NAME", "log in to etcd as this user, which needs the role root", flag_text,
       AT(etcd.user) },
     { "etcd-password-file", "FILE", "file with the password of --etcd-user", flag_text,
-      AT(password_file) },
+      AT(etcd.password_file) },
     CONNECT_FLAGS(struct import, connect, 0),
     { "timeout", "DURATION", "how long to wait for a node of the cluster (default: 5s)",
       flag_duration, AT(timeout_ms), .min = 1, .max = 60 * 1000 },
@@ -81,17 +76,12 @@ static int open_etcd(struct import *import, const char *endpoint)
 {
     struct etcd *etcd = &import->etcd;
     char why[WHY_MAX];
-    size_t size;
     if (endpoint == NULL || !etcd_open(etcd, endpoint))
         return usage_error("give one client URL of etcd, as in http://localhost:2379");
-    if ((etcd->user == NULL) != (import->password_file == NULL))
+    if ((etcd->user == NULL) != (etcd->password_file == NULL))
         return usage_error("give both --etcd-user and --etcd-password-file");
-    if (etcd->user == NULL)
-        return COMMAND_OK;
-    if (!secret_file_read(import->password_file, PASSWORD_FILE_MAX, import->password, &size, why))
+    if (etcd->user != NULL && !etcd_read_password(etcd, why))
         return usage_error("%s", why);
-    import->password[strcspn(import->password, "\r\n")] = '\0';
-    etcd->password = import->password;
     return COMMAND_OK;
 }
 
@@ -118,6 +108,7 @@ static int copy(struct import *import)
         .db = import->target.db
     };
     cluster->config.token = connect->token != NULL ? memory_strdup(connect->token) : NULL;
+    cluster->token_file = connect->token_file;
     if (!etcd_open_node(cluster))
         return command_fail(COMMAND_NO_CLUSTER, "%s", cluster->error.text);
     move->from = import->back ? cluster : &import->etcd;

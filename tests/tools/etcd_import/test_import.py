@@ -20,6 +20,7 @@ import urllib.request
 
 from support.etcd_programs import Etcdctl, real_etcd, running, single_node
 from support import ram_disk
+from support.auth import ROOT, make_token
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.grpc_client import (COMPACT, DELETE, GRANT, KEEP, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel,
                                  Method, Status)
@@ -476,6 +477,26 @@ class Import(unittest.TestCase):
         self.assertEqual(permissions_of(target, b"app", token), {*permissions, (READWRITE, b"k", b"m")})
         self.assertEqual([node.request("GET", "/kv/app/a", None, headers).status
                           for headers in ({}, {"Authorization": f"Bearer {token}"})], [401, 200])
+
+    def test_a_running_import_reads_its_password_and_token_again(self):
+        etcd, source = self.start_etcd("--bcrypt-cost=4")
+        add_user(source, b"root", b"old", b"root")
+        auth(source, "AuthEnable")
+        secret, password = self.secret_file(ROOT), self.secret_file("old")
+        cluster = Cluster(1, "--auth", f"--root-token-file={secret}")
+        cluster.token = ROOT
+        node = self.enterContext(cluster).wait_leader()
+        token = self.secret_file(make_token(node, "old", "root")["token"])
+        follower = self.follow(etcd, node, "--skip-users", "--etcd-user=root", f"--etcd-password-file={password}",
+                               f"--token-file={token}")
+        self.read_until(follower, "following etcd")
+        os.rename(self.secret_file("new"), password)
+        os.rename(secret, token)
+        auth(source, "UserChangePassword", token=login(source, b"root", b"old"), name=b"root", password=b"new")
+        self.assertEqual(node.request("DELETE", "/auth/tokens/old").status, 200)
+        etcd("--user=root:new", "put", "late", "1")
+        wait_for("the copy has caught up", lambda: revision_of(node) == 2 or follower.poll() is not None)
+        self.assertIsNone(follower.poll())
 
     def test_every_node_must_be_as_closed_as_an_etcd_that_requires_certificates(self):
         self.check(holdfast("cert", "init", self.folder), 0)
