@@ -77,5 +77,8 @@ bool backup_file_may_be_backup(const char *path);
  * age, or lies outside the backup's history. */
 MUST_CHECK enum err backup_file_revision(struct backup_file *backup, const char *at,
                                          uint64_t *revision);
+/* Prints an error and returns false if `at` is not NULL and `path` is a single file.  The history
+ * in a file has only keys, and not the whole state of an earlier moment. */
+bool backup_file_check_at(const char *path, const char *at);
 
 #endif

@@ -19,7 +19,7 @@ struct lease_info {
     /* True if no further keys can be attached to the lease, and the lease is removed when its last
      * key is deleted.  This applies to:
      *   - the lease that a put with a time to live creates for its one key (an "own lease");
-     *   - the lease that an import or a restore creates for a key whose real lease is unknown (a
+     *   - the lease that an import from etcd creates for a key whose real lease is unknown (a
      *     "placeholder"). */
     bool single;
     /* The log index of the entry that granted the lease, or 0 if unknown.  If a lease id is granted

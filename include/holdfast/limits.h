@@ -206,9 +206,9 @@ enum {
 
 /* The longest time to live of a lease is about 285 years, as in etcd. */
 #define LEASE_TTL_MAX_MS 9000000000000ULL
-/* The default for `holdfast restore --unknown-ttl`.  A restore to an earlier moment can bring back
- * a key whose lease has ended since.  The history does not record the lease's time to live, so the
- * restore uses this value. */
+/* The time to live that stands in for an unknown one.  A read of a past revision can find a key
+ * whose lease has ended since, and the history does not record leases.  An import from etcd can
+ * meet a key before its lease. */
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
 /* After a restore, the cluster's revision jumps ahead, so that no revision number is used twice.
  * This is the highest revision that it may jump to.  The limit is low enough for clients in Lua and

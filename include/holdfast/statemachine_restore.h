@@ -26,38 +26,13 @@ enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
  * says why, and the result is `jump->latest.revision` plus a fixed step instead. */
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
 
-/* The time to live for a lease that a rollback brings back. */
-struct restored_ttl {
-    uint64_t lease, ttl_ms;
-};
-
-/* The arguments of statemachine_restore, which rolls the state back to `revision`.
+/* Prepares a restored state, before any node runs on it.  Records that the next log entry must
+ * raise the revision far above `highest`, the old cluster's highest known revision, and at least to
+ * `min_revision`.
  *
- * Revision numbers that were already used must not be reused.  So the first log entry after the
- * restore raises the revision far above `latest`, and at least to `min_revision`. */
-struct restore_point {
-    uint64_t revision;
-    struct moment latest; /* The state's last revision and its time, from before any rollback. */
-    uint64_t min_revision;
-    /* A rollback may bring back a key whose lease has since ended.  The lease's time to live is no
-     * longer known, so the key gets this time to live instead.  0 means LEASE_TTL_UNKNOWN_MS. */
-    uint64_t unknown_ttl_ms;
-    /* Times to live for individual ended leases, which override `unknown_ttl_ms`.  Sorted by lease
-     * id, in ascending order.  The caller owns the array, and statemachine_restore only reads it.
-     */
-    struct restored_ttl *ttls;
-    size_t n_ttls;
-};
-/* Prepares a restored state, before any node runs on it.  Rolls back all revisions after
- * point->revision.
- *
- * The restored cluster must not reuse the old cluster's revision numbers.  So the function also
- * records in the state that the next log entry must raise the revision far ahead (see jump_target).
- *
- * Call this function repeatedly until it sets *done.  The state may be flushed between calls.
- * Returns ERR_OUT_OF_RANGE if point->revision is compacted or does not exist yet. */
-MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
-                                         uint64_t *work, bool *done);
+ * Call this function until it fails or sets *done.  The state may be flushed between calls. */
+MUST_CHECK enum err statemachine_restore(struct statemachine *sm, struct moment highest,
+                                         uint64_t min_revision, uint64_t *work, bool *done);
 /* Returns true if the state was restored from a backup and has applied no log entry since.  The
  * next entry will raise the revision above all revisions of the old cluster.  Until then, clients
  * must not see the state, because the old cluster may have used the same revision numbers for other

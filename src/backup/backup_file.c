@@ -295,3 +295,18 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
                 MOMENT_TEXT(backup->oldest), latest, at,
                 err == ERR_COMPACTED ? "an older" : "a newer");
 }
+
+bool backup_file_check_at(const char *path, const char *at)
+{
+    struct stat status;
+    if (at == NULL || stat(path, &status) != 0 || S_ISDIR(status.st_mode))
+        return true;
+    fputs("holdfast: --at needs the directory of a continuous backup, because a file holds the "
+          "whole state of only one moment; to copy the keys of an earlier moment into a running "
+          "cluster, run: holdfast export",
+          stderr);
+    text_shell_word(stderr, " --backup=", slice_text(path), false);
+    text_shell_word(stderr, " --at=", slice_text(at), false);
+    fputs(" | holdfast import -\n", stderr);
+    return false;
+}

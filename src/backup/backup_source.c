@@ -327,29 +327,6 @@ static bool suggests_lost_data(const struct search *search)
     return had_data && was_rebuilt_from_scratch;
 }
 
-/* Call this if the saved log entries do not reach the point to be restored (--at).  A full backup
- * made after that point can serve instead, because it also contains old versions of the keys
- * (MVCC).  If those versions go back far enough, selects that backup as the source and returns
- * true. */
-static bool try_history(struct search *search)
-{
-    struct backup_source *source = search->source;
-    const struct stored_backup *next_backup = search->next_backup;
-    if (next_backup == NULL || !open_backup(search, next_backup) ||
-        backup_file_revision(&source->file, search->at, &source->revision) != OK)
-        return false;
-    if (is_before_first_write(source) ||
-        (source->revision == EMPTY_STORE_REVISION && suggests_lost_data(search)))
-        return false;
-    if (search->err != OK)
-        fprintf(stderr, "holdfast: %s\n", search->fault);
-    fprintf(stderr,
-            "holdfast: no log entries cover --at=%s, so the keys come from the history in %s; "
-            "leases, roles and tokens are those of that later backup\n",
-            search->at, source->path);
-    return true;
-}
-
 static enum err refuse(struct search *search)
 {
     struct backup_source *source = search->source;
@@ -443,7 +420,7 @@ static enum err choose(struct search *search)
         verdict = try_chain(search, &search->backups[i]);
     if (verdict == TIME_REFUSED)
         return backup_source_refuse_time(search->source);
-    if (verdict == CHAIN_CHOSEN || try_history(search))
+    if (verdict == CHAIN_CHOSEN)
         return OK;
     if (is_before_first_write(search->source) && !suggests_lost_data(search))
         return backup_source_refuse_time(search->source);

@@ -360,16 +360,6 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
     }
 }
 
-void idempotency_drop_after(struct statemachine *sm, uint64_t revision)
-{
-    struct saved_result *saved_result, *next;
-    struct command_result result;
-    RB_FOREACH_SAFE (saved_result, results_by_key, &sm->saved_results->by_key, next)
-        if (result_decode(row_of(saved_result).result, sm->results, &result) != OK ||
-            result.revision > revision)
-            drop(sm, saved_result);
-}
-
 /* ---- loading and freeing */
 
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm)

@@ -37,8 +37,5 @@ bool idempotency_stores(enum err err);
  * those stored results, and also some results that have expired. */
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
                          const struct command_result *result, uint64_t *work);
-/* Drops the stored results of all writes after `revision`, because a restore has undone those
- * writes. */
-void idempotency_drop_after(struct statemachine *sm, uint64_t revision);
 
 #endif

@@ -15,19 +15,18 @@
  * After `holdfast recover`, a COMMAND_JUMP entry performs the jump. */
 #include "revision_jump.h"
 
-#include "idempotency.h"
 #include "lease/lease_store.h"
 #include "mvcc/compaction.h"
 #include "mvcc/mvcc.h"
-#include "mvcc/rows.h"
 #include "mvcc/tables.h"
-#include "mvcc/updates.h"
 #include "statemachine_private.h"
+#include "txn/program.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine_charges.h>
 #include <holdfast/statemachine_restore.h>
+#include <holdfast/when.h>
 
 #define EPOCH_MS 1767225600000ULL /* 2026-01-01T00:00:00Z */
 enum { REVISIONS_PER_MS = 100, STEP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };
@@ -101,61 +100,22 @@ enum err jump_load(struct statemachine *sm)
 
 /* ---- restoring */
 
-/* Makes the latest committed revision uncommitted again, so that mvcc_undo can roll back its
- * changes. */
-static enum err uncommit_revision(struct mvcc *mvcc)
-{
-    struct change_row last;
-    enum err err = mvcc_latest_change(mvcc, &last);
-    if (err != OK)
-        return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
-    mvcc->revision--;
-    mvcc->unfinished_changes = last.at.sub + 1;
-    return OK;
-}
-
-/* Does one step of rolling the state back to an earlier revision. */
-static enum err step_back(struct statemachine *sm, uint64_t *work)
-{
-    struct mvcc *mvcc = &sm->mvcc;
-    lease_undo_fn *undo_lease = sm->is_undoing_commits ? leases_undo_past_move : leases_undo_move;
-    if (mvcc->unfinished_changes > 0)
-        return mvcc_undo(mvcc, undo_lease, sm, work);
-    /* Remove the single-key leases that no longer have a key.  This must wait until the whole
-     * revision is undone, because undoing one of its deletes could give such a lease its key
-     * back. */
-    if (leases_have_unused(sm))
-        return leases_remove_unused(sm, 0, work);
-    sm->is_undoing_commits = true;
-    return uncommit_revision(mvcc);
-}
-
-enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
+enum err statemachine_restore(struct statemachine *sm, struct moment highest, uint64_t min_revision,
                               uint64_t *work, bool *done)
 {
     struct mvcc *mvcc = &sm->mvcc;
-    enum err err = OK;
-    if (point->revision < mvcc->compacted || point->revision > mvcc->revision)
-        return ERR_OUT_OF_RANGE;
-    sm->unknown_ttl_ms = point->unknown_ttl_ms;
-    while (err == OK && *work > 0 &&
-           (mvcc->unfinished_changes > 0 || mvcc->revision > point->revision))
-        err = step_back(sm, work);
-    *done = err == OK && mvcc->unfinished_changes == 0 && mvcc->revision == point->revision;
-    if (*done)
-        err = leases_convert_placeholders(sm, point, work, done);
+    *done = false;
+    /* A backup may hold the first part of a large write, whose entry the new log lacks. */
+    enum err err = program_roll_back(sm, work);
+    if (err == OK && mvcc->unfinished_changes == 0)
+        err = leases_convert_placeholders(sm, work, done);
     tables_end_read(&mvcc->tables);
-    *done = *done && err == OK;
-    if (!*done)
+    if (err != OK || !*done)
         return err;
-    if (point->revision < point->latest.revision) {
-        idempotency_drop_after(sm, point->revision);
-        /* Clients have already seen the revisions that were rolled back, up to `latest.revision`.
-         * Skip those numbers, so that they are never reused. */
-        mvcc_jump(mvcc, point->latest.revision, point->latest.time_ms);
-    }
-    tables_put_number(&mvcc->tables, AWAITED_ROW, point->min_revision);
-    sm->jump_min_revision = point->min_revision;
+    if (highest.revision > mvcc->revision)
+        mvcc_jump(mvcc, highest.revision, highest.time_ms);
+    tables_put_number(&mvcc->tables, AWAITED_ROW, min_revision);
+    sm->jump_min_revision = min_revision;
     sm->awaits_jump = true;
     return OK;
 }

@@ -124,9 +124,6 @@ struct statemachine {
      * the old cluster.  While that jump is pending (`awaits_jump`), this field holds the operator's
      * lower bound for the new revision (--min-revision), or 0 if there is none. */
     uint64_t jump_min_revision;
-    /* The time to live for a restored key whose original lease no longer exists (--unknown-ttl), or
-     * 0 for the default.  Only the offline restore tool sets it. */
-    uint64_t unknown_ttl_ms;
     uint64_t last_backup_ms;
     struct import_state import;
     uint64_t charge_limit, quota;
@@ -161,9 +158,6 @@ struct statemachine {
      * then be inconsistent, so it is never flushed again. */
     bool failed;
     bool urgent; /* True if the write buffer has a change that should be flushed without delay. */
-    /* True once the restore tool has begun to roll the state back to an earlier revision.  Undoing
-     * a change may then have to recreate a lease that no longer exists. */
-    bool is_undoing_commits;
 
     /* ---- fields for the log entry that is being applied */
 

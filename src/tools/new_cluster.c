@@ -20,12 +20,8 @@
 #define AT(member) .at = offsetof(struct new_cluster_flags, member)
 
 static const struct flag extra_flags[] = {
-    { "at", "WHEN", "restore an earlier revision or time (default: the latest)", flag_when, AT(at),
-      .groups = OPTION_RESTORE },
-    { "unknown-ttl", "DURATION",
-      "with --at: the time to live of keys whose own one is not in the backup (default: 1m)",
-      flag_duration, AT(unknown_ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS,
-      .groups = OPTION_RESTORE },
+    { "at", "WHEN", "restore this revision or time of a directory (default: the latest)", flag_when,
+      AT(at), .groups = OPTION_RESTORE },
     { "again", NULL, "replace an earlier single-node restore, if no node has started on it",
       flag_true, AT(again), .groups = OPTION_RESTORE },
     { "min-revision", "N",

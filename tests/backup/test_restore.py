@@ -1,10 +1,11 @@
-"""After `restore` and `recover` no revision is issued again, and `restore --at` brings back any moment of a backup."""
+"""After `restore` and `recover` no revision is issued again, and `export --at` reads any moment of a backup."""
 import contextlib
 import json
 import os
 import random
 import re
 import shutil
+import subprocess
 import time
 import unittest
 
@@ -311,7 +312,7 @@ class Moments(unittest.TestCase):
                 revisions.append(db.batch([*writes, holdfast.op.add("k/count")]).revision)
         return revisions
 
-    def test_a_time_to_live_that_the_history_lacks_is_reported_and_can_be_chosen(self):
+    def test_a_time_to_live_that_the_history_lacks_is_reported(self):
         with Cluster(1) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             db.put("kept", "", ttl=60)
@@ -322,15 +323,8 @@ class Moments(unittest.TestCase):
             warning = "lacks the time to live of 1 key "
             for source in f"--backup={file}", f"--endpoints={node.url}":
                 self.assertIn(warning, run("export", source, at).stderr)
-            for flags, ttl_ms in ((), 60_000), (("--unknown-ttl=720h",), 720 * 3600_000):
-                wipe(cluster)
-                self.assertIn("--unknown-ttl", run("restore", file, at, *node.flags(), "--unknown-ttl=999ms").stderr)
-                self.assertEqual(warning in run("restore", file, at, *node.flags(), *flags).stderr, not flags)
-                cluster.start().wait_ready()
-                self.assertEqual([ask(node, "GET", f"/kv/{key}").json()["lease_ttl_ms"] for key in ("kept", "deleted")],
-                                 [60_000, ttl_ms])
 
-    def test_a_key_that_was_rewritten_later_is_exported_and_restored_with_its_newer_time_to_live(self):
+    def test_a_key_that_was_rewritten_later_is_exported_with_its_newer_time_to_live(self):
         with Cluster(1) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             shared = ask(node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
@@ -342,60 +336,37 @@ class Moments(unittest.TestCase):
             ask(node, "DELETE", f"/leases/{shared}")
             file = save(node, "backup")
             exported = output_of("export", f"--backup={file}", at)
-            # An export guesses for each key separately.  A restore gives the keys of one lease the longest guess.
+            # An export guesses for each key separately.
             self.assertEqual([(line["key"], line.get("ttl_ms"), line.get("lease")) for line in map(json.loads, exported.splitlines()[:-1])],
                              [("moved", 900_000, None), ("ready", None, None), ("revoked", 60_000, shared), ("session", 3600_000, None)])
             self.assertEqual(exported, output_of("export", at, f"--endpoints={node.url}", "--timeout=60s"))
-            wipe(cluster)
-            self.assertIn("lacks the time to live of 1 key ", run("restore", file, at, *node.flags()).stderr)
-            cluster.start().wait_ready()
-            self.assertEqual([ask(node, "GET", f"/kv/{key}").json()["lease_ttl_ms"] for key in ("session", "moved", "revoked")],
-                             [3600_000, 900_000, 900_000])
 
-    def test_any_moment_of_a_backup_is_restored_or_exported(self):
+    def test_any_moment_of_a_file_is_exported_but_not_restored(self):
         with Cluster(1) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             revisions = self.write_history(db)
-            retried = "POST", "/batch", {"operations": [{"type": "add", "key": "once"}]}, "retried"
-            latest = ask(node, *retried).json()["revision"]
+            latest = revisions[-1]
             oldest = revisions[5]
             output_of("compact", f"--to={oldest}", "--yes", f"--endpoints={node.url}", "--timeout=60s")
             file = save(node, "backup")
             self.assertRegex(output_of("doctor", f"--backup={file}"),
                              rf"(?s){counted(node)['count']} keys.*revision {oldest} \(20.*revision {latest} \(20")
-            moments = {at: (contents(node, f"&revision={at}"),
-                            output_of("export", f"--at={at}", f"--endpoints={node.url}", "--timeout=60s"))
-                       for at in (oldest, *random.sample(revisions[6:], 2), revisions[-1])}
-            for keys, _ in moments.values(): # the keys of a restored lease get the longest of their times to live
-                leased = [kv for kv in keys.values() if "lease" in kv]
-                for kv in leased:
-                    kv.pop("lease_ttl_unknown", None)
-                    kv["lease_ttl_ms"] = max(other["lease_ttl_ms"] for other in leased if other["lease"] == kv["lease"])
-            wipe(cluster)
+            for at in oldest, *random.sample(revisions[6:], 2), latest:
+                self.assertEqual(output_of("export", f"--backup={file}", f"--at={at}"),
+                                 output_of("export", f"--at={at}", f"--endpoints={node.url}", "--timeout=60s"))
             for at in oldest - 1, latest + 1, "2026-01-01T00:00:00Z":
-                for refused in (run("restore", file, f"--at={at}", *node.flags()),
-                                run("export", f"--backup={file}", f"--at={at}")):
-                    self.assertEqual((refused.returncode, refused.stdout), (2, ""))
-                    self.assertRegex(refused.stderr, f"covers the revisions from {oldest} .* to {latest} ")
-            self.assertIn(f"ends at revision {latest} ", run("export", f"--backup={file}", "--at=1ms").stderr)
-            self.assertIn(f"give all of them --at={latest}",
-                          run("restore", file, "--at=1ms", *node.flags(), "--peers=127.0.0.1:1").stderr)
-            self.assertFalse(os.path.exists(node.data))
+                refused = run("export", f"--backup={file}", f"--at={at}")
+                self.assertEqual((refused.returncode, refused.stdout), (2, ""))
+                self.assertRegex(refused.stderr, f"covers the revisions from {oldest} .* to {latest} ")
 
-            for at, (keys, exported) in moments.items():
-                self.assertEqual(output_of("export", f"--backup={file}", f"--at={at}"), exported)
-                go_back(cluster, file, f"--at={at}")
-                found = contents(node)
-                for kv in *found.values(), *keys.values():
-                    kv.pop("own_lease", None)
-                self.assertEqual(found, keys)
-                self.assertGreater(counted(node)["revision"], latest)
-                for kv in found.values(): # the lease is there, and takes its keys with it
-                    if "lease" in kv:
-                        ask(node, "DELETE", f"/leases/{kv['lease']}")
-                self.assertEqual(list(contents(node)), [key for key in keys if "lease" not in keys[key]])
-                self.assertGreater(ask(node, *retried).json()["revision"], latest, "its first result was undone")
-                output_of("doctor", "--backup=" + save(node, f"again{at}"))
+            wipe(cluster)
+            refused = run("restore", file, f"--at={oldest}", *node.flags())
+            self.assertEqual((refused.returncode, refused.stdout), (2, ""))
+            self.assertFalse(os.path.exists(node.data))
+            cluster.start().wait_ready()
+            advice = refused.stderr.split("run: ")[1].replace("holdfast ", f"'{PROGRAM}' ")
+            subprocess.run(advice, shell=True, check=True, env={**os.environ, **cluster.client_environment()})
+            self.assertEqual(contents(node)["k/count"]["value"], "6")
 
 
 if __name__ == "__main__":

@@ -333,7 +333,7 @@ class Commands(SharedCluster):
                 self.write(f"backup{number}.sha256", sha256)
             before = sorted(os.listdir(self.cluster.directory))
             for words, statuses in ((["doctor", f"--backup={file}"], [1]), (["export", f"--backup={file}"], [2, 65]),
-                                    (["restore", file, "--at=2", f"--data-dir={data}"], [2, 65])):
+                                    (["restore", file, f"--data-dir={data}"], [2, 65])):
                 with self.subTest(message, command=words[0]):
                     refused = run(*words)
                     self.assertIn(refused.returncode, statuses, refused.stderr)

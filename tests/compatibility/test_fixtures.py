@@ -113,23 +113,19 @@ class Fixtures(unittest.TestCase):
                 self.check_present(node, expected)
                 self.assertEqual(versions_in(node, f"{cluster.directory}/new"), released, "that release must still read them")
 
-    def test_the_backup_is_restored_as_it_is_and_at_earlier_revisions(self):
+    def test_the_backup_is_restored_and_is_exported_at_earlier_revisions(self):
         for archive in ARCHIVES:
             with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
                 expected, file = contents["backup"], f"{cluster.directory}/backup"
                 output_of("doctor", f"--backup={file}")
-
-                def restored(*flags):
-                    shutil.rmtree(f"{cluster.directory}/data", ignore_errors=True)
-                    # With --min-revision, this machine's clock may be behind the fixture's.
-                    restore(cluster, file, "--min-revision=1", *flags)
-                    return cluster.start().wait_leader()
-
-                self.check_present(restored(), expected)
+                shutil.rmtree(f"{cluster.directory}/data", ignore_errors=True)
+                # With --min-revision, this machine's clock may be behind the fixture's.
+                restore(cluster, file, "--min-revision=1")
+                self.check_present(cluster.start().wait_leader(), expected)
                 for moment in expected["history"][0], expected["history"][2]:
-                    node = restored(f"--at={moment['revision']}")
-                    self.assertEqual(keys_of(node), moment["keys"])
-                    self.assertEqual(node.stop(), 0)
+                    lines = output_of("export", f"--backup={file}", f"--at={moment['revision']}").splitlines()
+                    self.assertEqual({line["key"]: line["value"] for line in map(json.loads, lines[:-1])},
+                                     {key: kv["value"] for key, kv in moment["keys"].items()})
 
     def test_keys_of_an_early_backup_keep_their_time_to_live(self):
         with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster: # not started before the restore

@@ -1,5 +1,6 @@
 /* test_leases.c - leases as part of the replicated state: what is bound to them, what frees it, and
  * that a crash and a replay lead to the same. */
+#include "src/statemachine/lease/lease_store.h"
 #include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
@@ -7,7 +8,6 @@
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
 #include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_restore.h>
 
 static const struct command_result *grant(struct machine *m, uint64_t id)
 {
@@ -248,27 +248,6 @@ TEST(after_a_recovery_all_leases_have_their_full_time_again)
     machine_fini(&m);
 }
 
-TEST(a_restore_of_an_earlier_revision_gives_deleted_keys_own_leases_again)
-{
-    struct machine m;
-    uint64_t keys;
-    machine_init(&m);
-    put_expiring(&m, 3000, 5000);
-    attach(&m, "stays", 21, 9000);
-    struct restore_point point = { .revision = statemachine_revision(m.sm) };
-    attach(&m, "later", 22, 5000);
-    apply_one(&m, op_delete_prefix("k"));
-    point.latest.revision = statemachine_revision(m.sm);
-    for (bool done = false; !done;)
-        ck_assert_int_eq(statemachine_restore(m.sm, &point, &(uint64_t){ 999 }, &done), OK);
-    expect_verified(&m);
-    ck_assert_uint_eq(statemachine_count_leases(m.sm, &keys), 0);
-    ck_assert_uint_eq(keys, 3001);
-    ck_assert_uint_eq(left_ms(&m, "k0"), LEASE_TTL_UNKNOWN_MS);
-    ck_assert_uint_eq(left_ms(&m, "stays"), 9000);
-    machine_fini(&m);
-}
-
 /* Lets `ms` pass, applies a COMMAND_EXPIRE that names `key`, and returns whether it was deleted. */
 static bool expire_named_after(struct machine *m, uint64_t ms, const char *key)
 {
@@ -334,11 +313,7 @@ TEST(a_placeholder_lease_keeps_its_keys_and_takes_no_others)
     grant(&m, 7);
     attach(&m, "a", 7, 0);
     attach(&m, "b", 7, 0);
-    struct restore_point point = { .revision = statemachine_revision(m.sm) };
-    end(&m, 7);
-    point.latest.revision = statemachine_revision(m.sm);
-    for (bool done = false; !done;)
-        ck_assert_int_eq(statemachine_restore(m.sm, &point, &(uint64_t){ 999 }, &done), OK);
+    leases_reset_imported(m.sm); /* turns lease 7 into a placeholder */
     struct kv_op keeping = op_set("a", "2");
     keeping.keep_lease = true;
     ck_assert_int_eq(run(&m, &keeping, 1), OK);
@@ -346,21 +321,6 @@ TEST(a_placeholder_lease_keeps_its_keys_and_takes_no_others)
     ck_assert_int_eq(attach(&m, "c", 7, 0), ERR_NO_LEASE);
     ck_assert_uint_eq(n_keys(&m, 7), 2);
     expect_verified(&m);
-    machine_fini(&m);
-}
-
-TEST(a_restore_brings_back_a_key_whose_lease_is_orphaned)
-{
-    struct machine m;
-    machine_init(&m);
-    attach(&m, "a", 21, 5000);
-    struct restore_point point = { .revision = statemachine_revision(m.sm) };
-    ck_assert(expire_named_after(&m, 6000, "a"));
-    point.latest.revision = statemachine_revision(m.sm);
-    for (bool done = false; !done;)
-        ck_assert_int_eq(statemachine_restore(m.sm, &point, &(uint64_t){ 999 }, &done), OK);
-    expect_verified(&m);
-    ck_assert_uint_eq(left_ms(&m, "a"), LEASE_TTL_UNKNOWN_MS);
     machine_fini(&m);
 }
 

@@ -22,7 +22,6 @@
 #include <holdfast/pattern.h>
 #include <holdfast/progress.h>
 #include <holdfast/slice.h>
-#include <holdfast/state_keys.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
@@ -113,27 +112,42 @@ struct backup_export {
     uint64_t unknown_ttls;
 };
 
-static void write_stored_key(void *arg, const struct kv_item *kv, const struct key_lease *lease)
+static enum err write_stored_key(struct backup_export *export, struct statemachine *sm,
+                                 const struct kv_item *kv)
 {
-    struct backup_export *export = arg;
-    if (lease->has_ended)
+    struct key_lease lease;
+    enum err err = statemachine_listed_lease(sm, kv, &lease);
+    if (err != OK)
+        return err;
+    if (lease.has_ended)
         export->unknown_ttls++;
-    export_write_item(export->writer, &(struct export_item){ kv->key, kv->value, lease->ttl_ms,
-                                                             lease->single ? 0 : kv->lease });
-}
-
-static bool end_stored_page(void *arg)
-{
-    const struct backup_export *export = arg;
-    return end_page(export->writer);
+    export_write_item(export->writer, &(struct export_item){ kv->key, kv->value, lease.ttl_ms,
+                                                             lease.single ? 0 : kv->lease });
+    return OK;
 }
 
 static enum err write_state(void *arg, struct statemachine *sm, uint64_t revision)
 {
     struct backup_export *export = arg;
-    const struct list_query query = { .prefix = export->prefix, .match = export->match };
-    return state_keys_visit(sm, revision, query,
-                            &(struct key_visitor){ write_stored_key, end_stored_page, export });
+    struct list_query query = { .prefix = export->prefix, .match = export->match };
+    struct blob *after = NULL;
+    enum err err = OK;
+    for (bool more = true; more;) {
+        struct list_result page = { 0 };
+        struct kv_item kv;
+        err = statemachine_list(sm, kv_view_at(revision), &query, &page, &(uint64_t){ UINT64_MAX });
+        for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &kv);)
+            err = write_stored_key(export, sm, &kv);
+        more = err == OK && page.more && end_page(export->writer);
+        if (more) {
+            blob_unref(after);
+            after = blob_ref(page.last);
+            query.after = blob_slice(after);
+        }
+        list_result_clear(&page);
+    }
+    blob_unref(after);
+    return err;
 }
 
 static int export_backup(const struct client_flags *flags, const struct holdfast_range *range,

@@ -137,7 +137,7 @@ static enum err renew(struct node *node, const struct command *command, struct k
     /* A lease cannot be renewed once the leader has proposed to end it. */
     if (!command->readonly && ends)
         return ERR_NO_LEASE;
-    /* An import or a restore gives a key a placeholder lease if the key's real lease is unknown.  A
+    /* An import from etcd gives a key a placeholder lease if the key's real lease is unknown.  A
      * placeholder cannot be renewed.  The flag `single` is set on placeholders and on per-key
      * leases.  Per-key leases were handled above, so here the flag means a placeholder. */
     bool is_placeholder = lease->info.single;

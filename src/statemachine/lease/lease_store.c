@@ -3,7 +3,7 @@
  * There are three kinds of leases:
  *   - A *granted* lease is created by a client, and any number of keys may share it.
  *   - A key's *own lease* is created by a put with a time to live, for that key alone.
- *   - A *placeholder* stands in for an unknown lease that an imported or restored key names.
+ *   - A *placeholder* stands in for an unknown lease that an imported key names.
  *     It is removed once it has no keys left.
  *
  * Granted leases and placeholders are kept both in memory and on disk.  A key's own lease is only
@@ -44,7 +44,6 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_members.h>
-#include <holdfast/statemachine_restore.h>
 
 #include <stdlib.h>
 #include <string.h>
@@ -185,7 +184,7 @@ static struct stored_lease *find(const struct statemachine *sm, uint64_t id)
     return RB_FIND(leases_by_id, &sm->leases->all, &probe);
 }
 
-/* A placeholder is the lease that an import or a restore makes up for a key whose real lease is
+/* A placeholder is the lease that an import makes up for a key whose real lease is
  * unknown. */
 static bool is_empty_placeholder(const struct stored_lease *stored)
 {
@@ -257,12 +256,12 @@ void leases_drop(struct statemachine *sm, uint64_t id)
 
 /* Creates the lease with the id info->id.  If that lease exists, overwrites all of its fields, but
  * keeps its keys bound to it. */
-static void replace(struct statemachine *sm, const struct lease_info *info, uint64_t renewal)
+static void replace(struct statemachine *sm, const struct lease_info *info)
 {
     struct stored_lease *old = find(sm, info->id);
     const struct lease lease = { .info = *info,
                                  .n_keys = old != NULL ? old->lease.n_keys : 0,
-                                 .renewal = renewal };
+                                 .renewal = sm->term };
     save(sm, old != NULL ? &old->lease : NULL, &lease);
     if (old != NULL)
         forget(sm->leases, old);
@@ -270,13 +269,12 @@ static void replace(struct statemachine *sm, const struct lease_info *info, uint
 }
 
 /* Creates or overwrites the lease `id` as a placeholder, a lease with a guessed time to live.  A
- * key that is imported from etcd or restored from a backup needs a placeholder if its real lease is
+ * key that is imported from etcd needs a placeholder if its real lease is
  * unknown.  Setting `single` causes the lease to be removed once it has no keys. */
-static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
+static void set_placeholder(struct statemachine *sm, uint64_t id)
 {
-    uint64_t ttl_ms = sm->unknown_ttl_ms != 0 ? sm->unknown_ttl_ms : LEASE_TTL_UNKNOWN_MS;
-    const struct lease_info info = { .id = id, .ttl_ms = ttl_ms, .single = true };
-    replace(sm, &info, term);
+    const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true };
+    replace(sm, &info);
 }
 
 /* Adds the row that binds `key` to lease `id` if `change` is 1, or deletes it if `change` is -1. */
@@ -454,7 +452,7 @@ static void remove_orphan(struct statemachine *sm, const struct own_lease *lease
     own_leases_remove_orphan(&sm->leases->own, lease);
 }
 
-/* Frees the lease id `id` for reuse by an import or a restore.  The id may still belong to an
+/* Frees the lease id `id` for reuse by an import.  The id may still belong to an
  * orphan: the lease of a single key that has expired and was deleted.  If so, removes the orphan.
  *
  * The caller must know that no existing key has the lease `id`.  The stored row of an orphan looks
@@ -536,21 +534,6 @@ void leases_undo_move(void *arg, struct slice key, uint64_t new_lease, uint64_t 
         leases_drop(sm, new_lease);
 }
 
-/* A restore to an earlier revision calls this to roll back a committed change.  The change had
- * switched `key` from `old_lease` to `new_lease`.  Recreates `old_lease` if it no longer exists.
- * An id of 0 means no lease. */
-void leases_undo_past_move(void *arg, struct slice key, uint64_t new_lease, uint64_t old_lease)
-{
-    struct statemachine *sm = arg;
-    if (old_lease != 0 && old_lease != new_lease && find(sm, old_lease) == NULL) {
-        /* `old_lease` ended after this change, and its time to live is no longer known.  Recreate
-         * it as a placeholder, a lease with the same id and a guessed time to live. */
-        remove_orphan_with_id(sm, old_lease);
-        set_placeholder(sm, old_lease, sm->applied_term);
-    }
-    leases_undo_move(sm, key, new_lease, old_lease);
-}
-
 /* Returns the remaining time to live of the one key that `lease` was created for.  Returns 1 ms,
  * not 0, for a key that is overdue but not yet deleted, because to clients 0 means "never
  * expires". */
@@ -600,11 +583,6 @@ enum err leases_touch(struct statemachine *sm, const struct command *command,
 enum err leases_remove_unused(struct statemachine *sm, uint32_t n_ops, uint64_t *work)
 {
     return own_leases_remove_unused(&sm->leases->own, REMOVED_PER_ENTRY + n_ops, work);
-}
-
-bool leases_have_unused(const struct statemachine *sm)
-{
-    return sm->leases->own.totals.first_unused != 0;
 }
 
 static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_max,
@@ -798,36 +776,17 @@ enum err leases_expire_keys(struct statemachine *sm, const struct command *comma
 
 /* ---- restores */
 
-static int compare_restored(const void *id, const void *ttl)
-{
-    uint64_t a = *(const uint64_t *)id, b = ((const struct restored_ttl *)ttl)->lease;
-    return (a > b) - (a < b);
-}
-
-static const struct restored_ttl *find_restored_ttl(const struct restore_point *point, uint64_t id)
-{
-    if (point->n_ttls == 0)
-        return NULL;
-    return bsearch(&id, point->ttls, point->n_ttls, sizeof *point->ttls, compare_restored);
-}
-
-enum err leases_convert_placeholders(struct statemachine *sm, const struct restore_point *point,
-                                     uint64_t *work, bool *done)
+enum err leases_convert_placeholders(struct statemachine *sm, uint64_t *work, bool *done)
 {
     const struct lease *lease = statemachine_next_lease(sm, sm->leases->conversion_cursor);
     for (; lease != NULL && *work > 0;
          lease = statemachine_next_lease(sm, sm->leases->conversion_cursor)) {
         struct lease_info info = lease->info;
-        const struct restored_ttl *restored = find_restored_ttl(point, info.id);
         sm->leases->conversion_cursor = info.id;
         work_spend(work, WORK_RECORD);
-        if (restored != NULL)
-            info.ttl_ms = restored->ttl_ms;
         if (info.single && lease->n_keys == 1) {
             leases_drop(sm, info.id);
             own_leases_create(&sm->leases->own, info.id, info.ttl_ms, sm->leases->clock_ms);
-        } else if (restored != NULL) {
-            replace(sm, &info, lease->renewal);
         }
     }
     *done = lease == NULL;
@@ -840,7 +799,7 @@ void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t fr
 {
     if (to != 0 && find(sm, to) == NULL) {
         remove_orphan_with_id(sm, to);
-        set_placeholder(sm, to, sm->term);
+        set_placeholder(sm, to);
     }
     leases_move(sm, key, from, to);
 }
@@ -851,7 +810,7 @@ void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
                                     .ttl_ms = info->ttl_ms,
                                     .granted = sm->applied + 1 };
     remove_orphan_with_id(sm, info->id);
-    replace(sm, &own, sm->term);
+    replace(sm, &own);
 }
 
 void leases_reset_imported(struct statemachine *sm)
@@ -859,7 +818,7 @@ void leases_reset_imported(struct statemachine *sm)
     struct stored_lease *stored, *next;
     RB_FOREACH_SAFE (stored, leases_by_id, &sm->leases->all, next)
         if (!stored->lease.info.single)
-            set_placeholder(sm, stored->lease.info.id, sm->term);
+            set_placeholder(sm, stored->lease.info.id);
 }
 
 /* ---- the lease clock, which measures how long leases have gone without a keepalive */
@@ -968,7 +927,7 @@ static void start_inherited_countdowns(struct statemachine *sm, uint64_t *work)
     }
 }
 
-/* Removes the placeholder leases that have no keys left.  An import or a restore creates such a
+/* Removes the placeholder leases that have no keys left.  An import creates such a
  * lease when a key refers to a lease id that this store does not have. */
 static void remove_empty_placeholders(struct statemachine *sm, uint64_t *work)
 {
@@ -991,7 +950,8 @@ void leases_applied(struct statemachine *sm, uint64_t *work)
 
 bool statemachine_leases_need_entry(const struct statemachine *sm)
 {
-    return leases_have_unused(sm) || first_inherited(sm, sm->applied_term) != NULL;
+    bool has_unused = sm->leases->own.totals.first_unused != 0;
+    return has_unused || first_inherited(sm, sm->applied_term) != NULL;
 }
 
 uint64_t statemachine_lease_clock(const struct statemachine *sm)

@@ -15,7 +15,6 @@
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
-struct restore_point;
 struct due_cursor;
 struct lease;
 struct statemachine;
@@ -107,9 +106,6 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
 /* A callback for mvcc_undo, with the state machine as its `arg`.  It binds a key to its previous
  * lease again when a change is rolled back. */
 lease_undo_fn leases_undo_move;
-/* A callback for mvcc_undo, used when a restore rolls back committed revisions.  It binds a key to
- * its previous lease again, and recreates that lease if it has ended in the meantime. */
-lease_undo_fn leases_undo_past_move;
 /* Like leases_move, for a key that is imported from etcd.  If the lease `to` does not exist yet,
  * creates a placeholder for it: a lease with a guessed time to live, which is removed once it has
  * no keys.  Does not check LEASES_MAX. */
@@ -136,22 +132,10 @@ MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struc
 MUST_CHECK enum err leases_remove_unused(struct statemachine *sm, uint32_t n_ops, uint64_t *work);
 /* Must be called after each applied entry.  Advances the lease clock. */
 void leases_applied(struct statemachine *sm, uint64_t *work);
-/* Returns true if leases_remove_unused has work left: a lease that was created for one key has lost
- * that key. */
-bool leases_have_unused(const struct statemachine *sm);
-/* Finishes the placeholders that a restore has created.  Each call does part of the work, so repeat
- * until *done is set.
- *
- * A *placeholder* is a lease in memory with a guessed time to live.  A restore creates one in two
- * cases:
- *   - Going back to an earlier revision brings back a key whose lease has since ended.
- *   - A backup in an old format contains a key with a time to live.
- *
- * If `point->ttls` has a time to live for a placeholder, that time replaces the guess.  If a
- * placeholder has exactly one key, it becomes a lease that is stored only on disk
- * (own_leases.h). */
-MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm,
-                                                const struct restore_point *point, uint64_t *work,
+/* Turns each placeholder that has exactly one key into that key's own lease (own_leases.h).  A
+ * restore needs this, because early backups store a key's time to live in the form of a
+ * placeholder.  Each call does part of the work, so repeat until *done is set. */
+MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm, uint64_t *work,
                                                 bool *done);
 
 #endif

@@ -25,6 +25,8 @@
  * change.  If (4,0) were removed first and the node then crashed, (2,0) would stay forever.  Since
  * the older row always goes first, an interrupted sweep can simply start over. */
 #include "compaction.h"
+
+#include "rows.h"
 #include "tables.h"
 #include "times.h"
 #include "work.h"
@@ -110,17 +112,14 @@ static void sweep_queue_clear(struct sweep_queue *queue)
 
 /* ---- moving the compaction revision */
 
-/* Reads the first change in the history that lies at or after `from`, and before `to`.  If
- * `backward` is set, reads the last such change instead.  Returns ERR_NOT_FOUND if there is
+/* Reads the first change in `revision` or any later revision.  Returns ERR_NOT_FOUND if there is
  * none. */
-static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv_position to,
-                           bool backward, struct change_row *out)
+static enum err first_change_from(struct mvcc *mvcc, uint64_t revision, struct change_row *out)
 {
     unsigned char lower[POSITION_SIZE], upper[POSITION_SIZE];
     const struct walk_range range = {
-        .lower = position_encode(from, lower),
-        .upper = position_encode(to, upper),
-        .backward = backward,
+        .lower = position_encode((struct kv_position){ revision, 0 }, lower),
+        .upper = position_encode(mvcc_end(mvcc), upper),
     };
     struct walk walk;
     enum err err = walk_open(&walk, &mvcc->tables, TABLE_REVISIONS, &range);
@@ -132,13 +131,6 @@ static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv
         err = ERR_CORRUPT;
     walk_close(&walk);
     return err;
-}
-
-/* Reads the first change in `revision` or any later revision.  Returns ERR_NOT_FOUND if there is
- * none. */
-static enum err first_change_from(struct mvcc *mvcc, uint64_t revision, struct change_row *out)
-{
-    return read_first(mvcc, (struct kv_position){ revision, 0 }, mvcc_end(mvcc), false, out);
 }
 
 /* Sets *offset to the total size of all changes up to and including `revision`. */
@@ -184,12 +176,6 @@ void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms)
     mvcc->compacted_offset = mvcc->offset;
     mvcc->revision_ms = mvcc->compacted_ms = time_ms;
     mvcc->unswept_bytes = 0;
-}
-
-enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out)
-{
-    return read_first(mvcc, (struct kv_position){ mvcc->revision, 0 }, kv_view_at(mvcc->revision),
-                      true, out);
 }
 
 /* Sets *compactable to true if the history may be compacted up to `revision`.  Either of these

@@ -7,7 +7,6 @@
 #define STATEMACHINE_MVCC_COMPACTION_H
 
 #include "mvcc.h"
-#include "rows.h"
 
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
@@ -24,9 +23,6 @@ MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint
 /* Raises the latest revision to `revision` without changing any key, and compacts all history
  * before that revision.  Even reads that are in progress can no longer see older revisions. */
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
-/* Reads the last change of the latest revision.  Returns ERR_NOT_FOUND if that revision has
- * none. */
-MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
 /* Schedules a sweep, which deletes the key versions that are needed only to read revisions below
  * `mvcc->horizon`.  The previous sweep must have finished.
  *

@@ -173,11 +173,11 @@ class LargeDelete(unittest.TestCase):
     def test_a_revocation_survives_crashes_in_the_middle(self):
         self.survives_crashes(self.by_lease)
 
-    def expect_restored(self, file, keys, *flags):
+    def expect_restored(self, file, keys):
         with contextlib.ExitStack() as stack:
             cluster = Cluster(1, *FLAGS, environment=PATIENT)
             stack.push(cluster)
-            restore(cluster, file, *flags)
+            restore(cluster, file)
             node = cluster.start().wait_ready()
             self.assertEqual(count(node)[0], keys)
             self.assertEqual(node.request("GET", f"/leases/{self.lease}").json().get("keys_count", 0), keys)
@@ -209,7 +209,6 @@ class LargeDelete(unittest.TestCase):
                 self.assertIn(b"unfinished_changes", file.read(64 * 1024)) # the first block has `meta`
             self.expect_restored(stale, KEYS)
             self.expect_restored(linearizable, 0)
-            self.expect_restored(linearizable, KEYS, f"--at={self.before}")
 
     def test_backups_from_the_middle_of_a_delete_are_consistent(self):
         self.backups_are_consistent(self.by_prefix)
