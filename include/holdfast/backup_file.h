@@ -37,6 +37,9 @@ struct backup_file {
     struct statemachine *sm;
     /* The first and the last revision that can be read from the backup, with their times. */
     struct moment oldest, latest;
+    /* The file's label (backup_label.h).  `latest` stands in for what the label lacks. */
+    uint64_t current_ms;
+    struct moment highest;
     char message[BACKUP_MESSAGE_MAX]; /* After an error, says what is wrong and what to do. */
     /* If the error is in the backup's contents, this is a short form of `message` without the path
      * and the advice, such as "is cut off at byte 512".  Otherwise it is empty. */

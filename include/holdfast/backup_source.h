@@ -33,6 +33,8 @@ struct backup_source {
     /* The highest revision that is recorded anywhere in the source, and when it was written.  A
      * restored cluster must give its new writes higher revisions. */
     struct moment newest;
+    /* The requested state is known to be current up to this time. */
+    uint64_t current_ms;
     /* True if log entries must be applied to `file` to get the requested state
      * (backup_source_replay). */
     bool replays;

@@ -11,6 +11,7 @@
 #include <holdfast/err.h>
 #include <holdfast/when.h>
 
+struct state_store;
 struct statemachine;
 
 /* The facts from which a restored or recovered cluster computes its new, much higher revision. */
@@ -38,5 +39,7 @@ MUST_CHECK enum err statemachine_restore(struct statemachine *sm, struct moment 
  * must not see the state, because the old cluster may have used the same revision numbers for other
  * data. */
 bool statemachine_awaits_revision_jump(const struct statemachine *sm);
+/* Returns the store of `sm`, which has the changes up to the last flush. */
+struct state_store *statemachine_store(const struct statemachine *sm);
 
 #endif

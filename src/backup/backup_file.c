@@ -5,6 +5,7 @@
 #include <holdfast/backup_file.h>
 
 #include <holdfast/backup_checksums.h>
+#include <holdfast/backup_label.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/lmdb_version_check.h>
@@ -185,6 +186,18 @@ static enum err check_file(struct backup_file *backup)
 
 /* ---- Opening a verified backup */
 
+static enum err load_label(struct backup_file *backup)
+{
+    struct backup_label label;
+    if (backup_label_read(backup->file.store, &label) != OK)
+        return fail(backup, ERR_CORRUPT, "%s has a malformed label; use another backup",
+                    backup->path);
+    backup->current_ms = label.current_ms != 0 ? label.current_ms : backup->latest.time_ms;
+    backup->highest =
+        label.highest.revision >= backup->latest.revision ? label.highest : backup->latest;
+    return OK;
+}
+
 static enum err load(struct backup_file *backup)
 {
     enum err err = statemachine_new(backup->file.store, &backup->sm);
@@ -201,7 +214,9 @@ enum err backup_file_open(const char *path, struct backup_file *out)
     enum err err = check_kind(out);
     if (err == OK)
         err = check_file(out);
-    return err == OK ? load(out) : err;
+    if (err == OK)
+        err = load(out);
+    return err == OK ? load_label(out) : err;
 }
 
 void backup_file_close(struct backup_file *backup)

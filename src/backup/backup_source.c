@@ -299,6 +299,8 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     if (!open_backup(search, backup))
         return CHAIN_SKIPPED;
     source->revision = position->revision;
+    source->current_ms =
+        when.kind == WHEN_TIME ? min_u64(when.value, extent.end_ms) : extent.end_ms;
     source->end = extent.end.index;
     source->replays = extent.end.index > position->index;
     if (is_future(when, extent.end_ms))
@@ -449,7 +451,8 @@ static enum err open_folder(struct backup_source *source, const char *at)
 static enum err open_file(struct backup_source *source, const char *path, const char *at)
 {
     enum err err = backup_file_open(path, &source->file);
-    source->newest = source->file.latest;
+    source->newest = source->file.highest;
+    source->current_ms = source->file.current_ms;
     if (err == OK)
         err = backup_file_revision(&source->file, at, &source->revision);
     if (err != OK)

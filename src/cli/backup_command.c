@@ -17,6 +17,10 @@ int client_backup(struct session *session, int argc, char **argv)
     struct backup_position position;
     struct stat found;
     (void)argc;
+    if (session->flags.backup != NULL && (session->flags.follow || session->flags.backups_kept > 0))
+        return usage_error("--from writes one file, and takes neither --follow nor --keep");
+    if (session->flags.backup == NULL && session->flags.call.at != NULL)
+        return usage_error("--at needs --from: a cluster can be backed up only as it is now");
     if (session->flags.follow && strcmp(argv[0], "-") == 0)
         return usage_error("--follow needs a directory, not standard output");
     if (session->flags.follow && session->call.consistency != HOLDFAST_LINEARIZABLE)

@@ -1,6 +1,6 @@
-/* backup_save.c - downloads a snapshot from any node into a file, for `holdfast backup`.
+/* backup_save.c - saves a snapshot of any node, or one moment of a folder (--from), in a file.
  *
- * The download goes to FILE.part, which is renamed to FILE once it is complete, verified and
+ * The backup goes to FILE.part, which is renamed to FILE once it is complete, verified and
  * flushed.  The SHA-256 of FILE goes into FILE.sha256.  The cluster then records the time of the
  * backup, for monitoring.  With --keep, old backups are deleted last (backup_rotation.h).
  *
@@ -13,16 +13,21 @@
 #include <holdfast/backup_chain.h>
 #include <holdfast/backup_checksums.h>
 #include <holdfast/backup_rotation.h>
+#include <holdfast/backup_source.h>
+#include <holdfast/backup_writer.h>
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/client.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
-#include <holdfast/descriptors.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/progress.h>
+#include <holdfast/row_stream.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine_members.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
@@ -42,10 +47,13 @@ struct target {
     const char *file; /* The backup's final name, or NULL if it goes to standard output. */
     char part[SUMS_PATH_MAX];
     int fd;
-    struct checksums *sums;
-    struct holdfast_snapshot snapshot;
+    struct backup_writer writer;
+    uint64_t current_ms;               /* The time for the label of a download, or 0. */
+    struct holdfast_snapshot snapshot; /* With --from, `snapshot.node` is the folder. */
     char node[HOLDFAST_URL_MAX];
-    uint64_t written;
+    struct checksum_stream *received_sum;
+    uint64_t received_bytes;
+    enum err decode_err;
     /* The error text if the snapshot's Raft index or term is invalid (backup_file_check_index), or
      * NULL.  Set only for a backup to standard output, which cannot be read back and verified after
      * the download as a file is. */
@@ -53,7 +61,6 @@ struct target {
     /* How far this backup's data reaches (its revision and log index).  verify() sets this field,
      * and --keep uses it to decide which older backups are obsolete. */
     struct backup_position position;
-    int write_errno; /* The errno of a failed write to the file, or 0. */
     /* True if the download had to start over after part of it went to standard output, which cannot
      * be rewound. */
     bool output_corrupt;
@@ -64,37 +71,42 @@ struct target {
 static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
 {
     struct target *target = arg;
-    if (target->file == NULL)
-        /* Standard output cannot be rewound.  If a failed download from another node has already
-         * written to it, the output cannot become a valid backup. */
-        target->output_corrupt = target->written > 0;
-    else if (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0)
-        target->write_errno = errno;
+    /* Standard output cannot be rewound.  If a failed download from another node has already
+     * written to it, the output cannot become a valid backup. */
+    target->output_corrupt = target->file == NULL && target->writer.size > 0;
+    backup_writer_fini(&target->writer);
+    backup_writer_init(&target->writer, target->fd, target->current_ms);
+    if (target->file != NULL &&
+        (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0))
+        target->writer.write_errno = errno;
     target->snapshot = *snapshot;
     snprintf(target->node, sizeof target->node, "%s", snapshot->node);
     target->snapshot.node = target->node;
-    target->written = 0;
+    target->received_bytes = 0;
+    target->decode_err = OK;
     progress_line_clear();
-    checksums_reset(target->sums);
+    checksum_stream_end(target->received_sum);
+    target->received_sum = checksum_stream_new();
     /* A backup file is verified completely after the download, but a backup to standard output
      * cannot be read back.  In that case, at least check that the snapshot's Raft index and term
      * are plausible. */
     if (target->file == NULL)
         target->fault = backup_file_check_index(snapshot->index, snapshot->term);
-    return target->write_errno == 0 && !target->output_corrupt && target->fault == NULL;
+    return target->writer.write_errno == 0 && !target->output_corrupt && target->fault == NULL;
 }
 
 static bool on_data(void *arg, const void *data, size_t size)
 {
     struct target *target = arg;
-    checksums_add(target->sums, data, size);
-    if (descriptors_write_all(target->fd, data, size) != size) {
-        target->write_errno = errno;
-        return false;
-    }
-    target->written += size;
-    progress_line_show("downloading", target->written, target->snapshot.size, PROGRESS_BYTES);
-    return true;
+    checksum_stream_add(target->received_sum, slice_of(data, size));
+    target->received_bytes += size;
+    /* Receive even a damaged snapshot to its end.  Its checksum then shows whether the node or the
+     * network is at fault. */
+    if (target->decode_err == OK)
+        target->decode_err = row_decoder_feed(&target->writer.decoder, slice_of(data, size));
+    progress_line_show("downloading", target->received_bytes, target->snapshot.size,
+                       PROGRESS_BYTES);
+    return target->writer.write_errno == 0;
 }
 
 /* ---- locking out concurrent backups */
@@ -243,23 +255,17 @@ static int finish_file(struct target *target, const char *sha256)
                                                       : command_fail(COMMAND_NOT_FOUND, "%s", why);
 }
 
-static int check_transfer(const struct target *target)
+static int refuse_write(const struct target *target)
 {
-    const char *name = target->file != NULL ? target->file : "the output";
-    if (target->written == target->snapshot.size &&
-        checksums_xxh3(target->sums) == target->snapshot.checksum)
-        return COMMAND_OK;
-    return command_fail(COMMAND_NO_CLUSTER,
-                        "the copy was damaged in transit from %s: %s is not a valid backup; try "
-                        "again",
-                        target->node, name);
+    return refuse_file("write", target->file != NULL ? target->part : "standard output",
+                       target->writer.write_errno);
 }
 
 static int refuse_copy(const struct target *target, const char *fault)
 {
     return command_fail(COMMAND_NOT_FOUND,
                         "the copy from %s is not a valid backup: it %s; see: holdfast doctor",
-                        target->node, fault);
+                        target->snapshot.node, fault);
 }
 
 /* Checks the downloaded file in the same way as `holdfast restore`, and returns the exit status.
@@ -335,7 +341,7 @@ static void print_summary(const struct target *target, const struct client_flags
         json_init_object(&json);
         json_text(&json, "file", target->file != NULL ? target->file : "-");
         json_u64(&json, "bytes", snapshot->size);
-        json_text(&json, "node", target->node);
+        json_text(&json, flags->backup != NULL ? "from" : "node", snapshot->node);
         json_u64(&json, "index", snapshot->index);
         json_u64(&json, "term", snapshot->term);
         json_u64(&json, "revision", snapshot->revision);
@@ -348,23 +354,43 @@ static void print_summary(const struct target *target, const struct client_flags
     }
     fprintf(out, "%s: %s, %s at revision %" PRIu64 ", digest %016" PRIx64 ", from %s\n",
             target->file != NULL ? target->file : "written", SIZE_TEXT(snapshot->size),
-            COUNTED(snapshot->keys, "key"), snapshot->revision, snapshot->digest, target->node);
+            COUNTED(snapshot->keys, "key"), snapshot->revision, snapshot->digest, snapshot->node);
 }
 
 /* ---- saving one backup */
 
+static int end_download(struct target *target, uint64_t received_checksum)
+{
+    struct backup_writer *writer = &target->writer;
+    if (target->received_bytes != target->snapshot.size ||
+        received_checksum != target->snapshot.checksum)
+        return command_fail(
+            COMMAND_NO_CLUSTER,
+            "the copy was damaged in transit from %s: %s is not a valid backup; try "
+            "again",
+            target->node, target->file != NULL ? target->file : "the output");
+    if (target->decode_err == OK && backup_writer_end(writer) == OK)
+        return COMMAND_OK;
+    return writer->write_errno != 0 ? refuse_write(target)
+                                    : refuse_copy(target, writer->decoder.fault);
+}
+
 static int fetch(struct session *session, struct target *target)
 {
     const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, target };
+    if (session->call.consistency == HOLDFAST_LINEARIZABLE)
+        target->current_ms = clock_wall_ms();
+    target->received_sum = checksum_stream_new();
     progress_line_show("downloading", 0, 0, PROGRESS_BYTES);
     struct holdfast_result *result = holdfast_get_snapshot(session->db, &sink, &session->call);
+    uint64_t received_checksum = checksum_stream_end(target->received_sum);
     progress_line_clear();
     if (result->error == HOLDFAST_OK) {
         client_update_prompt(session, result);
         holdfast_result_free(result);
-        return check_transfer(target);
+        return end_download(target, received_checksum);
     }
-    if (target->write_errno == 0 && !target->output_corrupt && target->fault == NULL)
+    if (target->writer.write_errno == 0 && !target->output_corrupt && target->fault == NULL)
         return client_fail(session, result);
     holdfast_result_free(result);
     if (target->fault != NULL)
@@ -373,36 +399,64 @@ static int fetch(struct session *session, struct target *target)
         return command_fail(COMMAND_NO_CLUSTER,
                             "the transfer was interrupted, so the output is not a valid backup; "
                             "try again");
-    return refuse_file("write", target->file != NULL ? target->part : "standard output",
-                       target->write_errno);
+    return refuse_write(target);
+}
+
+static int copy_moment(const struct client_flags *flags, struct target *target)
+{
+    struct backup_source source;
+    struct snapshot_info info = { 0 };
+    int status = COMMAND_OK;
+    if (!backup_file_check_at(flags->backup, flags->call.at))
+        return COMMAND_USAGE;
+    enum err err = backup_source_open(flags->backup, flags->call.at, &source);
+    if (err == OK)
+        err = backup_writer_copy_source(&target->writer, &source, &info);
+    if (target->writer.write_errno != 0)
+        status = refuse_write(target);
+    else if (err != OK)
+        status = backup_file_fail(&source.file, err);
+    target->snapshot = (struct holdfast_snapshot){ .index = info.index,
+                                                   .term = info.term,
+                                                   .revision = info.revision,
+                                                   .keys = info.keys,
+                                                   .digest = info.digest,
+                                                   .node = flags->backup };
+    backup_source_close(&source);
+    return status;
 }
 
 static int save(struct session *session, struct target *target)
 {
     char sha256[SHA256_TEXT_MAX];
-    target->sums = checksums_new();
-    int status = fetch(session, target);
-    checksums_sha256(target->sums, sha256);
+    const struct client_flags *flags = &session->flags;
+    bool is_download = flags->backup == NULL;
+    bool wants_newest = flags->call.at == NULL;
+    backup_writer_init(&target->writer, target->fd, 0);
+    int status = is_download ? fetch(session, target) : copy_moment(flags, target);
+    target->snapshot.size = target->writer.size;
+    target->snapshot.checksum = checksums_xxh3(target->writer.sums);
+    checksums_sha256(target->writer.sums, sha256);
     if (status == COMMAND_OK && target->file != NULL)
         status = verify(target);
-    if (status == COMMAND_OK && target->file != NULL)
+    if (status == COMMAND_OK && target->file != NULL && wants_newest)
         status = check_replaced_backup(target);
     if (status == COMMAND_OK && target->file != NULL)
         status = finish_file(target, sha256);
     if (status == COMMAND_OK)
-        print_summary(target, &session->flags, sha256);
+        print_summary(target, flags, sha256);
     else if (target->file != NULL)
         remove_part(target);
-    if (status == COMMAND_OK && session->call.consistency == HOLDFAST_STALE)
+    if (status == COMMAND_OK && is_download && session->call.consistency == HOLDFAST_STALE)
         fputs("holdfast: a stale backup may lack acknowledged writes, even some that are in the "
               "node's log. If the majority is lost, keep the node's data directory: "
               "`holdfast recover` applies its whole log\n",
               stderr);
-    else if (status == COMMAND_OK && target->file != NULL)
+    else if (status == COMMAND_OK && is_download && target->file != NULL)
         report_to_cluster(session);
     if (target->file != NULL)
         close(target->fd);
-    checksums_free(target->sums);
+    backup_writer_fini(&target->writer);
     return status;
 }
 

@@ -9,7 +9,7 @@
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_folder.h>
 
-/* Downloads a backup to `file`, or to standard output if `file` is "-", and verifies it.  Sets
+/* Writes a backup to `file`, or to standard output if `file` is "-", and verifies it.  Sets
  * *position to the point in the cluster's history that the backup captures.  Returns an exit
  * status. */
 int backup_save_file(struct session *session, const char *file, struct backup_position *position);

@@ -44,7 +44,7 @@ static bool read_output(const struct flag *flag, const char *text, void *at, cha
 }
 
 #define AT(member) .at = offsetof(struct client_flags, member)
-#define WORDS(...) ((const char *const[]) { __VA_ARGS__, NULL })
+#define WORDS(...) ((const char *const[]){ __VA_ARGS__, NULL })
 
 const struct flag client_flags[] = {
     { "prefix", "PREFIX", "select all keys with this prefix", flag_text, AT(prefix),
@@ -99,6 +99,8 @@ const struct flag client_flags[] = {
       AT(call.wait_ms), .max = HOLDFAST_CALL_WAIT_MAX_MS, .groups = FLAG_WAIT },
     { "force", NULL, "promote or replace even if the learner lags behind", flag_true, AT(force),
       .groups = FLAG_MEMBER },
+    { "from", "DIRECTORY", "copy one moment of this continuous backup, instead of a cluster",
+      flag_text, AT(backup), .groups = FLAG_BACKUP },
     { "force", NULL, "overwrite an existing file", flag_true, AT(force), .groups = FLAG_BACKUP },
     { "backup", "PATH", "read this backup, or directory of backups, instead of a cluster",
       flag_text, AT(backup), .groups = FLAG_EXPORT },

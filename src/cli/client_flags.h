@@ -58,7 +58,7 @@ struct client_flags {
     bool dry_run, yes;
     bool all; /* True if --all selects every key, instead of one key or a prefix. */
     const char *file;
-    const char *backup; /* The backup that `export` reads instead of a cluster, or NULL. */
+    const char *backup; /* The backup that is read instead of a cluster, or NULL. */
     /* If true, `import` accepts an export file that lacks its final checksum line. */
     bool partial;
     const char *role; /* The roles for `token create`, separated by commas. */

@@ -24,6 +24,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine_charges.h>
 #include <holdfast/statemachine_restore.h>
 #include <holdfast/when.h>
@@ -99,6 +100,11 @@ enum err jump_load(struct statemachine *sm)
 }
 
 /* ---- restoring */
+
+struct state_store *statemachine_store(const struct statemachine *sm)
+{
+    return sm->mvcc.tables.store;
+}
 
 enum err statemachine_restore(struct statemachine *sm, struct moment highest, uint64_t min_revision,
                               uint64_t *work, bool *done)

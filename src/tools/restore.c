@@ -8,6 +8,7 @@
  * of the old cluster, and nodes that were restored differently, have another id and are refused. */
 #include "new_cluster.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_source.h>
 #include <holdfast/checksum.h>
@@ -170,6 +171,19 @@ static void print_steps_for_members(const struct restore *restore)
          "A witness needs no file, only an empty data directory.");
 }
 
+static void print_age(uint64_t current_ms)
+{
+    uint64_t age_s = saturating_sub(clock_wall_ms(), current_ms) / 1000;
+    uint64_t minutes = age_s / 60, hours = minutes / 60;
+    printf("\n  data as of %s, ", TIME_TEXT(current_ms));
+    if (hours >= 24)
+        printf("%" PRIu64 "d%" PRIu64 "h ago", hours / 24, hours % 24);
+    else if (hours > 0)
+        printf("%" PRIu64 "h%" PRIu64 "m ago", hours, minutes % 60);
+    else
+        printf("%" PRIu64 "m%" PRIu64 "s ago", minutes, age_s % 60);
+}
+
 static void print_restored(const struct restore *restore, const char *path)
 {
     const struct backup_source *source = restore->source;
@@ -182,6 +196,8 @@ static void print_restored(const struct restore *restore, const char *path)
                COUNTED(statemachine_applied(restore->sm) - backup->info.index, "log entry"));
     else
         printf(", %s, digest %016" PRIx64, SIZE_TEXT(backup->info.size), backup->info.digest);
+    if (source->current_ms != 0)
+        print_age(source->current_ms);
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
            config->n_members, config->identity.members);
     puts("Unless this is a test copy, first stop all members of the old cluster.");

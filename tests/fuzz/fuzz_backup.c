@@ -1,8 +1,8 @@
 /* fuzz_backup.c - a stream of rows, read as `restore` does and in small parts as a follower does.
  * Each input is tried as it is, and with its checksums corrected. */
-#include "src/storage/snapshot/state_stream.h"
 #include "src/storage/snapshot/stream_view.h"
 #include "tests/fuzz/fuzz.h"
+#include <holdfast/state_stream.h>
 
 #include <holdfast/node.h>
 

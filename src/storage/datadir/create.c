@@ -16,7 +16,7 @@
 #include "../lmdb_internals/reader_table.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
-#include "../snapshot/state_stream.h"
+#include <holdfast/state_stream.h>
 
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_identity.h>

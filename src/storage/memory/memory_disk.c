@@ -5,8 +5,8 @@
 #include "memory_disk.h"
 
 #include "../meta_rows.h"
-#include "../snapshot/state_stream.h"
 #include "../value_checksum.h"
+#include <holdfast/state_stream.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/formats.h>

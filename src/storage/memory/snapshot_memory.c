@@ -2,8 +2,8 @@
  * has no thread.  It keeps each snapshot as one buffer, and decodes an incoming snapshot only when
  * all its bytes have arrived. */
 #include "../snapshot/snapshot_progress.h"
-#include "../snapshot/state_stream.h"
 #include "memory_disk.h"
+#include <holdfast/state_stream.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

@@ -5,9 +5,9 @@
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/state_lmdb.h"
 #include "../lmdb_internals/page_check.h"
-#include "state_stream.h"
 #include "stream_view.h"
 #include "verify_steps.h"
+#include <holdfast/state_stream.h>
 
 #include <holdfast/checksum.h>
 #include <holdfast/progress.h>

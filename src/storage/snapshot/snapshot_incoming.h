@@ -5,7 +5,7 @@
 
 #include "../lmdb/bulk_load.h"
 #include "snapshot_progress.h"
-#include "state_stream.h"
+#include <holdfast/state_stream.h>
 
 #include <holdfast/data_directory.h>
 #include <holdfast/err.h>

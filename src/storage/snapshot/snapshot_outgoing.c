@@ -17,7 +17,7 @@
 #include "../lmdb_internals/page_access.h"
 #include "../writer_thread.h"
 #include "snapshot_swap.h"
-#include "state_stream.h"
+#include <holdfast/state_stream.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

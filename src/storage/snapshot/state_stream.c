@@ -1,6 +1,6 @@
 /* state_stream.c - encodes a state store as a snapshot stream (row_stream.h), and decodes and
  * verifies such streams. */
-#include "state_stream.h"
+#include <holdfast/state_stream.h>
 
 #include "../format_version.h"
 #include "verify_steps.h"
@@ -23,6 +23,11 @@ static bool is_local(const struct stream_row *row)
                                         slice_equal(row->key, slice_text("incarnation")));
 }
 
+static bool is_label(const struct stream_row *row)
+{
+    return row->table == TABLE_META && slice_has_prefix(row->key, slice_text(META_LABEL_PREFIX));
+}
+
 enum err state_stream_scan(struct state_store *store, const struct stream_row *from,
                            stream_row_fn *fn, void *arg)
 {
@@ -34,7 +39,7 @@ enum err state_stream_scan(struct state_store *store, const struct stream_row *f
         struct state_cursor *cursor = store->ops->cursor_open(store, row.table);
         err = store->ops->seek(cursor, row.key, false, &row.key, &row.value);
         while (err == OK) {
-            if (!is_local(&row))
+            if (!is_local(&row) && !is_label(&row))
                 err = fn(arg, &row);
             if (err != OK)
                 break;

@@ -1,12 +1,16 @@
 /* state_stream.h - encodes a state as a stream of rows, and decodes such a stream.  Snapshots and
  * backups use this format.  Both directions verify the rows. */
-#ifndef STORAGE_SNAPSHOT_STATE_STREAM_H
-#define STORAGE_SNAPSHOT_STATE_STREAM_H
+#ifndef HOLDFAST_STATE_STREAM_H
+#define HOLDFAST_STATE_STREAM_H
 
 #include <holdfast/err.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/state_store.h>
 #include <holdfast/verify.h>
+
+/* Rows of `meta` with this prefix describe one backup file (backup_label.h), and not its state.
+ * So a copy of the state leaves them out. */
+#define META_LABEL_PREFIX "label_"
 
 /* Calls `fn` for each row of the state that belongs in a snapshot, ordered by table and key.  It
  * begins at the table and key of `from`, or at the first row if `from` is NULL. */
