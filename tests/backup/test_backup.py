@@ -7,10 +7,12 @@ import re
 import shutil
 import signal
 import subprocess
+import tempfile
 import unittest
 
 from support.cluster import HANG_S, PROGRAM, PATIENT, Cluster, main, wait_for
 from support.commands import backup, restore, run
+from support.follower import exported
 from support.load import Load
 from support.members import Joiner, members, wait_fenced, wait_stored
 
@@ -199,8 +201,10 @@ class Backups(unittest.TestCase):
             out = subprocess.run([PROGRAM, "backup", "-", f"--endpoints={leader.http_addr}", "--timeout=60s"],
                                  capture_output=True)
             self.assertEqual(backup(leader, file, "--force").returncode, 0)
-            with open(file, "rb") as data:
-                self.assertEqual(out.stdout, data.read())
+            with tempfile.NamedTemporaryFile() as piped:
+                piped.write(out.stdout)
+                piped.flush()
+                self.assertEqual(exported(piped.name), exported(file))
             self.assertEqual(sorted(os.listdir(cluster.directory)),
                              ["a.mdb", "a.mdb.sha256", "data", "node1.log"])
             leader.kill()

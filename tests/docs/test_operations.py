@@ -173,9 +173,11 @@ class Changes(unittest.TestCase):
                 follower.communicate()
         self.lose_all_nodes()
         self.follow(RESTORE, "Restore from a continuous backup", replace=IN_TEST_DIRECTORY)
+        self.follow(RESTORE, "Restore from a backup file", replace={"monday": "newest"})
         self.assertEqual(self.start_restored_cluster(), b"mistake")
         self.lose_all_nodes()
         self.follow(RESTORE, "Restore an earlier moment", replace={**IN_TEST_DIRECTORY, "2026-12-25T09:30:00Z": before_mistake})
+        self.follow(RESTORE, "Restore from a backup file", replace={"monday": "earlier"})
         self.assertEqual(self.start_restored_cluster(), b"good")
 
 
