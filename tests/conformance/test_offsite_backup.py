@@ -1,21 +1,39 @@
 #!/usr/bin/env python3
 """The rclone commands of docs/operations/offsite-backup.md copy a growing backup to a real S3 server, SeaweedFS, in encrypted
-form.  After the cluster and the backup's folder are lost, the guide's commands restore the cluster from there."""
+form.  After the cluster and the backup's folder are lost, the guide's commands restore the cluster from there.
+No accident in the backup's folder makes those commands destroy the last good copy."""
 import json
 import os
 import pathlib
 import shutil
 import subprocess
 import threading
+import time
 import unittest
 
-from support.cluster import main, wait_for
-from support.follower import Follower
+from support import disk_faults as disk
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, ask, main, wait_for
+from support.follower import Follower, exported
 from support.guides import blocks
 from support.manual import PracticeCluster
 
 GUIDE = "docs/operations/offsite-backup.md"
 SECRET = "a value that the bucket must not show"
+SET_UP, COPY, FETCH, PRUNE = "Set up rclone", "Copy the backup", "Fetch and check the copy", "Delete old copies"
+MONTH_S = 31 * 24 * 3600
+
+
+def run_script(top, heading, environment):
+    """Runs the guide's script as cron would, for the folder `backup` in `top`.  Returns whether it succeeded."""
+    (text,) = blocks(GUIDE, heading)
+    (top / "script").write_text(text.replace(" /backup", " ./backup"))
+    path = os.path.dirname(os.path.abspath(PROGRAM)) + os.pathsep + os.environ["PATH"]
+    return subprocess.call(["sh", "script"], cwd=top, timeout=HANG_S,
+                           env={**os.environ, "PATH": path, "RCLONE_CONFIG": "rclone.conf", **environment}) == 0
+
+
+def contents(folder):
+    return {file.relative_to(folder): file.read_bytes() for file in folder.rglob("*") if file.is_file()}
 
 
 @unittest.skipUnless(shutil.which("weed") and shutil.which("rclone"), "SeaweedFS or rclone is not installed")
@@ -42,16 +60,14 @@ class OffsiteBackup(unittest.TestCase):
 
     def test_a_cluster_is_restored_from_the_bucket(self):
         cluster = self.enterContext(PracticeCluster())
-        folder = cluster.directory + "/backup"
-        settings = (f"export RCLONE_CONFIG=rclone.conf S3_URL={self.start_s3(cluster)} S3_KEY=key S3_SECRET=secret "
-                    "BACKUP_PASSWORD=password\n")
-        configure, copy, fetch, expire = (
-            settings + block.replace("/backup", folder) for block in
-            blocks(GUIDE, "Set up rclone") + blocks(GUIDE, "Copy the backup") + blocks(GUIDE, "Fetch and check the copy")
-            + blocks(GUIDE, "Delete old copies"))
+        top, folder = pathlib.Path(cluster.directory), cluster.directory + "/backup"
+        settings = {"S3_URL": self.start_s3(cluster), "S3_KEY": "key", "S3_SECRET": "secret", "BACKUP_PASSWORD": "word"}
+
+        def follow(heading):
+            self.assertTrue(run_script(top, heading, settings), heading)
         db = self.enterContext(cluster.client())
         db.put("secret", SECRET)
-        cluster.paste(configure)
+        follow(SET_UP)
 
         def write():
             while not has_copied.wait(0.01):
@@ -61,18 +77,19 @@ class OffsiteBackup(unittest.TestCase):
             follower.wait_saved(db.put("first", ""))
             writer.start()
             try:
-                cluster.paste(copy)
+                follow(COPY)
             finally:
                 has_copied.set()
                 writer.join()
-            self.assertRegex(cluster.paste(fetch + "rm -r fetched"), r"ok +newest: ")
-            follower.stop() # finishes the open file, of which the bucket keeps an outdated copy
+            follow(FETCH)
+            follower.stop()
         with Follower(folder, cluster.nodes) as follower:
             count = db.get("count").value
             follower.wait_saved(db.put("last", SECRET))
-            cluster.paste(copy)
-        cluster.paste(expire) # no file is old enough
-        raw = cluster.paste(settings + "rclone copy bucket:holdfast raw; ls -R raw; cat $(find raw -type f) | tr -cd 'a-z '")
+            follow(COPY)
+        follow(PRUNE) # no file is old enough
+        raw = cluster.paste("rclone --config=rclone.conf copy bucket:holdfast raw\n"
+                            "ls -R raw; cat $(find raw -type f) | tr -cd 'a-z '")
         self.assertNotIn(SECRET, raw)
         self.assertNotIn(".backup", raw)
 
@@ -80,12 +97,94 @@ class OffsiteBackup(unittest.TestCase):
             node.kill()
         for lost in folder, os.path.join(cluster.directory, "data"):
             shutil.rmtree(lost)
-        self.assertIn("nothing is wrong", cluster.paste(fetch))
-        cluster.follow("docs/operations/restore.md", "Restore from a continuous backup", "Start the new cluster",
-                       replace={"/backup": "fetched"})
+        follow(FETCH)
+        cluster.follow("docs/operations/restore.md", "Restore from a continuous backup", "Restore from a backup file",
+                       "Start the new cluster", replace={"/backup": "fetched", "monday": "newest"})
         cluster.wait_ready()
         self.assertEqual((db.get("count").value, db.get("last").value), (count, SECRET.encode()))
         print(f"RESULT: restored {int(count) + 3} writes from an encrypted copy on S3")
+
+
+@unittest.skipUnless(shutil.which("rclone"), "rclone is not installed")
+class Accidents(unittest.TestCase):
+    """The bucket is a plain directory here.  Each test begins with a good copy whose files are old enough to expire."""
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(1, environment=PATIENT))
+        self.node, self.top = self.cluster.wait_ready(), pathlib.Path(self.cluster.directory)
+        self.folder, self.bucket = self.top / "backup", self.top / "bucket"
+        (self.bucket / "backup").mkdir(parents=True)
+        (self.top / "rclone.conf").write_text(f"[offsite]\ntype = alias\nremote = {self.bucket}\n")
+        self.save("precious")
+        for file in self.folder.rglob("*"):
+            os.utime(file, (0, time.time() - MONTH_S))
+        self.assertTrue(self.passes(COPY))
+        self.good = contents(self.bucket)
+
+    def passes(self, heading, **environment):
+        return run_script(self.top, heading, environment)
+
+    def save(self, key):
+        with Follower(self.folder, [self.node]) as follower:
+            follower.wait_following()
+            follower.wait_saved(ask(self.node, "PUT", f"/kv/{key}", {"value": ""}).json()["revision"])
+            follower.stop()
+
+    def expect_untouched_copy(self):
+        self.assertFalse(self.passes(COPY))
+        self.passes(PRUNE)
+        self.assertEqual(contents(self.bucket), self.good)
+
+    def test_an_overwritten_truncated_emptied_or_new_folder_is_not_copied(self):
+        for damage in os.urandom, lambda size: b"":
+            for name, data in contents(self.folder).items():
+                (self.folder / name).write_bytes(damage(len(data)))
+            self.expect_untouched_copy()
+        shutil.rmtree(self.folder)
+        self.folder.mkdir()
+        self.expect_untouched_copy()
+        self.save("new")
+        self.expect_untouched_copy()
+        self.assertTrue(self.passes(FETCH))
+        self.assertIn(b"precious", exported(self.top / "fetched"))
+
+    def test_a_damaged_head_is_noticed_and_can_be_replaced(self):
+        (self.folder / "head").write_bytes(b"garbage")
+        self.passes(COPY)
+        self.assertFalse(self.passes(PRUNE) or self.passes(FETCH))
+        shutil.copy(min((self.bucket / "heads").iterdir()), self.top / "fetched/head")
+        self.assertIn(b"precious", exported(self.top / "fetched"))
+
+    def test_an_empty_cluster_does_not_displace_the_real_one(self):
+        self.node.kill()
+        shutil.rmtree(self.node.data)
+        self.cluster.start().wait_ready()
+        self.save("new")
+        self.assertTrue(self.passes(COPY))
+        self.assertFalse(self.passes(PRUNE) or self.passes(FETCH))
+        self.assertIn(b"precious", exported(self.top / "fetched", "--run=1"))
+
+    def test_old_files_go_only_after_a_fresh_and_complete_copy(self):
+        old = [file.relative_to(self.folder) for file in self.folder.glob("run-*/*")]
+        with Follower(self.folder, [self.node], "--keep=1s", "--checkpoint-every=1s") as follower:
+            wait_for("the old files expire", lambda: ask(self.node, "PUT", "/kv/busy", {"value": ""})
+                     and not any((self.folder / name).exists() for name in old), every=0.2)
+            follower.stop()
+        self.save("last")
+        self.assertFalse(self.passes(PRUNE), "nothing new was copied")
+        self.assertTrue(self.passes(COPY))
+
+        clock = disk.Faults(f"{self.top}/clock")
+        self.addCleanup(clock.close)
+        clock.set(disk.WALL_MS, MONTH_S * 1000)
+        self.assertFalse(self.passes(PRUNE, **clock.environment()) or self.passes(FETCH, **clock.environment()))
+        max(self.bucket.glob("backup/run-*/*.entries")).unlink()
+        self.assertFalse(self.passes(PRUNE) or self.passes(FETCH))
+        self.assertLessEqual(set(self.good), set(contents(self.bucket)))
+
+        self.assertTrue(self.passes(COPY) and self.passes(PRUNE) and self.passes(FETCH))
+        self.assertEqual(contents(self.bucket / "backup"), contents(self.folder))
+        self.assertLessEqual({b"precious", b"last"}, set(exported(self.top / "fetched")))
 
 
 if __name__ == "__main__":
