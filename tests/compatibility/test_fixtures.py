@@ -18,6 +18,7 @@ from support import ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import PATIENT, TOP, Cluster, ask, main, wait_for
 from support.commands import backup, output_of, restore
+from support.follower import exported
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
 RELEASES = [archive for archive in ARCHIVES if not archive.name.startswith("before-")]
@@ -123,9 +124,8 @@ class Fixtures(unittest.TestCase):
                 restore(cluster, file, "--min-revision=1")
                 self.check_present(cluster.start().wait_leader(), expected)
                 for moment in expected["history"][0], expected["history"][2]:
-                    lines = output_of("export", f"--backup={file}", f"--at={moment['revision']}").splitlines()
-                    self.assertEqual({line["key"]: line["value"] for line in map(json.loads, lines[:-1])},
-                                     {key: kv["value"] for key, kv in moment["keys"].items()})
+                    self.assertEqual(exported(file, f"--at={moment['revision']}"),
+                                     {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()})
 
     def test_keys_of_an_early_backup_keep_their_time_to_live(self):
         with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster: # not started before the restore
