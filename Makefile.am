@@ -29,7 +29,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/statemachine_import.h include/holdfast/statemachine_leases.h include/holdfast/statemachine_members.h \
 	include/holdfast/statemachine_reads.h include/holdfast/statemachine_restore.h \
 	include/holdfast/data_directory.h include/holdfast/directory_identity.h include/holdfast/directory_recover.h \
-	include/holdfast/directory_release.h include/holdfast/directory_remove.h include/holdfast/unused_restore.h \
+	include/holdfast/directory_release.h include/holdfast/directory_remove.h \
 	include/holdfast/directory_scan.h include/holdfast/lmdb_stores.h include/holdfast/lmdb_version_check.h \
 	include/holdfast/log_store.h include/holdfast/memory_stores.h include/holdfast/meta_table.h \
 	include/holdfast/row_charge.h include/holdfast/set_aside.h include/holdfast/snapshot_file.h \

@@ -58,13 +58,6 @@ struct options {
     char dns_server[ADDRESS_MAX + 1]; /* The DNS server for --discover, as IP:port. */
     /* While this file exists, the node does not create a new cluster, in spite of `expect`. */
     char bootstrap_marker[OPTION_PATH_MAX];
-    /* True if the node is a *donor*: a standby node that rebuilds the cluster from a backup after
-     * all members have lost their disks (src/server/bootstrap/donor.h). */
-    bool donor;
-    /* The path of a backup that the donor restores automatically, without waiting for an
-     * operator. */
-    char restore_from[OPTION_PATH_MAX];
-    char donor_addr[ADDRESS_MAX + 1]; /* The raft address of the cluster's donor. */
     /* True if --peers contained this node's own address, which options_load removes from
      * `peers`. */
     bool is_in_peers;

@@ -100,6 +100,8 @@ static bool check_bootstrap(const struct options *out, char *why)
                  out->peers.n > 0 ? "peers" : "join");
     else if (!discovers && (out->expect > 0 || out->dns_server[0] != '\0'))
         snprintf(why, WHY_MAX, "%s requires discover", out->expect > 0 ? "expect" : "dns-server");
+    else if (!discovers && out->bootstrap_marker[0] != '\0')
+        snprintf(why, WHY_MAX, "bootstrap-marker requires discover");
     else if (!may_join && must_join)
         snprintf(why, WHY_MAX, "%s requires join or discover", join_option);
     else if (out->rejoin && (!may_join || out->storage == STORAGE_MEMORY))
@@ -122,23 +124,6 @@ static bool check_bootstrap(const struct options *out, char *why)
 static bool is_set(const char *text)
 {
     return text[0] != '\0';
-}
-
-static bool check_donor(const struct options *out, char *why)
-{
-    bool discovers = out->discover.kind != DISCOVER_NONE;
-    if (!discovers && (is_set(out->bootstrap_marker) || is_set(out->donor_addr)))
-        return reject(why, "%s requires discover",
-                      is_set(out->donor_addr) ? "donor-addr" : "bootstrap-marker");
-    if (!out->donor)
-        return !is_set(out->restore_from) || reject(why, "restore-from requires donor");
-    if (out->expect == 0)
-        return reject(why, "donor requires discover, and the number of nodes as expect");
-    if (out->witness || out->rejoin || is_set(out->donor_addr) || is_set(out->bootstrap_marker) ||
-        out->storage == STORAGE_MEMORY)
-        return reject(why, "a donor needs a data directory, and never joins a cluster: remove "
-                           "witness, rejoin, donor-addr, bootstrap-marker and storage");
-    return true;
 }
 
 static bool check_tls(const struct options *out, char *why)
@@ -252,8 +237,8 @@ static bool check_together(struct options *out, char *why)
                           "raft-listen different ports",
                           address);
 
-    if (!check_bootstrap(out, why) || !check_donor(out, why) || !check_tls(out, why) ||
-        !check_optional(out, why) || !check_effect(out, why))
+    if (!check_bootstrap(out, why) || !check_tls(out, why) || !check_optional(out, why) ||
+        !check_effect(out, why))
         return false;
     return remove_self_from_peers(out, why);
 }
@@ -320,7 +305,6 @@ static void unset_bootstrap(struct options *out)
     out->expect = 0;
     out->dns_server[0] = '\0';
     out->bootstrap_marker[0] = '\0';
-    out->donor_addr[0] = '\0';
 }
 
 /* Returns the default number of HTTP threads: half of the processors, which leaves the other half

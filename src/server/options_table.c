@@ -179,7 +179,7 @@ static bool read_range(const struct flag *flag, const char *text, void *at, char
 /* ---- the table */
 
 #define AT(member) .at = offsetof(struct options, member)
-#define WORDS(...) ((const char *const[]) { __VA_ARGS__, NULL })
+#define WORDS(...) ((const char *const[]){ __VA_ARGS__, NULL })
 #define HOUR_MS (60 * 60 * 1000ULL)
 #define MIB (1ULL << 20)
 #define TIB (1ULL << 40)
@@ -227,16 +227,7 @@ const struct flag options_table[] = {
       AT(rejoin), .fallback = "false", .groups = OPTION_BOOTSTRAP },
     { "bootstrap-marker", "FILE",
       "with --discover: never create an empty cluster while this file exists", read_path,
-      AT(bootstrap_marker), .groups = OPTION_BOOTSTRAP,
-      .heading = "restoring by itself after the loss of all disks" },
-    { "donor-addr", "HOST:PORT", "with --discover: also look for a cluster at this donor's address",
-      read_address, AT(donor_addr), .groups = OPTION_BOOTSTRAP },
-    { "donor", NULL,
-      "stand by, and give a restored backup to the nodes when all have lost their data", flag_true,
-      AT(donor), .fallback = "false", .groups = OPTION_BOOTSTRAP },
-    { "restore-from", "PATH",
-      "with --donor: restore the newest moment of this backup without waiting for an operator",
-      read_path, AT(restore_from), .groups = OPTION_BOOTSTRAP },
+      AT(bootstrap_marker), .groups = OPTION_BOOTSTRAP },
 
     { "tls-cert", "FILE",
       "serve HTTPS with this certificate (PEM, followed by its intermediate certificates)",

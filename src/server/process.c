@@ -9,7 +9,6 @@
  * docs/internals/PROCESS.md describes these steps. */
 #include "process.h"
 #include "bootstrap/discover.h"
-#include "bootstrap/donor.h"
 #include "bootstrap/first_start.h"
 #include "bootstrap/former_data.h"
 #include "bootstrap/join.h"
@@ -320,9 +319,9 @@ static int check_removed(struct process *process)
     char text[META_TEXT_MAX];
     if (process->log->ops->meta_get(process->log, "removed", text) != OK)
         return EXIT_STATUS_OK;
-    /* With --rejoin or --donor, the process restarts by itself, so the operator needs no advice. */
-    if (process->options.rejoin || process->options.donor) {
-        process->after_stop = process->options.donor ? AFTER_STOP_STAND_BY : AFTER_STOP_REJOIN;
+    /* With --rejoin, the process restarts by itself, so the operator needs no advice. */
+    if (process->options.rejoin) {
+        process->after_stop = AFTER_STOP_REJOIN;
         return EXIT_STATUS_REFUSED;
     }
     char *command = server_rejoin_command(process, NULL, NULL);
@@ -457,11 +456,6 @@ static void on_removed(void *arg, const char *why)
     struct process *process = process_of(arg);
     struct node_status status;
     node_status(process->node, &status);
-    if (process->options.donor && process->stop_deadline_ms == 0) {
-        process->after_stop = AFTER_STOP_STAND_BY;
-        begin_stop(process, REMOVED_STOP_MS);
-        return;
-    }
     if (process->options.rejoin && process->stop_deadline_ms == 0) {
         bool joined_in_this_run = process->directory->created;
         bool never_heard_leader = status.leader_silence_ms == UINT64_MAX;
@@ -559,29 +553,13 @@ static int open_admission(struct process *process)
     return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
 }
 
-/* A node started with --donor serves a restored backup to nodes that have lost their disks
- * (donor.h).  Call this function if that backup may be outdated, for the reason `why`.  The donor
- * then stops, moves its data directory aside, and restarts. */
-static void withdraw_copy(struct process *process, const char *why)
-{
-    if (process->stop_deadline_ms != 0)
-        return;
-    log_warn("the donor stops serving its copy, which may be outdated", "why=\"%s\"", why);
-    process->after_stop = AFTER_STOP_WITHDRAW;
-    begin_stop(process, process->options.stop_timeout_ms);
-}
-
 /* Handles a request on the raft port that is not Raft traffic, such as a new node's request to
  * join. */
 static void on_raft_port_request(void *arg, struct http_request *request)
 {
     struct process *process = arg;
-    const char *outdated;
-    if (!donor_refuse_request(process, request, &outdated) &&
-        !survivor_notice_receive(process->node, request))
+    if (!survivor_notice_receive(process->node, request))
         api_handle(process->api, request);
-    if (outdated != NULL)
-        withdraw_copy(process, outdated);
 }
 
 static int open_api(struct process *process)
@@ -631,8 +609,6 @@ static int ask_for_cluster(struct process *process)
     char why[WHY_MAX];
     if (process->must_ask_cluster_id)
         server_ask_cluster_id(process);
-    if (process->options.donor)
-        return donor_stand_by(process, why) ? EXIT_STATUS_OK : refuse_start(why);
     do {
         if (process->must_discover && !server_discover(process, why))
             return refuse_start(why);
@@ -761,13 +737,6 @@ static void on_upkeep_timer(int fd, short what, void *arg)
     node_status(process->node, &status);
     if (process->options.rejoin)
         server_sweep_old_directories(process, &status);
-    const char *outdated = donor_find_outdated(process);
-    if (outdated != NULL) {
-        withdraw_copy(process, outdated);
-        return;
-    }
-    if (process->options.donor)
-        donor_leave_if_done(process);
     if (release_is_due(process, &status)) {
         log_info("pausing, because holdfast recover has asked for the data directory", "");
         process->after_stop = AFTER_STOP_RELEASE;
@@ -859,10 +828,6 @@ static int run_after_stop_action(const struct process *process, int status)
     case AFTER_STOP_WAIT:
     case AFTER_STOP_REJOIN:
         return server_after_removal(process);
-    case AFTER_STOP_STAND_BY:
-        return donor_delete_and_restart(process);
-    case AFTER_STOP_WITHDRAW:
-        return donor_retire_and_restart(process);
     case AFTER_STOP_RELEASE:
         return release_wait_and_restart(process);
     case AFTER_STOP_EXIT:
@@ -884,8 +849,6 @@ int server_command(int argc, char **argv)
     char why[WHY_MAX];
     process->argc = argc;
     process->argv = argv;
-    random_bytes(&process->nonce, sizeof process->nonce);
-    process->donor_admitted_ms = clock_monotonic_ms();
     log_setup(LOG_LEVEL_INFO, (enum log_format)options_find_log_format(argc, argv), "");
     http_capture_libevent_log();
     int status = options_read(&usage, &argc, argv, &process->options);
@@ -897,9 +860,7 @@ int server_command(int argc, char **argv)
                   (enum log_format)process->options.log_format, process->options.id);
         etcd_settings_warn_of_variables();
         server_data_path(&process->options, process->path, sizeof process->path);
-        enum err err = ERR_BAD_REQUEST;
-        if (!process->options.donor || donor_discard_unused_copy(process, why))
-            err = server_find_identity(process, why);
+        enum err err = server_find_identity(process, why);
         if (err != OK)
             status = err == ERR_NOT_FOUND ? postpone_start(why) : refuse_start_for(err, why);
     }

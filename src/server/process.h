@@ -33,14 +33,6 @@ enum after_stop {
     /* The node was removed.  Move the data directory aside, restart, and join the cluster as a new
      * member. */
     AFTER_STOP_REJOIN,
-    /* The node's only job was to pass a restored backup on to nodes that had lost their data
-     * (--donor).  It has done so, and has left the cluster.  Delete the data directory, restart,
-     * and stand by for the next disaster (bootstrap/donor.h). */
-    AFTER_STOP_STAND_BY,
-    /* The node runs with --donor, and must stop offering its restored backup to the other nodes,
-     * for example because none has joined within an hour.  Move the data directory aside, restart,
-     * and wait until a backup is needed again (bootstrap/donor.h). */
-    AFTER_STOP_WITHDRAW,
     /* Wait until `holdfast recover --running` has ended, and restart (release.h). */
     AFTER_STOP_RELEASE,
 };
@@ -106,26 +98,6 @@ struct process {
     /* True if SIGTERM or SIGINT has interrupted a wait during startup, such as the wait for other
      * nodes.  The remaining steps of the startup are then skipped. */
     bool stopped_early;
-
-    /* A random number with which this process identifies itself while it has no data. */
-    uint64_t nonce;
-    /* Nonzero if this process has polled the nodes at startup, and all of them had lost their data.
-     * The value is the sum of their nonces, and so identifies this loss (discovery_loss_id).
-     *
-     * A joining node sends its value to the donor, the node that offers a restored backup
-     * (--donor).  The donor refuses a value that differs from its own, because its backup may have
-     * been restored for an earlier loss. */
-    uint64_t loss_id;
-    /* If this node runs with --donor: the monotonic time at which it began to offer a restored
-     * backup to the other nodes.  Valid only if `loss_id` is nonzero. */
-    uint64_t donor_started_ms;
-    /* With --donor, the monotonic time at which this node last passed a join request to the normal
-     * handler, or 0 if it has passed none since it began to offer its restored backup.  A restarted
-     * process cannot know the time, and uses its own start time.
-     *
-     * For DONOR_LOSS_AGE_MAX_MS after this time, a node may still be joining.  So during that
-     * period, a request with the wrong `loss_id` does not make this node withdraw the backup. */
-    uint64_t donor_admitted_ms;
 
     /* The peer that has most recently refused this node's connection, or 0 if none has. */
     raft_id refused_by;

@@ -22,8 +22,6 @@
 static const struct flag extra_flags[] = {
     { "at", "WHEN", "restore this revision or time of a directory (default: the latest)", flag_when,
       AT(at), .groups = OPTION_RESTORE },
-    { "again", NULL, "replace an earlier single-node restore, if no node has started on it",
-      flag_true, AT(again), .groups = OPTION_RESTORE },
     { "min-revision", "N",
       "start the new cluster at this revision or above; needed if the clock is wrong", flag_count,
       AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,

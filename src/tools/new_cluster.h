@@ -16,9 +16,6 @@ struct new_cluster_flags {
     /* The value of --from-cluster, or NULL.  Only recover has this flag. */
     const char *from_cluster;
     uint64_t min_revision; /* The value of --min-revision, or 0 if it was not given. */
-    /* True if --again was given.  Restore then replaces a data directory that an earlier restore
-     * has created, provided that no node has started on it. */
-    bool again;
     /* True if --running was given.  `holdfast recover` then asks a running node to close its data
      * directory, and to pause until the command exits. */
     bool running;

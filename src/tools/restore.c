@@ -17,7 +17,6 @@
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
-#include <holdfast/directory_remove.h>
 #include <holdfast/err.h>
 #include <holdfast/file_user.h>
 #include <holdfast/limits.h>
@@ -38,7 +37,6 @@
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
-#include <holdfast/unused_restore.h>
 #include <holdfast/values.h>
 #include <holdfast/when.h>
 
@@ -289,23 +287,6 @@ static int open_backup(const char *path, struct restore *restore)
                                                                          : EXIT_STATUS_USAGE;
 }
 
-/* Checks whether `path` is left from an earlier restore, and was never used by a node.  Such a
- * directory is deleted if `again` is set, and refused with a usage error if not.  For any other
- * directory, does nothing and returns EXIT_STATUS_OK. */
-static int clear_earlier_restore(const char *path, bool again)
-{
-    char message[STORAGE_MESSAGE_MAX];
-    struct identity identity;
-    if (!directory_is_unused_restore(path, &identity))
-        return EXIT_STATUS_OK;
-    if (!again)
-        return usage_error("the directory %s already holds a node: an earlier restore has created "
-                           "it, and it has never been started; to replace it, add --again",
-                           path);
-    enum err err = data_directory_remove(path, message);
-    return err == OK ? EXIT_STATUS_OK : refuse_directory(err, message);
-}
-
 static int run(struct options *options, const struct new_cluster_flags *flags, const char *backup,
                struct backup_source *source)
 {
@@ -319,9 +300,6 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
     if (!server_first_members(options, &config, why))
         return usage_error("%s", why);
     server_data_path(options, path, sizeof path);
-    status = clear_earlier_restore(path, flags->again);
-    if (status != EXIT_STATUS_OK)
-        return status;
     /* Create the marker file for an unfinished restore before verifying the backup, which can take
      * minutes.  If the command is interrupted meanwhile, that file keeps the node from starting
      * with no data. */

@@ -204,10 +204,6 @@ TEST(discovery_sources_are_parsed)
     ck_refused("without join", "--discover=dns:a:1", "--join=b:1", NULL);
     ck_refused("expect requires discover", "--expect=3", NULL);
     ck_refused("bootstrap-marker requires discover", "--bootstrap-marker=f", NULL);
-    ck_refused("donor-addr requires discover", "--donor-addr=a:1", NULL);
-    ck_refused("restore-from requires donor", "--discover=dns:a:1", "--restore-from=f", NULL);
-    ck_refused("the number of nodes as expect", "--discover=dns:a:1", "--donor", NULL);
-    ck_refused("never joins", "--discover=dns:a:1", "--expect=3", "--donor", "--rejoin", NULL);
     ck_refused("dns-server requires discover", "--dns-server=10.0.0.1:53", NULL);
     ck_refused("not an IPv4 address", "--discover=dns:a:1", "--dns-server=localhost:53", NULL);
     ck_refused("cannot create a cluster", "--discover=dns:a:1", "--expect=3", "--learner", NULL);

@@ -28,6 +28,7 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
 #include <holdfast/slice.h>
 #include <holdfast/values.h>
 
@@ -233,15 +234,11 @@ static void run_round(struct discoverer *discoverer, const struct contacts *seen
         send_whois(discoverer, seen->at[i]);
     for (uint32_t i = 0; i < known->n; i++)
         send_whois(discoverer, known->at[i]);
-    /* Also ask the node at --donor-addr, which may offer a restored backup (donor.h).  Do not add
-     * that node to `seen`, the list from which a new cluster's initial members are chosen. */
-    if (discoverer->options->donor_addr[0] != '\0')
-        send_whois(discoverer, discoverer->options->donor_addr);
     while (discoverer->n_pending > 0)
         run_loop_for(discoverer, POLL_MS);
 }
 
-const struct round *discoverer_ask(struct discoverer *discoverer, char *why)
+static const struct round *discoverer_ask(struct discoverer *discoverer, char *why)
 {
     if (!resolve(discoverer, why))
         return NULL;
@@ -249,12 +246,11 @@ const struct round *discoverer_ask(struct discoverer *discoverer, char *why)
     return &discoverer->round;
 }
 
-bool discoverer_pause(struct discoverer *discoverer, uint32_t ms)
+static void discoverer_pause(struct discoverer *discoverer, uint32_t ms)
 {
     uint64_t until_ms = clock_monotonic_ms() + ms;
     while (!discoverer->ending && clock_monotonic_ms() < until_ms)
         run_loop_for(discoverer, (uint32_t)saturating_sub(until_ms, clock_monotonic_ms()));
-    return !discoverer->ending;
 }
 
 /* Returns true if the marker file `path` (--bootstrap-marker) exists.  The file means that the
@@ -277,24 +273,6 @@ static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
     return true;
 }
 
-/* The donor (--donor-addr) is an extra node that restores a backup as a new cluster, for nodes that
- * have lost their disks to join.  But if another node still has data, the original cluster may
- * still exist, and joining would leave two clusters.
- *
- * If that cannot be ruled out, erases the donor's reply from `round`, and returns true. */
-static bool ignore_unsafe_donor(struct round *round, const struct options *options)
-{
-    for (uint32_t i = 0; i < round->n; i++) {
-        struct whois_reply *reply = &round->replies[i];
-        if (reply->kind == WHOIS_MEMBER && strcmp(reply->contact, options->donor_addr) == 0 &&
-            !discovery_may_join_donor(round, reply, (uint32_t)options->expect)) {
-            reply->kind = WHOIS_NONE;
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Runs one round of discovery: looks up the nodes' addresses (--discover), and asks each node for
  * its state.  Then decides whether this node bootstraps a cluster, joins one, or waits. */
 static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char *why)
@@ -311,18 +289,11 @@ static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char
     const struct round *round = discoverer_ask(discoverer, why);
     if (round == NULL)
         return DISCOVERY_WAIT;
-    bool ignores_donor = ignore_unsafe_donor(&discoverer->round, options);
     enum discovery_verdict verdict = discovery_decide(&discoverer->discovery, round, why);
     if (verdict != DISCOVERY_WAIT || !has_marker || discovery_found_member(round))
         return verdict;
-    if (ignores_donor)
-        snprintf(why, WHY_MAX,
-                 "the donor offers a restored backup, but another node may still have data: "
-                 "waiting until all nodes in DNS, and at least %u, answer that they have none",
-                 (unsigned)options->expect);
-    else
-        snprintf(why, WHY_MAX, "the cluster has existed before, but no node with data answers: %s",
-                 advice);
+    snprintf(why, WHY_MAX, "the cluster has existed before, but no node with data answers: %s",
+             advice);
     return verdict;
 }
 
@@ -377,7 +348,7 @@ static void on_signal(int number, short what, void *arg)
     event_base_loopbreak(discoverer->base);
 }
 
-void discoverer_close(struct discoverer *discoverer)
+static void discoverer_close(struct discoverer *discoverer)
 {
     http_server_free(discoverer->server);
     event_free(discoverer->sigterm);
@@ -386,13 +357,13 @@ void discoverer_close(struct discoverer *discoverer)
     free(discoverer);
 }
 
-struct discoverer *discoverer_open(const struct process *process, char *why)
+static struct discoverer *discoverer_open(const struct process *process, char *why)
 {
     struct discoverer *discoverer = memory_new(sizeof *discoverer);
     discoverer->options = &process->options;
     discoverer->tls = process->peer_tls;
     discoverer->discovery.raft_addr = process->options.raft_addr;
-    discoverer->discovery.nonce = process->nonce;
+    random_bytes(&discoverer->discovery.nonce, sizeof discoverer->discovery.nonce);
     discoverer->base = event_base_new();
     if (discoverer->base == NULL)
         panic(EXIT_STATUS_IO, "cannot create the event loop");
@@ -451,7 +422,6 @@ bool server_discover(struct process *process, char *why)
         list_peers(&discoverer->discovery, &options->peers);
     else if (verdict == DISCOVERY_JOIN)
         list_members_to_join(discoverer, &options->join);
-    process->loss_id = discovery_loss_id(&discoverer->round, (uint32_t)options->expect);
     discoverer_close(discoverer);
     if (verdict == DISCOVERY_BOOTSTRAP)
         log_info("all nodes are ready: creating the cluster", "nodes=%u", options->peers.n + 1);

@@ -18,11 +18,8 @@
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
-struct discoverer;
 struct process;
-struct round;
 
 /* Looks for the other nodes through DNS (--discover), repeating until one of three things happens:
  *
@@ -32,19 +29,5 @@ struct round;
  *
  * On failure, returns false with a message in `why` (WHY_MAX bytes). */
 bool server_discover(struct process *process, char *why);
-
-/* ---- The parts of server_discover, with which a donor watches the nodes (donor.h) */
-
-/* Creates a discoverer, which asks other nodes whether they belong to a cluster (GET /raft/whois),
- * and answers the same question on the raft port.  It also catches SIGTERM and SIGINT.  On failure,
- * returns NULL with a message in `why` (WHY_MAX bytes). */
-struct discoverer *discoverer_open(const struct process *process, char *why);
-void discoverer_close(struct discoverer *discoverer);
-/* Looks up the --discover name in DNS, and asks each node found for its state.  Returns the
- * addresses and the replies, which are valid until the next call.  If the DNS lookup fails, returns
- * NULL with a message in `why` (WHY_MAX bytes). */
-const struct round *discoverer_ask(struct discoverer *discoverer, char *why);
-/* Answers other nodes for `ms` milliseconds.  Returns false, at once, after SIGTERM or SIGINT. */
-bool discoverer_pause(struct discoverer *discoverer, uint32_t ms);
 
 #endif

@@ -237,63 +237,6 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
     }
 }
 
-/* ---- after the loss of all disks */
-
-bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes)
-{
-    uint32_t n_empty = 0;
-    for (uint32_t i = 0; i < round->seen.n; i++) {
-        const struct whois_reply *reply = reply_at(round, round->seen.at[i]);
-        bool may_have_data = reply == NULL || reply->kind != WHOIS_WAITING;
-        if (may_have_data)
-            return false;
-        bool may_create_cluster = reply->expect > 0 || reply->set.n > 0;
-        if (may_create_cluster)
-            return false;
-        /* A node may answer at both an IPv4 and an IPv6 address, but must count only once toward
-         * `n_nodes`. */
-        bool is_first_reply_of_node = reply == reply_of(round, reply->raft_addr);
-        if (is_first_reply_of_node)
-            n_empty++;
-    }
-    return n_empty > 0 && n_empty >= n_nodes && round->seen.n == round->seen.total;
-}
-
-uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes)
-{
-    uint64_t sum = 0;
-    if (!discovery_found_all_empty(round, n_nodes))
-        return 0;
-    for (uint32_t i = 0; i < round->seen.n; i++) {
-        const struct whois_reply *reply = reply_at(round, round->seen.at[i]);
-        if (reply == reply_of(round, reply->raft_addr))
-            sum += reply->nonce;
-    }
-    return sum != 0 ? sum : 1;
-}
-
-/* Returns true if this node may join the cluster of `donor`, an extra node that has restored a
- * backup (donor.h).  The cluster that the backup came from must be gone, or there would be two
- * clusters.
- *
- * The old cluster counts as gone if all nodes except the donor report that they have no data.  It
- * also counts as gone if some node has already joined the donor's cluster, because the first node
- * to join has made this check. */
-bool discovery_may_join_donor(const struct round *round, const struct whois_reply *donor,
-                              uint32_t n_nodes)
-{
-    bool has_joined = false;
-    for (uint32_t i = 0; i < round->n; i++) {
-        const struct whois_reply *reply = &round->replies[i];
-        if (reply == donor || reply->kind != WHOIS_MEMBER)
-            continue;
-        if (reply->cluster != donor->cluster)
-            return false;
-        has_joined = true;
-    }
-    return has_joined || discovery_found_all_empty(round, n_nodes);
-}
-
 /* ---- the decision */
 
 /* Fills `discovery->known` with the addresses to query again even if DNS stops listing them. */

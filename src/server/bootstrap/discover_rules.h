@@ -86,34 +86,6 @@ enum discovery_verdict {
 /* Returns true if any reply in `round` comes from a member of an existing cluster. */
 bool discovery_found_member(const struct round *round);
 
-/* Returns true if the replies in `round` show that a cluster of `n_nodes` nodes has lost all its
- * data.  All of these must hold:
- *
- *   - Every address that the DNS lookup returned has answered.
- *   - At least `n_nodes` different nodes have answered.
- *   - No node has data.
- *   - Every node reports that it will only join a cluster, not create one.  Nodes report that, for
- *     example, while the --bootstrap-marker file shows that this is not the cluster's first
- *     start. */
-bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes);
-
-/* If all nodes have lost their data (discovery_found_all_empty), returns a nonzero id that
- * distinguishes this loss from earlier and later ones.  Otherwise returns 0.
- *
- * The id is the sum of the nonces, the random numbers that the nodes pick at each start.  A node
- * that has run in a cluster reports "no data" again only after a restart, and so with a new nonce.
- * So if two rounds give the same id, no cluster has run on these nodes in between. */
-uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes);
-
-/* Returns true if this node may join the donor's cluster.  A donor is an extra node that serves a
- * restored backup (donor.h).  `donor` points to the donor's reply among the discovery replies in
- * `round`.  `n_nodes` is the expected size of the cluster (--expect).
- *
- * Joining is allowed if another node is already in the donor's cluster, or if no node except the
- * donor has data.  It is never allowed if a member of another cluster has replied. */
-bool discovery_may_join_donor(const struct round *round, const struct whois_reply *donor,
-                              uint32_t n_nodes);
-
 /* Decides from the results of `round` what this node does next, and updates `discovery`.  If the
  * verdict is DISCOVERY_WAIT, `why` (WHY_MAX bytes) receives the reason, for the log. */
 enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,

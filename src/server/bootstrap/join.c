@@ -72,8 +72,6 @@ static void write_request(struct json *json, const struct process *process)
         json_bool(json, "rejoin", true);
     if (options->replace[0] != '\0')
         json_text(json, "replace", options->replace);
-    if (process->loss_id != 0)
-        json_id(json, "loss_id", process->loss_id);
     json_close(json, '}');
 }
 
