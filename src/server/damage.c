@@ -64,6 +64,18 @@ static bool may_restart(void)
     return clock_monotonic_ms() >= watch.restart_from_ms;
 }
 
+void server_prepare_restart(const struct process *process)
+{
+    static char server[] = "server";
+    watch.argv = memory_new_array((size_t)process->argc + 2, sizeof *watch.argv);
+    memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
+    watch.argv[0] = program_invocation_name;
+    watch.argv[1] = server;
+    /* Set the name that ps shows.  A restart executes /proc/self/exe, so the name would otherwise
+     * be "exe". */
+    prctl(PR_SET_NAME, program_invocation_short_name);
+}
+
 void server_restart(void)
 {
     sigset_t none;
@@ -93,15 +105,10 @@ static void on_panic(enum exit_status status)
 enum startup_check server_watch_damage(const struct process *process)
 {
     const char *path = process->path;
-    static char server[] = "server";
     struct sigaction action = { .sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK };
     enum startup_check check = data_directory_check_due(path);
     snprintf(watch.path, sizeof watch.path, "%s", path);
     watch.doctor_command = server_tool_command("doctor", path);
-    watch.argv = memory_new_array((size_t)process->argc + 2, sizeof *watch.argv);
-    memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
-    watch.argv[0] = program_invocation_name;
-    watch.argv[1] = server;
     /* A process that finds damage normally restarts itself, so that its files get checked at
      * startup.  If this startup is already checking the files, a restart would only find the same
      * damage again. */
@@ -109,9 +116,6 @@ enum startup_check server_watch_damage(const struct process *process)
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)
         sigaction(crash_signals[i], &action, &watch.before[crash_signals[i]]);
-    /* Set the name that ps shows.  A restart executes /proc/self/exe, so the name would otherwise
-     * be "exe". */
-    prctl(PR_SET_NAME, program_invocation_short_name);
     if (check == CHECK_REQUESTED)
         log_warn("checking the data directory, because this node has met damage or crashed",
                  "path=%s", path);
@@ -120,7 +124,7 @@ enum startup_check server_watch_damage(const struct process *process)
 
 void server_damage_at_start(void)
 {
-    if (may_restart() && watch.argv != NULL)
+    if (may_restart() && watch.path[0] != '\0')
         on_panic(EXIT_STATUS_CORRUPT);
 }
 

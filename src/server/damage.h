@@ -30,8 +30,10 @@ void server_allow_restart(const struct process *process);
  * finds damaged data. */
 void server_forbid_restart(void);
 
+/* Saves the arguments for server_restart.  Call this once, at the start. */
+void server_prepare_restart(const struct process *process);
 /* Replaces the process by a new run of the same program with the same arguments.  Returns only
- * if that fails.  server_watch_damage must have been called, because it saves the arguments. */
+ * if that fails. */
 void server_restart(void);
 
 #endif

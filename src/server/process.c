@@ -37,6 +37,7 @@
 #include <holdfast/descriptors.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
+#include <holdfast/directory_release.h>
 #include <holdfast/err.h>
 #include <holdfast/etcd_settings.h>
 #include <holdfast/http.h>
@@ -625,9 +626,11 @@ static int find_cluster(struct process *process)
     if (!process->must_ask_cluster_id && !process->must_discover && !process->must_join)
         return EXIT_STATUS_OK;
     exit_on_signal_begin();
-    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
-                                               "this node has not joined a cluster yet");
+    struct stand_in *stand_in =
+        stand_in_start(&process->options, process->client_tls, SERVER_NOT_JOINED);
     int status = ask_for_cluster(process);
+    data_directory_close(process->directory);
+    process->directory = NULL;
     stand_in_stop(stand_in);
     exit_on_signal_end();
     return status;
@@ -673,6 +676,9 @@ static int open_all(struct process *process)
         return EXIT_STATUS_OK;
     if (!server_open_tls(process, why))
         return refuse_start(why);
+    process->stopped_early = process->after_stop == AFTER_STOP_RELEASE;
+    if (process->stopped_early)
+        return EXIT_STATUS_OK;
     enum err err = server_check_addresses(process, why);
     if (err != OK)
         return err == ERR_IO ? refuse_start(why) : postpone_start(why);
@@ -738,7 +744,6 @@ static void on_upkeep_timer(int fd, short what, void *arg)
     if (process->options.rejoin)
         server_sweep_old_directories(process, &status);
     if (release_is_due(process, &status)) {
-        log_info("pausing, because holdfast recover has asked for the data directory", "");
         process->after_stop = AFTER_STOP_RELEASE;
         begin_stop(process, process->options.stop_timeout_ms);
     }
@@ -829,7 +834,7 @@ static int run_after_stop_action(const struct process *process, int status)
     case AFTER_STOP_REJOIN:
         return server_after_removal(process);
     case AFTER_STOP_RELEASE:
-        return release_wait_and_restart(process);
+        return status == EXIT_STATUS_OK ? release_wait_and_restart(process) : status;
     case AFTER_STOP_EXIT:
         break;
     }
@@ -860,7 +865,13 @@ int server_command(int argc, char **argv)
                   (enum log_format)process->options.log_format, process->options.id);
         etcd_settings_warn_of_variables();
         server_data_path(&process->options, process->path, sizeof process->path);
-        enum err err = server_find_identity(process, why);
+        server_prepare_restart(process);
+        enum err err = OK;
+        /* A tool may have got the data directory from an earlier process (release.h). */
+        if (directory_release_is_pending(process->path))
+            process->after_stop = AFTER_STOP_RELEASE;
+        else
+            err = server_find_identity(process, why);
         if (err != OK)
             status = err == ERR_NOT_FOUND ? postpone_start(why) : refuse_start_for(err, why);
     }

@@ -33,7 +33,8 @@ enum after_stop {
     /* The node was removed.  Move the data directory aside, restart, and join the cluster as a new
      * member. */
     AFTER_STOP_REJOIN,
-    /* Wait until `holdfast recover --running` has ended, and restart (release.h). */
+    /* Wait until the tool that has asked for the data directory has ended, and restart (release.h).
+     */
     AFTER_STOP_RELEASE,
 };
 
@@ -96,7 +97,8 @@ struct process {
      * from one of its --peers. */
     bool must_ask_cluster_id;
     /* True if SIGTERM or SIGINT has interrupted a wait during startup, such as the wait for other
-     * nodes.  The remaining steps of the startup are then skipped. */
+     * nodes, or if a tool has the data directory.  The remaining steps of the startup are then
+     * skipped. */
     bool stopped_early;
 
     /* The peer that has most recently refused this node's connection, or 0 if none has. */

@@ -20,11 +20,10 @@ uint64_t server_protections(const struct options *options)
     return required;
 }
 
-bool server_check_protections(const struct options *options, const struct statemachine *sm,
-                              char *why)
+uint64_t server_lacking_protections(uint64_t given, const struct statemachine *sm)
 {
     uint64_t recorded = statemachine_protections(sm);
-    uint64_t missing = recorded & ~server_protections(options);
+    uint64_t missing = recorded & ~given;
     bool had_auth_flag = (recorded & PROTECTED_BY_AUTH) != 0;
     /* After `etcdctl auth enable`, the replicated state itself requires authentication, so the data
      * is protected without the --auth flag. */
@@ -35,7 +34,16 @@ bool server_check_protections(const struct options *options, const struct statem
      * TLS that its cluster has used so far. */
     bool lacks_peer_tls =
         (had_auth_flag || state_requires_auth) && (missing & PROTECTED_BY_PEER_TLS) != 0;
-    if (options->insecure || !(lacks_auth || lacks_peer_tls))
+    return (lacks_auth ? PROTECTED_BY_AUTH : 0U) | (lacks_peer_tls ? PROTECTED_BY_PEER_TLS : 0U);
+}
+
+bool server_check_protections(const struct options *options, const struct statemachine *sm,
+                              char *why)
+{
+    uint64_t lacking = server_lacking_protections(server_protections(options), sm);
+    bool lacks_auth = (lacking & PROTECTED_BY_AUTH) != 0;
+    bool lacks_peer_tls = (lacking & PROTECTED_BY_PEER_TLS) != 0;
+    if (options->insecure || lacking == 0)
         return true;
     bool is_optional =
         (lacks_auth && options->optional.auth) || (lacks_peer_tls && options->optional.peer_tls);

@@ -1,5 +1,4 @@
-/* release.c - shuts a running node down so that `holdfast recover --running` can open its data
- * directory, and restarts the node afterwards. */
+/* release.c - pauses a running node while a tool works on its data directory. */
 #include "release.h"
 
 #include "damage.h"
@@ -12,7 +11,10 @@
 #include <holdfast/log.h>
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
+#include <holdfast/protections.h>
 
+#include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {
@@ -33,18 +35,37 @@ bool release_is_due(struct process *process, const struct node_status *status)
            directory_release_is_requested(process->directory);
 }
 
+bool release_answer_restore(const struct process *process, const char *refusal)
+{
+    const struct options *options = &process->options;
+    struct restore_answer answer;
+    memset(&answer, 0, sizeof answer); /* The padding is written to the file too. */
+    snprintf(answer.raft_addr, sizeof answer.raft_addr, "%s", options->raft_addr);
+    answer.state_map_bytes = options->state_map_bytes;
+    answer.protections = options->insecure ? UINT64_MAX : server_protections(options);
+    if (refusal != NULL) {
+        snprintf(answer.refusal, sizeof answer.refusal, "%s", refusal);
+        log_info("refused a restore", "why=\"%s\"", refusal);
+    }
+    if (directory_answer_restore(process->directory, &answer))
+        return refusal == NULL;
+    log_error("cannot write the answer to holdfast restore", "path=%s/LOCK", process->path);
+    return false;
+}
+
 int release_wait_and_restart(const struct process *process)
 {
     bool is_stopped = false;
     waiting_begin();
-    struct stand_in *stand_in =
-        stand_in_start(&process->options, process->client_tls, "this node is being recovered");
+    log_info("pausing, because holdfast recover or restore has asked for the data directory", "");
+    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
+                                               "this node is being recovered or restored");
     while (!is_stopped && directory_release_is_pending(process->path))
         is_stopped = waiting_sleep_or_stop();
     stand_in_stop(stand_in);
     if (is_stopped)
         return EXIT_STATUS_OK;
-    log_info("holdfast recover has ended; starting again", "");
+    log_info("holdfast recover or restore has ended; starting again", "");
     server_restart();
     return EXIT_STATUS_IO;
 }

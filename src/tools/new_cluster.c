@@ -30,6 +30,8 @@ static const struct flag extra_flags[] = {
       flag_text, AT(from_cluster), .groups = OPTION_RECOVER },
     { "running", NULL, "if the node runs and has no leader, pause it for the recovery", flag_true,
       AT(running), .groups = OPTION_RECOVER },
+    { "running", NULL, "restore into a running node that waits without data; FILE may be -",
+      flag_true, AT(running), .groups = OPTION_RESTORE },
     { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = OPTION_RECOVER },
     { .name = NULL },
 };

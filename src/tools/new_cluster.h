@@ -16,7 +16,7 @@ struct new_cluster_flags {
     /* The value of --from-cluster, or NULL.  Only recover has this flag. */
     const char *from_cluster;
     uint64_t min_revision; /* The value of --min-revision, or 0 if it was not given. */
-    /* True if --running was given.  `holdfast recover` then asks a running node to close its data
+    /* True if --running was given.  The command then asks a running node to close its data
      * directory, and to pause until the command exits. */
     bool running;
     bool yes; /* True if recover should not ask for confirmation. */

@@ -7,6 +7,7 @@
  * the flags that affect the restored data.  Nodes with the same data thus get the same id.  Nodes
  * of the old cluster, and nodes that were restored differently, have another id and are refused. */
 #include "new_cluster.h"
+#include "restore_running.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/backup_file.h>
@@ -54,6 +55,7 @@ struct restore {
     struct statemachine *replay_sm;
     /* The state machine that then prepares the state for the new cluster, or NULL. */
     struct statemachine *sm;
+    bool is_beside_node; /* True with --running. */
 };
 
 /* ---- Choosing the new cluster's id */
@@ -198,9 +200,12 @@ static void print_restored(const struct restore *restore, const char *path)
         print_age(source->current_ms);
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
            config->n_members, config->identity.members);
-    puts("Unless this is a test copy, first stop all members of the old cluster.");
+    if (!restore->is_beside_node)
+        puts("Unless this is a test copy, first stop all members of the old cluster.");
     if (config->n_members > 1)
         print_steps_for_members(restore);
+    else if (restore->is_beside_node)
+        puts("The node now starts as a cluster of one, and the other nodes join it.");
     else
         puts("Start the node with its flags.");
     puts("The revision then jumps ahead and the history ends, so that watchers list their keys "
@@ -226,7 +231,7 @@ static int create_directory(const char *path, const struct options *options,
                                           &adopt, message);
     if (err == OK) {
         print_restored(restore, path);
-        if (!server_check_protections(options, restore->sm, why))
+        if (!restore->is_beside_node && !server_check_protections(options, restore->sm, why))
             printf("Note: %s.\n", why);
     }
     /* No flush can still be using these state machines, because data_directory_restore has closed
@@ -271,9 +276,10 @@ static int open_backup(const char *path, struct restore *restore)
     if (!backup_file_check_at(path, restore->at))
         return EXIT_STATUS_USAGE;
     enum err err = backup_source_open(path, restore->at, source);
+    bool is_stream = restore_running_name_input(&source->file);
     if (err != OK)
         return backup_file_fail(&source->file, err);
-    if (!source->file.has_sha256)
+    if (!is_stream && !source->file.has_sha256)
         fprintf(stderr,
                 "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
                 source->file.path);
@@ -287,6 +293,26 @@ static int open_backup(const char *path, struct restore *restore)
                                                                          : EXIT_STATUS_USAGE;
 }
 
+static int run_beside_node(struct options *options, const char *backup, struct restore *restore)
+{
+    char path[DATA_PATH_MAX], why[WHY_MAX];
+    restore->is_beside_node = true;
+    server_data_path(options, path, sizeof path);
+    int status = restore_running_receive(path, &backup);
+    if (status != EXIT_STATUS_OK)
+        return status;
+    file_user_suspend();
+    status = open_backup(backup, restore);
+    file_user_resume();
+    if (status == EXIT_STATUS_OK)
+        status = restore_running_take_directory(path, &restore->source->file, options);
+    if (status != EXIT_STATUS_OK)
+        return status;
+    if (!server_first_members(options, restore->config, why))
+        return usage_error("%s", why);
+    return create_directory(path, options, restore);
+}
+
 static int run(struct options *options, const struct new_cluster_flags *flags, const char *backup,
                struct backup_source *source)
 {
@@ -294,6 +320,8 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
     struct restore restore = { source, &config, flags->at, .min_revision = flags->min_revision };
     struct restore_announcement announcement;
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], why[WHY_MAX], message[STORAGE_MESSAGE_MAX];
+    if (flags->running)
+        return run_beside_node(options, backup, &restore);
     int status = check_options(options);
     if (status != EXIT_STATUS_OK)
         return status;

@@ -2,12 +2,12 @@
  *
  * In each round the node resolves the DNS name, and sends GET /raft/whois to every address.  The
  * rounds continue until discover_rules.c decides to bootstrap or join a cluster.  Meanwhile the
- * node runs a separate event loop, on which it answers GET /raft/whois from the other nodes.
- * Nothing is written to disk. */
+ * node runs a separate event loop, on which it answers GET /raft/whois from the other nodes. */
 #include "discover.h"
 
 #include "../loop.h"
 #include "../process.h"
+#include "../release.h"
 #include "../supervisor.h"
 #include "discover_dns.h"
 #include "discover_rules.h"
@@ -17,6 +17,8 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/directory_advice.h>
+#include <holdfast/directory_release.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/http_client.h>
@@ -30,6 +32,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/random.h>
 #include <holdfast/slice.h>
+#include <holdfast/storage.h>
 #include <holdfast/values.h>
 
 #include <cjson/cJSON.h>
@@ -49,6 +52,7 @@ enum {
      * do not change. */
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 4000,
+    RESTORE_POLL_MS = 100,
     REQUEST_TIMEOUT_MS = 2000,
     LOG_AGAIN_MS = 10 * 1000,
     WHOIS_MAX = 16 * 1024,
@@ -61,12 +65,14 @@ struct whois_request {
 };
 
 struct discoverer {
+    struct process *process;
     const struct options *options;
     struct tls *tls; /* The TLS settings of the raft port, or NULL if it has no TLS. */
     struct event_base *base;
     struct http_server *server;
     struct event *sigterm, *sigint;
     bool ending;
+    char failure[STORAGE_MESSAGE_MAX]; /* Why the node cannot start, or "". */
     /* The DNS lookup in progress.  It is reset to NULL once the lookup's result has been stored in
      * `query`. */
     struct lookup *lookup;
@@ -101,6 +107,7 @@ static void on_request(void *arg, struct http_request *request)
     json_id(&json, "waits", discovery->nonce);
     json_text(&json, "raft_addr", discovery->raft_addr);
     json_u64(&json, "expect", discovery->expect);
+    json_bool(&json, "restoring", discovery->is_restoring);
     json_open(&json, "ready", '[');
     for (uint32_t i = 0; i < discovery->ready.n; i++)
         json_text(&json, NULL, discovery->ready.at[i]);
@@ -146,6 +153,7 @@ static void read_reply(const struct discovery *discovery, struct slice text,
     if (answer_id(json, "waits", &out->nonce) && read_set(json, "ready", &out->set) &&
         cJSON_IsNumber(expect)) {
         out->kind = WHOIS_WAITING;
+        out->is_restoring = tree_is_true(json, "restoring");
         bool is_in_range = expect->valuedouble >= 0 && expect->valuedouble <= VOTERS_MAX;
         out->expect = is_in_range ? (uint32_t)expect->valuedouble : 0;
     } else if (answer_id(json, "cluster_id", &out->cluster) &&
@@ -246,19 +254,66 @@ static const struct round *discoverer_ask(struct discoverer *discoverer, char *w
     return &discoverer->round;
 }
 
+/* Locks the empty data directory.  If that fails, ends the discovery and returns false. */
+static bool hold_directory(struct discoverer *discoverer)
+{
+    struct process *process = discoverer->process;
+    char message[STORAGE_MESSAGE_MAX];
+    if (process->directory != NULL || process->options.storage != STORAGE_LMDB ||
+        data_directory_hold_empty(process->path, &process->directory, message) == OK)
+        return true;
+    snprintf(discoverer->failure, sizeof discoverer->failure, "%s", message);
+    discoverer->ending = true;
+    return false;
+}
+
+static bool is_restore_requested(const struct process *process)
+{
+    return process->directory != NULL && directory_restore_is_requested(process->directory);
+}
+
+/* Answers `holdfast restore --running` if it has asked, and ends the discovery if this node agrees.
+ * release.h explains the order of the steps. */
+static void answer_restore(struct discoverer *discoverer)
+{
+    struct process *process = discoverer->process;
+    struct discovery *discovery = &discoverer->discovery;
+    char why[WHY_MAX];
+    if (!is_restore_requested(process))
+        return;
+    if (process->options.witness) {
+        release_answer_restore(process, "a witness stores no data; restore another node");
+        return;
+    }
+    discovery->is_restoring = true;
+    const struct round *round = discoverer_ask(discoverer, why);
+    bool is_allowed =
+        round != NULL &&
+        discovery_allows_restore(discovery, round, (uint32_t)process->options.expect, why);
+    if (discoverer->ending)
+        return;
+    discovery->is_restoring = release_answer_restore(process, is_allowed ? NULL : why);
+    if (discovery->is_restoring) {
+        process->after_stop = AFTER_STOP_RELEASE;
+        discoverer->ending = true;
+    }
+}
+
 static void discoverer_pause(struct discoverer *discoverer, uint32_t ms)
 {
     uint64_t until_ms = clock_monotonic_ms() + ms;
-    while (!discoverer->ending && clock_monotonic_ms() < until_ms)
-        run_loop_for(discoverer, (uint32_t)saturating_sub(until_ms, clock_monotonic_ms()));
+    while (!discoverer->ending && clock_monotonic_ms() < until_ms) {
+        uint64_t left_ms = saturating_sub(until_ms, clock_monotonic_ms());
+        run_loop_for(discoverer, (uint32_t)MIN(left_ms, RESTORE_POLL_MS));
+        answer_restore(discoverer);
+    }
 }
 
 /* Returns true if the marker file `path` (--bootstrap-marker) exists.  The file means that the
  * cluster has existed before, so this node must not create an empty one.  To be safe, also returns
  * true if an error leaves the file's existence unknown.
  *
- * The caller fills `advice` with a default message for the operator.  If the file's first line is
- * not empty, that line overwrites the default. */
+ * The file's first line, if there is one, is copied to `advice`. */
 static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
 {
     char line[MARKER_ADVICE_MAX];
@@ -273,27 +328,42 @@ static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
     return true;
 }
 
+static void advise_restore(const struct process *process, const char *marker_advice, char *why)
+{
+    static const char fact[] = "the cluster has existed before, but no node with data answers";
+    char *command = server_tool_command("restore --running FILE", process->path);
+    if (marker_advice[0] != '\0')
+        reject(why, "%s: %s", fact, marker_advice);
+    else if (process->options.witness)
+        reject(why, "%s: see the log of a node that is not a witness", fact);
+    else
+        reject(why,
+               "%s: to begin with an empty cluster, delete the file in --bootstrap-marker; to "
+               "restore a backup, run this for one node: %s",
+               fact, command);
+    free(command);
+}
+
 /* Runs one round of discovery: looks up the nodes' addresses (--discover), and asks each node for
  * its state.  Then decides whether this node bootstraps a cluster, joins one, or waits. */
 static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char *why)
 {
     const struct options *options = discoverer->options;
-    char advice[MARKER_ADVICE_MAX] =
-        "restore a backup, or delete the file in --bootstrap-marker to begin with an empty cluster";
+    char advice[MARKER_ADVICE_MAX] = "";
     /* While the file --bootstrap-marker exists, this node must not create an empty cluster.  Check
      * in every round, so that the operator can delete the file without restarting the node. */
     bool has_marker = read_marker(options->bootstrap_marker, advice);
     /* `expect` is the number of nodes with which to create a new cluster.  0 means never create
      * one. */
     discoverer->discovery.expect = has_marker ? 0 : (uint32_t)options->expect;
+    if (has_marker && !hold_directory(discoverer))
+        return DISCOVERY_WAIT;
     const struct round *round = discoverer_ask(discoverer, why);
     if (round == NULL)
         return DISCOVERY_WAIT;
     enum discovery_verdict verdict = discovery_decide(&discoverer->discovery, round, why);
-    if (verdict != DISCOVERY_WAIT || !has_marker || discovery_found_member(round))
-        return verdict;
-    snprintf(why, WHY_MAX, "the cluster has existed before, but no node with data answers: %s",
-             advice);
+    if (verdict == DISCOVERY_WAIT && has_marker && !discovery_found_member(round))
+        advise_restore(discoverer->process, advice, why);
     return verdict;
 }
 
@@ -325,7 +395,11 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
     while (!discoverer->ending) {
         char why[WHY_MAX];
         enum discovery_verdict verdict = ask_and_decide(discoverer, why);
-        if (verdict != DISCOVERY_WAIT)
+        /* A node that asks in vain to join never pauses below, but must answer too. */
+        if (verdict == DISCOVERY_JOIN && is_restore_requested(discoverer->process))
+            release_answer_restore(discoverer->process,
+                                   "another node has data, and this node joins it");
+        if (verdict != DISCOVERY_WAIT || discoverer->ending)
             return verdict;
         /* Notify systemd that this node is ready, although it is still waiting for the other
          * members.  A script that starts the nodes one after another might otherwise never start
@@ -357,9 +431,10 @@ static void discoverer_close(struct discoverer *discoverer)
     free(discoverer);
 }
 
-static struct discoverer *discoverer_open(const struct process *process, char *why)
+static struct discoverer *discoverer_open(struct process *process, char *why)
 {
     struct discoverer *discoverer = memory_new(sizeof *discoverer);
+    discoverer->process = process;
     discoverer->options = &process->options;
     discoverer->tls = process->peer_tls;
     discoverer->discovery.raft_addr = process->options.raft_addr;
@@ -422,11 +497,12 @@ bool server_discover(struct process *process, char *why)
         list_peers(&discoverer->discovery, &options->peers);
     else if (verdict == DISCOVERY_JOIN)
         list_members_to_join(discoverer, &options->join);
+    bool is_usable = discoverer->failure[0] == '\0' || reject(why, "%s", discoverer->failure);
     discoverer_close(discoverer);
     if (verdict == DISCOVERY_BOOTSTRAP)
         log_info("all nodes are ready: creating the cluster", "nodes=%u", options->peers.n + 1);
     else if (verdict == DISCOVERY_JOIN)
         log_info("found a cluster to join", "at=%s", options->join.at[0]);
     process->must_join = verdict == DISCOVERY_JOIN;
-    return verdict != DISCOVERY_BOOTSTRAP || server_bootstrap(process, why);
+    return verdict == DISCOVERY_BOOTSTRAP ? server_bootstrap(process, why) : is_usable;
 }

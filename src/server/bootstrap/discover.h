@@ -21,11 +21,15 @@
 
 struct process;
 
-/* Looks for the other nodes through DNS (--discover), repeating until one of three things happens:
+/* Looks for the other nodes through DNS (--discover), repeating until one of these things happens:
  *
  *   - The nodes agree to bootstrap a new cluster.  The function fills in process->config.
  *   - A cluster already exists.  It sets process->must_join and process->options.join.
  *   - SIGTERM or SIGINT arrives.  It sets process->stopped_early.
+ *   - The node agrees to a restore (../release.h).  It also sets process->after_stop.
+ *
+ * If the --bootstrap-marker exists, the function locks the empty data directory, so that `holdfast
+ * restore --running` finds the node.  The caller closes process->directory.
  *
  * On failure, returns false with a message in `why` (WHY_MAX bytes). */
 bool server_discover(struct process *process, char *why);

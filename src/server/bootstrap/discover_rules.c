@@ -237,6 +237,50 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
     }
 }
 
+/* ---- after the loss of all disks */
+
+static bool is_empty_and_idle(const struct discovery *discovery, const struct whois_reply *reply,
+                              char *why)
+{
+    if (reply->kind == WHOIS_NONE)
+        return reject(why, "%s does not answer, so it may have data; try again when all nodes wait",
+                      reply->contact);
+    if (reply->kind == WHOIS_MEMBER)
+        return reject(why, "%s has data", reply->raft_addr);
+    if (reply->is_restoring && !is_self(discovery, reply))
+        return reject(why, "%s is being restored", reply->raft_addr);
+    if (reply->expect > 0 || reply->set.n > 0)
+        return reject(why,
+                      "%s may create an empty cluster; create its --bootstrap-marker, and "
+                      "restart it",
+                      reply->raft_addr);
+    return true;
+}
+
+bool discovery_allows_restore(const struct discovery *discovery, const struct round *round,
+                              uint32_t n_nodes, char *why)
+{
+    uint32_t n_empty = 0;
+    bool has_self = false;
+    if (n_nodes == 0)
+        return reject(why, "the number of nodes is unknown; start this node with --expect=N");
+    if (round->seen.total > round->seen.n)
+        return reject(why, "DNS lists more addresses than this node can ask");
+    for (uint32_t i = 0; i < round->n; i++) {
+        const struct whois_reply *reply = &round->replies[i];
+        if (!is_empty_and_idle(discovery, reply, why))
+            return false;
+        has_self = has_self || is_self(discovery, reply);
+        /* A node may answer at several addresses, but counts once. */
+        if (reply == reply_of(round, reply->raft_addr))
+            n_empty++;
+    }
+    if (n_empty < n_nodes)
+        return reject(why, "found only %u of %s; try again when DNS lists all of them", n_empty,
+                      COUNTED(n_nodes, "expected node"));
+    return has_self || reject(why, "DNS does not list this node, so no other node would find it");
+}
+
 /* ---- the decision */
 
 /* Fills `discovery->known` with the addresses to query again even if DNS stops listing them. */

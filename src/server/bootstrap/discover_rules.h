@@ -38,6 +38,7 @@ struct whois_reply {
     /* Only for WHOIS_MEMBER: true if the asking node is an initial member of the answering node's
      * cluster, but has never run in that cluster. */
     bool vacant;
+    bool is_restoring; /* Only for WHOIS_WAITING: the node has announced a restore. */
 };
 
 enum { REPLIES_MAX = 2 * CONTACTS_MAX };
@@ -74,6 +75,7 @@ struct discovery {
      * might be theirs.  Those nodes may have formed a cluster that includes this node, so this node
      * keeps querying them even if DNS no longer lists them. */
     struct contacts known;
+    bool is_restoring; /* True while this node announces a restore (../release.h). */
 };
 
 enum discovery_verdict {
@@ -85,6 +87,11 @@ enum discovery_verdict {
 
 /* Returns true if any reply in `round` comes from a member of an existing cluster. */
 bool discovery_found_member(const struct round *round);
+
+/* Returns true if `round` shows that a backup may be restored into this node, as one of `n_nodes`
+ * nodes.  Otherwise writes the reason to `why` (WHY_MAX bytes).  ../release.h has the rules. */
+bool discovery_allows_restore(const struct discovery *discovery, const struct round *round,
+                              uint32_t n_nodes, char *why);
 
 /* Decides from the results of `round` what this node does next, and updates `discovery`.  If the
  * verdict is DISCOVERY_WAIT, `why` (WHY_MAX bytes) receives the reason, for the log. */

@@ -18,6 +18,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/data_directory.h>
+#include <holdfast/directory_release.h>
 #include <holdfast/lmdb_version_check.h>
 #include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
@@ -273,20 +274,25 @@ void data_directory_prepare_start(const char *path)
     }
 }
 
-enum err data_directory_open(const char *path, struct identity *identity, enum startup_check check,
-                             struct data_directory **out, char *message)
+/* Creates the directory if necessary, and locks it.  The caller closes *out even after an error. */
+static enum err open_locked(const char *path, struct data_directory **out, char *message)
 {
     struct contents found;
-    enum err err = ensure_directory(path, &found, message);
-    if (err != OK)
-        return err;
-
     struct data_directory *dir = memory_new(sizeof *dir);
     dir->lock_fd = -1;
     dir->path = memory_strdup(path);
-    err = directory_protect(path, message);
+    *out = dir;
+    enum err err = ensure_directory(path, &found, message);
     if (err == OK)
-        err = directory_lock(path, &dir->lock_fd, message);
+        err = directory_protect(path, message);
+    return err == OK ? directory_lock(path, &dir->lock_fd, message) : err;
+}
+
+enum err data_directory_open(const char *path, struct identity *identity, enum startup_check check,
+                             struct data_directory **out, char *message)
+{
+    struct data_directory *dir;
+    enum err err = open_locked(path, &dir, message);
     if (err == OK)
         err = open_existing_or_create(dir, identity, check, message);
     if (err == OK)
@@ -341,6 +347,24 @@ static enum err refuse_occupied(const char *path, char *message)
                         "the directory %.300s already holds a node; choose another --data-dir, or "
                         "move that one away",
                         path);
+}
+
+enum err data_directory_hold_empty(const char *path, struct data_directory **out, char *message)
+{
+    struct data_directory *dir;
+    int ignored = 0;
+    enum err err = open_locked(path, &dir, message);
+    if (err == OK && files_exist(path, "log"))
+        err = refuse_occupied(path, message);
+    if (err == OK && files_exist(path, CREATING_DIRECTORY))
+        err = create_clean_up(path, false, message);
+    if (err != OK) {
+        data_directory_close(dir);
+        return err;
+    }
+    files_remove(&ignored, path, RESTORING_FILE);
+    *out = dir;
+    return OK;
 }
 
 static unsigned count_missing_directories(const char *path)

@@ -1,5 +1,5 @@
 /* directory_lock.c - keeps a second process out of a data directory, with byte-range locks on the
- * empty file LOCK.  One byte's lock does the excluding.  The locks on two more bytes serve as flags
+ * file LOCK.  One byte's lock does the excluding.  The locks on two more bytes serve as flags
  * that other processes can test (see the enum below). */
 #include "directory_lock.h"
 
@@ -23,7 +23,7 @@ enum {
      * can ask the kernel for the holder's pid.  Unlike a pid written into the file, the kernel's
      * answer is also right in another pid namespace. */
     BYTE_HOLDER,
-    /* `holdfast recover --running` locks this byte to ask the running node to close and unlock the
+    /* A tool with --running locks this byte to ask the running node to close and unlock the
      * directory (directory_release.h). */
     BYTE_RELEASE,
 };
@@ -87,20 +87,29 @@ bool directory_is_locked(const char *path, long *pid)
 
 /* ---- asking a running node to release its directory */
 
-enum err directory_request_release(const char *path, unsigned wait_ms, char *message)
+/* Closing `fd` would withdraw the request.  So on success, the caller leaves `fd` open until this
+ * process exits. */
+static enum err lock_request(int fd, const char *path, char *message)
 {
     struct flock request = lock_on(BYTE_RELEASE);
-    long pid;
-    /* The request is a lock on BYTE_RELEASE, and closing `fd` would drop that lock.  So `fd` is
-     * left open on purpose until this process exits. */
-    int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
     if (fd < 0)
-        return errno == ENOENT ? OK : storage_fail_code(message, errno, "lock", path);
-    if (fcntl(fd, F_OFD_SETLK, &request) != 0) {
-        close(fd);
-        return storage_fail(message, ERR_LOCKED,
-                            "another command has already asked the node to release %.300s", path);
-    }
+        return storage_fail_code(message, errno, "lock", path);
+    if (fcntl(fd, F_OFD_SETLK, &request) == 0)
+        return OK;
+    close(fd);
+    return storage_fail(message, ERR_LOCKED,
+                        "another command has already asked the node to release %.300s", path);
+}
+
+enum err directory_request_release(const char *path, unsigned wait_ms, char *message)
+{
+    long pid;
+    int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
+    if (fd < 0 && errno == ENOENT)
+        return OK;
+    enum err err = lock_request(fd, path, message);
+    if (err != OK)
+        return err;
     for (unsigned waited_ms = 0; directory_is_locked(path, &pid); waited_ms += RELEASE_POLL_MS) {
         if (waited_ms >= wait_ms)
             return ERR_TIMEOUT;
@@ -132,4 +141,86 @@ bool directory_release_is_pending(const char *path)
     if (fd >= 0)
         close(fd);
     return is_pending;
+}
+
+/* ---- asking a waiting node to agree to a restore
+ *
+ * The first byte of LOCK says whose turn it is.  The tool writes ASKED after it has locked its
+ * request, so it never reads an answer from before that.  The node writes a struct restore_answer
+ * after that byte, and then ANSWERED. */
+
+static const char ASKED = '?', ANSWERED = '!';
+
+static bool begins_with(int fd, char wanted)
+{
+    char found;
+    return pread(fd, &found, 1, 0) == 1 && found == wanted;
+}
+
+enum err directory_check_waiting(const char *path, char *message)
+{
+    long pid;
+    if (files_exist(path, "log"))
+        return storage_fail(message, ERR_FOREIGN,
+                            "the node in %.300s has data, and a restore never replaces data", path);
+    if (errno != ENOENT)
+        return storage_fail_code(message, errno, "read", path);
+    if (directory_is_locked(path, &pid))
+        return OK;
+    return storage_fail(message, ERR_NOT_FOUND,
+                        "no node waits for data in %.250s; a node waits only while it runs with "
+                        "--discover, and its --bootstrap-marker exists; stop any other node, and "
+                        "restore it without --running",
+                        path);
+}
+
+static bool read_answer(int fd, struct restore_answer *out)
+{
+    if (!begins_with(fd, ANSWERED) || pread(fd, out, sizeof *out, 1) != (ssize_t)sizeof *out)
+        return false;
+    out->refusal[sizeof out->refusal - 1] = '\0';
+    out->raft_addr[sizeof out->raft_addr - 1] = '\0';
+    return true;
+}
+
+static enum err await_answer(int fd, const char *path, unsigned wait_ms, struct restore_answer *out,
+                             char *message)
+{
+    for (unsigned waited_ms = 0; waited_ms < wait_ms; waited_ms += RELEASE_POLL_MS) {
+        /* The node answers before it unlocks, so look in the opposite order. */
+        enum err err = directory_check_waiting(path, message);
+        bool has_answer = read_answer(fd, out);
+        if (has_answer && out->refusal[0] != '\0')
+            return storage_fail(message, ERR_LOCKED, "the node refuses the restore: %.450s",
+                                out->refusal);
+        if (err != OK)
+            return has_answer && err == ERR_NOT_FOUND ? OK : err;
+        usleep(RELEASE_POLL_MS * 1000);
+    }
+    return storage_fail(message, ERR_TIMEOUT, "the node in %.300s does not answer; see its log",
+                        path);
+}
+
+enum err directory_request_restore(const char *path, unsigned wait_ms, struct restore_answer *out,
+                                   char *message)
+{
+    int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
+    enum err err = lock_request(fd, path, message);
+    if (err != OK)
+        return err;
+    int code = files_write(fd, &ASKED, 1, 0);
+    return code == 0 ? await_answer(fd, path, wait_ms, out, message)
+                     : storage_fail_code(message, code, "write", path);
+}
+
+bool directory_restore_is_requested(const struct data_directory *directory)
+{
+    return has_release_request(directory->lock_fd) && begins_with(directory->lock_fd, ASKED);
+}
+
+bool directory_answer_restore(const struct data_directory *directory,
+                              const struct restore_answer *answer)
+{
+    return files_write(directory->lock_fd, answer, sizeof *answer, 1) == 0 &&
+           files_write(directory->lock_fd, &ANSWERED, 1, 0) == 0;
 }

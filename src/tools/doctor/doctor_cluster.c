@@ -21,6 +21,7 @@
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/overload.h>
+#include <holdfast/server.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
@@ -466,6 +467,14 @@ static bool any_responds(const struct observed_cluster *cluster)
     return false;
 }
 
+static bool any_waits_without_data(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (strstr(cluster->nodes[i].why, SERVER_NOT_JOINED) != NULL)
+            return true;
+    return false;
+}
+
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
@@ -488,6 +497,12 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
         doctor_diagnose(report, cluster);
     else if (cluster->refused[0] != '\0')
         problem(report, "cluster", cluster->hint, "%s", cluster->refused);
+    else if (any_waits_without_data(cluster))
+        problem(report, "cluster",
+                "its log says what it waits for; if all nodes have lost their data, run this "
+                "beside one of them: holdfast restore --running FILE",
+                "a node waits without data, and no member of a cluster answers at %s",
+                connect->endpoints);
     else
         problem(report, "cluster",
                 "start the nodes, or name others with --endpoints or HOLDFAST_ENDPOINTS; if they "

@@ -308,6 +308,14 @@ int doctor_offline(struct report *report, const char *path)
                 "a restore into %s has not finished", check.path);
         return report_end(report);
     }
+    if (check.directory.running && !check.directory.log && !check.directory.state) {
+        char *command = server_tool_command("restore --running FILE", check.path);
+        problem(report, "directory", command,
+                "the node in %s waits without data; if all nodes do, restore a backup into one",
+                check.path);
+        free(command);
+        return report_end(report);
+    }
     prepare_advice(&check);
     check_layout(&check);
     if (!check.is_witness) /* A witness stores no data, so its files do not grow. */

@@ -1,0 +1,68 @@
+/* test_restore_rules.c - which replies let a waiting node agree to `holdfast restore --running`. */
+#include "src/server/bootstrap/discover_rules.h"
+#include "tests/support/test.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static const struct discovery self = { .nonce = 1, .is_restoring = true };
+
+/* Returns a round in which each letter of `nodes` is one address from DNS:
+ *   I  the asking node                                 2  a second address of the previous node
+ *   e  an empty node                                   R  an empty node that announces a restore
+ *   c  an empty node that may create a cluster         m  a member
+ *   o  an empty node that has offered to create one    s  a silent address */
+static struct round *round_of(const char *nodes)
+{
+    static struct round round;
+    for (round.n = 0; nodes[round.n] != '\0'; round.n++) {
+        uint32_t node = nodes[round.n] == '2' ? round.n - 1 : round.n;
+        char letter = nodes[node];
+        struct whois_reply *reply = &round.replies[round.n];
+        reply->kind = letter == 's' ? WHOIS_NONE : letter == 'm' ? WHOIS_MEMBER : WHOIS_WAITING;
+        snprintf(reply->contact, sizeof reply->contact, "10.0.0.%u:1", round.n);
+        snprintf(reply->raft_addr, sizeof reply->raft_addr, "node%u:1", node);
+        reply->nonce = letter == 'I' ? self.nonce : 100 + node;
+        reply->is_restoring = letter == 'I' || letter == 'R';
+        reply->expect = letter == 'c' ? 3 : 0;
+        reply->set.n = letter == 'o' ? 3 : 0;
+    }
+    round.seen.n = round.seen.total = round.n;
+    return &round;
+}
+
+static void ck_refuses(const struct round *round, uint32_t n_nodes, const char *reason)
+{
+    char why[WHY_MAX] = "";
+    ck_assert_msg(!discovery_allows_restore(&self, round, n_nodes, why), "allowed: %s", reason);
+    ck_assert_msg(strstr(why, reason) != NULL, "expected \"%s\" in \"%s\"", reason, why);
+}
+
+TEST(a_restore_is_allowed_if_all_nodes_are_empty)
+{
+    static const char *const rounds[] = { "Iee", "eeeI", "e2I2e2" };
+    char why[WHY_MAX] = "";
+    for (size_t i = 0; i < sizeof rounds / sizeof rounds[0]; i++)
+        ck_assert_msg(discovery_allows_restore(&self, round_of(rounds[i]), 3, why), "%s", why);
+}
+
+TEST(one_node_stops_a_restore_even_if_enough_others_are_empty)
+{
+    ck_refuses(round_of("Ieem"), 3, "node3:1 has data");
+    ck_refuses(round_of("Iees"), 3, "10.0.0.3:1 does not answer");
+    ck_refuses(round_of("IeeR"), 3, "node3:1 is being restored");
+    ck_refuses(round_of("Ieec"), 3, "may create an empty cluster");
+    ck_refuses(round_of("Ieeo"), 3, "may create an empty cluster");
+}
+
+TEST(a_restore_is_refused_if_a_node_may_have_been_missed)
+{
+    ck_refuses(round_of(""), 3, "only 0 of 3");
+    ck_refuses(round_of("Ie"), 3, "only 2 of 3");
+    ck_refuses(round_of("I2e2"), 3, "only 2 of 3");
+    ck_refuses(round_of("eee"), 3, "does not list this node");
+    ck_refuses(round_of("Iee"), 0, "--expect");
+    struct round *cut = round_of("Iee");
+    cut->seen.total++;
+    ck_refuses(cut, 3, "more addresses");
+}
