@@ -34,7 +34,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/log_store.h include/holdfast/memory_stores.h include/holdfast/meta_table.h \
 	include/holdfast/row_charge.h include/holdfast/set_aside.h include/holdfast/snapshot_file.h \
 	include/holdfast/snapshot_store.h include/holdfast/state_store.h \
-	include/holdfast/backup_chain.h include/holdfast/backup_source.h \
+	include/holdfast/backup_source.h \
 	include/holdfast/backup_folder.h include/holdfast/backup_rotation.h \
 	include/holdfast/arithmetic.h include/holdfast/job_queue.h include/holdfast/text.h include/holdfast/thread.h include/holdfast/tls.h include/holdfast/tools.h include/holdfast/trace.h \
 	include/holdfast/cluster_version.h include/holdfast/grpc.h include/holdfast/values.h include/holdfast/mark_row.h include/holdfast/row_stream.h include/holdfast/verify.h include/holdfast/when.h

@@ -1,12 +1,11 @@
 /* backup_replay.c - replays a continuous backup: applies the saved log entries to a copy of the
- * full backup that they follow.
+ * checkpoint that they follow.
  *
  * The state machine is deterministic, so the copy goes through exactly the states that the cluster
  * had.  The entries are saved in blocks, and most blocks record the digest of the cluster's state
  * after their last entry.  The replay checks the copy against each of those digests. */
-#include <holdfast/state_flush.h>
+#include "source_message.h"
 
-#include <holdfast/backup_chain.h>
 #include <holdfast/backup_checksums.h>
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_source.h>
@@ -18,7 +17,9 @@
 #include <holdfast/log_record.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
+#include <holdfast/run_reader.h>
 #include <holdfast/snapshot_file.h>
+#include <holdfast/state_flush.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_compaction.h>
@@ -29,7 +30,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,7 +46,6 @@ struct replay {
     struct state_store *state;
     struct statemachine *sm;
     enum err err;
-    bool reached_target; /* True once the replay has reached the point given by --at. */
     /* The backup records digests (checksums) of the cluster's state, and the replay compares its
      * own state with each.  `last_match` is the revision and time of the last digest that
      * matched. */
@@ -54,16 +53,6 @@ struct replay {
     /* True if the most recently compared digest did not match. */
     bool digest_differs;
 };
-
-__attribute__((format(printf, 3, 4))) static enum err fail(struct backup_source *source,
-                                                           enum err err, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    vsnprintf(source->file.message, sizeof source->file.message, format, args);
-    va_end(args);
-    return err;
-}
 
 /* ---- Replaying */
 
@@ -99,7 +88,7 @@ static bool is_past_target(const struct replay *replay, const struct record *ent
     const struct when when = replay->source->when;
     if (when.kind == WHEN_REVISION)
         return statemachine_applied_revision(replay->sm) >= when.value;
-    return when.kind == WHEN_TIME && entry->time_ms > when.value;
+    return entry->index > replay->source->end;
 }
 
 static bool replay_block(void *arg, const struct entry_block *block)
@@ -112,13 +101,12 @@ static bool replay_block(void *arg, const struct entry_block *block)
     while (replay->err == OK && entry_block_next(&rest, &entry)) {
         if (entry.index <= base)
             continue;
-        replay->reached_target = is_past_target(replay, &entry);
-        if (replay->reached_target)
+        if (is_past_target(replay, &entry))
             return false;
         replay->err = apply(replay, &entry);
     }
-    if (replay->err != OK || block->end.index < base)
-        return replay->err == OK;
+    if (replay->err != OK)
+        return false;
     if (entry_block_is_complete(block) && block->digest != 0) {
         /* Compare the replayed state's checksum with `block->digest`, which was reported by the
          * node that supplied this block.
@@ -137,35 +125,34 @@ static bool replay_block(void *arg, const struct entry_block *block)
 
 /* Returns an error if the replay failed, stopped before the revision or time to be restored, or
  * produced a state that differs from the one that the cluster had. */
-static enum err check_result(const struct replay *replay, const struct chain_extent *extent)
+static enum err check_result(const struct replay *replay)
 {
     struct backup_source *source = replay->source;
     const struct moment reached = statemachine_applied_moment(replay->sm);
     const raft_index applied = statemachine_applied(replay->sm);
     const char *fault = backup_file_check_index(applied, statemachine_applied_term(replay->sm));
-    if (replay->err == ERR_FOREIGN)
-        return fail(source, ERR_FOREIGN,
-                    "entry %" PRIu64 " of %s needs another release of Holdfast; use the release "
-                    "that the cluster ran, or restore the moment before with --at=%" PRIu64,
-                    applied + 1, source->path, reached.revision);
+    if (replay->err == ERR_FOREIGN) {
+        source_message_add(source, ERR_FOREIGN,
+                           "entry %" PRIu64 " needs the release of Holdfast that the cluster ran",
+                           applied + 1);
+        return source_message_offer(source, ERR_FOREIGN, reached);
+    }
     if (replay->err != OK)
         return replay->err;
-    if (replay->digest_differs)
-        return fail(source, ERR_CORRUPT,
-                    "the entries of %s do not lead to the state that the cluster had; the last "
-                    "moment that can be restored is revision %s, with --at=%" PRIu64,
-                    source->path, MOMENT_TEXT(replay->last_match), replay->last_match.revision);
-    if (!replay->reached_target && extent->end.index < source->end)
-        return fail(source, ERR_IO, "the entries of %s changed while they were read; try again",
-                    source->path);
+    if (replay->digest_differs) {
+        source_message_add(source, ERR_CORRUPT,
+                           "the entries after %s do not lead to the state that the cluster had",
+                           source->path);
+        return source_message_offer(source, ERR_CORRUPT, replay->last_match);
+    }
     if (fault != NULL)
-        return fail(source, ERR_CORRUPT, "%s %s; use another backup", source->path, fault);
-    if (source->when.kind == WHEN_TIME && reached.revision == 1) /* The store is still empty. */
-        return backup_source_refuse_time(source);
+        return source_message_add(source, ERR_CORRUPT, "%s %s; use another backup", source->path,
+                                  fault);
     if (source->when.kind == WHEN_REVISION && reached.revision != source->when.value)
-        return fail(source, ERR_BAD_REQUEST,
-                    "the cluster has skipped revision %" PRIu64 "; the next one is --at=%" PRIu64,
-                    source->when.value, reached.revision);
+        return source_message_add(source, ERR_BAD_REQUEST,
+                                  "the cluster has skipped revision %" PRIu64
+                                  "; the next one is --at=%" PRIu64,
+                                  source->when.value, reached.revision);
     return OK;
 }
 
@@ -173,17 +160,18 @@ enum err backup_source_replay(struct backup_source *source, struct state_store *
                               struct statemachine **out)
 {
     struct replay replay = { source, state, .last_match = source->file.latest };
-    struct chain_extent extent;
     enum err err = statemachine_new(state, out);
     if (err != OK)
         return err;
     replay.sm = *out;
-    chain_read(source->folder, &source->chain, replay_block, &replay, &extent);
+    if (!run_reader_entries(source->folder, source->chosen, source->file.info.index, source->end,
+                            replay_block, &replay, source->file.message))
+        replay.err = ERR_CORRUPT;
     progress_line_clear();
     source->revision = statemachine_applied_revision(replay.sm);
-    if (source->revision > source->newest.revision)
-        source->newest = statemachine_applied_moment(replay.sm);
-    err = check_result(&replay, &extent);
+    if (source->when.kind == WHEN_REVISION)
+        source->current_ms = statemachine_applied_moment(replay.sm).time_ms;
+    err = check_result(&replay);
     return err == OK ? state_flush_all(replay.sm, state) : err;
 }
 
@@ -266,16 +254,18 @@ static enum err read_replayed(struct backup_source *source, backup_read_fn *fn, 
         parent = "/var/tmp";
     int code = scratch_create(&scratch, parent);
     if (code != 0)
-        return fail(source, ERR_IO,
-                    "cannot create a directory in %s: %s; set TMPDIR to a directory with space for "
-                    "a copy of the data",
-                    parent, strerror(code));
+        return source_message_add(
+            source, ERR_IO,
+            "cannot create a directory in %s: %s; set TMPDIR to a directory with space for "
+            "a copy of the data",
+            parent, strerror(code));
     enum err err = data_directory_scratch_copy(scratch.path, &source->file.file, replay_and_read,
                                                &visit, message);
     statemachine_free(visit.sm);
     scratch_remove(&scratch);
     if (err != OK && source->file.message[0] == '\0')
-        return fail(source, err, "%s; TMPDIR must have space for a copy of the data", message);
+        return source_message_add(source, err, "%s; TMPDIR must have space for a copy of the data",
+                                  message);
     return err;
 }
 
@@ -285,10 +275,11 @@ enum err backup_source_read(struct backup_source *source, backup_read_fn *fn, vo
         return read_replayed(source, fn, arg);
     enum err err = fn(arg, source->file.sm, source->revision);
     if (err != OK)
-        return fail(source, ERR_IO, "cannot read %s: %s", source->file.path, err_text(err));
+        return source_message_add(source, ERR_IO, "cannot read %s: %s", source->file.path,
+                                  err_text(err));
     if (snapshot_file_has_changed(&source->file.file))
-        return fail(source, ERR_IO,
-                    "%s changed while it was read; discard the output and try again",
-                    source->file.path);
+        return source_message_add(source, ERR_IO,
+                                  "%s changed while it was read; discard the output and try again",
+                                  source->file.path);
     return OK;
 }

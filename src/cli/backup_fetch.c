@@ -6,6 +6,7 @@
 #include "backup_fetch.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/connect.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/slice.h>
@@ -19,14 +20,39 @@
  * after a fetch fails by timing out, and shrinks by 1/16 after each successful fetch. */
 enum { TIMEOUT_MIN_MS = 500, TIMEOUT_MAX_MS = 30 * 1000, TIMEOUT_DECAY_DIVISOR = 16 };
 
-struct query {
-    const struct log_place *place;
-    bool is_stored;
+/* The library may know a member by two URLs: as an endpoint, and as the member announced it. */
+enum { URLS_MAX = 2 * MEMBERS_MAX };
+
+struct nodes {
+    char urls[URLS_MAX][HOLDFAST_URL_MAX];
+    size_t n, preferred;
 };
 
-/* Sends one node the request for log entries.  `query` holds the arguments of backup_fetch.  `node`
- * is the node's URL, or NULL to let libholdfast choose a node. */
-static struct fetched ask(struct fetcher *fetcher, struct query query, const char *node)
+static void list_nodes(const struct fetcher *fetcher, struct nodes *out)
+{
+    out->n = min_u64(holdfast_nodes(fetcher->db, out->urls, URLS_MAX), URLS_MAX);
+    out->preferred = 0;
+    for (size_t i = 0; i < out->n; i++)
+        if (strcmp(out->urls[i], fetcher->node) == 0)
+            out->preferred = i;
+}
+
+void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db)
+{
+    *fetcher = (struct fetcher){ db, .n_endpoints = holdfast_nodes(db, NULL, 0) };
+}
+
+void backup_fetch_change_node(struct fetcher *fetcher)
+{
+    struct nodes nodes;
+    list_nodes(fetcher, &nodes);
+    size_t next = nodes.preferred + 1 < nodes.n ? nodes.preferred + 1 : 0;
+    memcpy(fetcher->node, nodes.urls[next], sizeof fetcher->node);
+}
+
+/* Returns FETCH_OK for any valid block, and otherwise FETCH_FAILED. */
+static struct fetched request(const struct fetcher *fetcher, const char *node,
+                              const struct log_place *place, bool is_stored)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     struct fetched out = { .outcome = FETCH_FAILED };
@@ -35,61 +61,73 @@ static struct fetched ask(struct fetcher *fetcher, struct query query, const cha
     call.timeout_ms = fetcher->timeout_ms;
     int size =
         snprintf(path, sizeof path, "/snapshot/entries?timeout=%" PRIu32 "ms", fetcher->timeout_ms);
-    if (query.place != NULL)
+    if (place != NULL)
         snprintf(path + size, sizeof path - (size_t)size, "&after=%" PRIu64 "&stored=%d",
-                 query.place->index, query.is_stored);
+                 place->index, is_stored);
     out.result = holdfast_document(fetcher->db, path, &call);
     struct slice bytes = slice_of(out.result->json.data, out.result->json.size);
-    if (out.result->error == HOLDFAST_COMPACTED)
-        out.outcome = FETCH_GAP;
-    if (out.result->error != HOLDFAST_OK || entry_block_decode(&bytes, &out.block) != OK ||
-        bytes.size > 0)
-        return out;
-    bool continues = query.place == NULL || entry_block_continues(&out.block, *query.place);
-    out.outcome = continues ? FETCH_OK : FETCH_GAP;
+    if (out.result->error == HOLDFAST_OK && entry_block_decode(&bytes, &out.block) == OK &&
+        bytes.size == 0)
+        out.outcome = FETCH_OK;
     return out;
 }
 
-/* Sends `query` to the other nodes in turn, because one node has failed to answer it.  `best`
- * starts as that node's failure.  Returns a FETCH_OK result as soon as there is one.  Failing that,
- * returns a FETCH_GAP (the node lacks the entries) if there was one, or else the original failure.
- * Sets *has_timed_out if a request times out. */
-static struct fetched ask_others(struct fetcher *fetcher, struct query query, struct fetched best,
-                                 bool *has_timed_out)
+static struct fetched ask(const struct fetcher *fetcher, const char *node,
+                          const struct log_place *place, bool is_stored)
 {
-    /* The library may know a member by two URLs: as an endpoint, and as the member announced it. */
-    enum { URLS_MAX = 2 * MEMBERS_MAX };
-    char urls[URLS_MAX][HOLDFAST_URL_MAX], first[HOLDFAST_URL_MAX];
-    size_t n = min_u64(holdfast_nodes(fetcher->db, urls, URLS_MAX), URLS_MAX);
-    snprintf(first, sizeof first, "%s", best.result->node);
-    for (size_t i = 0; i < n && best.outcome != FETCH_OK; i++) {
-        if (strcmp(urls[i], first) == 0)
-            continue;
-        struct fetched next = ask(fetcher, query, urls[i]);
-        *has_timed_out = *has_timed_out || next.result->error == HOLDFAST_TIMEOUT;
-        holdfast_result_free(next.outcome == FETCH_FAILED ? next.result : best.result);
-        if (next.outcome != FETCH_FAILED)
-            best = next;
+    bool is_compacted = false;
+    if (place != NULL) {
+        struct fetched next = request(fetcher, node, place, is_stored);
+        is_compacted = next.result->error == HOLDFAST_COMPACTED;
+        if (next.outcome == FETCH_OK ? entry_block_continues(&next.block, *place) : !is_compacted)
+            return next;
+        holdfast_result_free(next.result);
     }
-    return best;
+    struct fetched end = request(fetcher, node, NULL, false);
+    bool is_dropped = is_compacted && end.block.end.cluster == place->cluster &&
+                      end.block.end.timeline == place->timeline;
+    if (end.outcome == FETCH_OK)
+        end.outcome = is_dropped ? FETCH_DROPPED : FETCH_OTHER_LOG;
+    return end;
+}
+
+/* Of two failures, a refusal says more than a node that is down. */
+static bool is_better(const struct fetched *next, const struct fetched *best)
+{
+    if (best->result == NULL || next->outcome != best->outcome)
+        return best->result == NULL || next->outcome > best->outcome;
+    return connect_is_refusal(next->result);
 }
 
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored)
 {
-    const struct query query = { place, is_stored };
-    const char *preferred = fetcher->node[0] != '\0' ? fetcher->node : NULL;
+    struct fetched best = { .outcome = FETCH_FAILED };
+    struct nodes nodes;
+    bool has_timed_out = false;
+    list_nodes(fetcher, &nodes);
     fetcher->timeout_ms = (uint32_t)max_u64(fetcher->timeout_ms, TIMEOUT_MIN_MS);
-    struct fetched out = ask(fetcher, query, preferred);
-    bool has_timed_out = out.result->error == HOLDFAST_TIMEOUT;
-    if (out.outcome != FETCH_OK)
-        out = ask_others(fetcher, query, out, &has_timed_out);
-    snprintf(fetcher->node, sizeof fetcher->node, "%s",
-             out.outcome == FETCH_OK ? out.result->node : "");
-    if (out.outcome == FETCH_OK)
+    const enum fetch_outcome wanted = place != NULL ? FETCH_OK : FETCH_OTHER_LOG;
+    for (size_t i = 0; i < nodes.n && best.outcome != wanted; i++) {
+        const size_t at = (nodes.preferred + i) % nodes.n;
+        /* Report only to the node that has just continued the log, not to another cluster. */
+        bool reports = is_stored && i == 0 && fetcher->has_continued;
+        struct fetched next = ask(fetcher, nodes.urls[at], place, reports);
+        has_timed_out = has_timed_out || next.result->error == HOLDFAST_TIMEOUT;
+        bool counts = at < fetcher->n_endpoints || next.outcome >= FETCH_DROPPED;
+        if (counts && is_better(&next, &best)) {
+            holdfast_result_free(best.result);
+            best = next;
+            memcpy(fetcher->node, nodes.urls[at], sizeof fetcher->node);
+        } else {
+            holdfast_result_free(next.result);
+        }
+    }
+    fetcher->has_continued = best.outcome == FETCH_OK;
+    if (best.outcome == FETCH_OK)
         fetcher->timeout_ms -= fetcher->timeout_ms / TIMEOUT_DECAY_DIVISOR;
     else if (has_timed_out)
         fetcher->timeout_ms = (uint32_t)min_u64(2 * (uint64_t)fetcher->timeout_ms, TIMEOUT_MAX_MS);
-    return out;
+    return best;
 }
 
 void backup_fetch_learn_members(struct fetcher *fetcher)

@@ -1,41 +1,49 @@
 /* backup_fetch.h - fetches blocks of committed log entries for a continuous backup, from whichever
- * node can supply them. */
+ * node can supply them.
+ *
+ * Any member may continue the log.  But another cluster is accepted only at the endpoints that the
+ * operator gave, because the address of a former member may now belong to a test copy. */
 #ifndef CLI_BACKUP_FETCH_H
 #define CLI_BACKUP_FETCH_H
 
 #include <holdfast/client.h>
 #include <holdfast/entry_block.h>
 
-/* To start a fetcher, zero it and set `db`. */
 struct fetcher {
     struct holdfast *db;
-    /* The node that supplied the last block, or "" if libholdfast should choose a node. */
-    char node[HOLDFAST_URL_MAX];
+    size_t n_endpoints;          /* The first so many nodes of `db` were given by the operator. */
+    char node[HOLDFAST_URL_MAX]; /* The node that supplied the last block, and is asked first. */
+    bool has_continued;          /* True if the last outcome was FETCH_OK. */
     uint32_t timeout_ms;
 };
 
+/* Later outcomes take precedence, if the nodes answer differently. */
 enum fetch_outcome {
+    FETCH_FAILED,    /* No node has answered with a block. */
+    FETCH_OTHER_LOG, /* The cluster is another one, or its log contradicts the saved one. */
+    FETCH_DROPPED,   /* The cluster has dropped the wanted entries. */
     FETCH_OK,
-    FETCH_FAILED, /* No node has answered with a block.  A later attempt may succeed. */
-    /* The nodes that answered have dropped the wanted entries, or belong to another cluster. */
-    FETCH_GAP,
 };
 
 struct fetched {
     enum fetch_outcome outcome;
-    /* The response, which the caller frees.  After FETCH_OK, result->json is the response body,
-     * which is the encoded block.  After FETCH_FAILED, result->error is the request's error, or
-     * HOLDFAST_OK if the request succeeded but the body was not a valid block. */
+    /* The response, which the caller frees.  After FETCH_FAILED, it is that of an endpoint, and its
+     * error is HOLDFAST_OK if the body was not a valid block. */
     struct holdfast_result *result;
-    struct entry_block block; /* After FETCH_OK, the decoded block.  It points into `result`. */
+    /* Points into `result`.  After FETCH_OTHER_LOG and FETCH_DROPPED, the block is empty, and says
+     * where the cluster's log ends. */
+    struct entry_block block;
 };
 
-/* Fetches a block of log entries that begins at *place.  If `place` is NULL, the block is empty,
- * and only says where the log ends.
+/* Call this before `db` has made a request. */
+void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db);
+/* Fetches a block that begins at *place.  If `place` is NULL, any log is another log.
  *
- * Pass true as `is_stored` if all entries before *place are already backed up.  The request reports
- * this, so that the cluster can measure how far the backup lags. */
+ * `is_stored` reports to the cluster that the state at *place can be restored, so that the cluster
+ * can measure how far the backup lags. */
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored);
+/* Makes the next fetch begin with another node. */
+void backup_fetch_change_node(struct fetcher *fetcher);
 
 /* Refreshes the list of nodes that backup_fetch can fall back on, by asking the node that supplied
  * the last block.  Call this periodically, after a FETCH_OK.  A failure is ignored. */

@@ -7,23 +7,21 @@
 
 #include <stdint.h>
 
-/* A chain is a full backup plus the log entries that follow it.  A new chain begins when the size
- * of the entries reaches both the size of the full backup and CHAIN_ENTRIES_BYTES_MIN.  Without the
- * minimum, a small store would download a new full backup all the time.  A restore replays 256 MiB
- * of entries in seconds. */
-enum { CHAIN_ENTRIES_BYTES_MIN = 256 * 1024 * 1024 };
+/* A checkpoint is due when the entries since the last one are larger than both that checkpoint and
+ * this minimum, which a restore replays in seconds. */
+enum { CHECKPOINT_ENTRIES_BYTES_MIN = 256 * 1024 * 1024 };
 
-/* The facts that decide whether a chain (backup_chain.h) should be replaced by a new one. */
-struct chain_facts {
-    uint64_t backup_bytes, entries_bytes; /* The sizes of the full backup and of the entries. */
+/* What has happened since the last checkpoint. */
+struct checkpoint_facts {
+    uint64_t checkpoint_bytes, entries_bytes;
     uint64_t age_ms, age_max_ms;
-    uint64_t first_version, version; /* The cluster version when the chain began, and now. */
+    uint64_t first_version, version; /* The cluster version at that checkpoint, and now. */
 };
-/* Returns the reason for beginning a new chain, or NULL if the current one should continue. */
-const char *backup_follow_why_new_chain(const struct chain_facts *facts);
+/* Returns the reason for making a checkpoint, or NULL if none is due. */
+const char *backup_follow_why_checkpoint(const struct checkpoint_facts *facts);
 
-/* Backs up the cluster continuously into `folder`, until a signal arrives.  Returns the exit
- * status. */
-int backup_follow(struct session *session, const char *folder);
+/* Backs up the cluster into `folder`, until a signal arrives or an error needs a person.  Keeps the
+ * moments of the last `keep_ms`, or all if that is 0.  Returns the exit status. */
+int backup_follow(struct session *session, const char *folder, uint64_t keep_ms);
 
 #endif

@@ -7,11 +7,12 @@
  * Concurrent backups to the same file or directory take turns, by flock(2). */
 #include "backup_save.h"
 
+#include "client_flags.h"
 #include "interrupt.h"
 #include "output.h"
 
-#include <holdfast/backup_chain.h>
 #include <holdfast/backup_checksums.h>
+#include <holdfast/backup_folder.h>
 #include <holdfast/backup_rotation.h>
 #include <holdfast/backup_source.h>
 #include <holdfast/backup_writer.h>
@@ -409,7 +410,7 @@ static int copy_moment(const struct client_flags *flags, struct target *target)
     int status = COMMAND_OK;
     if (!backup_file_check_at(flags->backup, flags->call.at))
         return COMMAND_USAGE;
-    enum err err = backup_source_open(flags->backup, flags->call.at, &source);
+    enum err err = backup_source_open(flags->backup, flags->call.at, flags->run, &source);
     if (err == OK)
         err = backup_writer_copy_source(&target->writer, &source, &info);
     if (target->writer.write_errno != 0)
@@ -431,7 +432,7 @@ static int save(struct session *session, struct target *target)
     char sha256[SHA256_TEXT_MAX];
     const struct client_flags *flags = &session->flags;
     bool is_download = flags->backup == NULL;
-    bool wants_newest = flags->call.at == NULL;
+    bool wants_newest = flags->call.at == NULL && flags->run == 0;
     backup_writer_init(&target->writer, target->fd, 0);
     int status = is_download ? fetch(session, target) : copy_moment(flags, target);
     target->snapshot.size = target->writer.size;
@@ -482,26 +483,22 @@ static void report_protected(const char *folder, const struct stored_backup *bac
                              const enum backup_fate *fates, enum backup_fate fate)
 {
     uint64_t count = 0;
-    bool has_folders = false;
-    for (size_t i = 0; i < n; i++) {
-        if (fates[i] != fate)
-            continue;
-        count++;
-        has_folders = has_folders || backups[i].has_entries;
-    }
+    for (size_t i = 0; i < n; i++)
+        if (fates[i] == fate)
+            count++;
     if (count == 0)
         return;
     fflush(stdout);
-    fprintf(stderr, "holdfast: kept %s %s. If that data is no longer needed, run: rm%s",
-            COUNTED(count, "backup"), keep_reasons[fate], has_folders ? " -r" : "");
+    fprintf(stderr, "holdfast: kept %s %s. If that data is no longer needed, run: rm",
+            COUNTED(count, "backup"), keep_reasons[fate]);
     for (size_t i = 0; i < n; i++)
         if (fates[i] == fate)
             backup_folder_print_files(stderr, folder, backups[i].name);
     fputc('\n', stderr);
 }
 
-int backup_save_rotate(const struct client_flags *flags, const char *folder,
-                       const struct stored_backup *newest)
+static int rotate(const struct client_flags *flags, const char *folder, uint64_t keep,
+                  const struct stored_backup *newest)
 {
     struct stored_backup *backups;
     size_t n;
@@ -510,14 +507,8 @@ int backup_save_rotate(const struct client_flags *flags, const char *folder,
     if (code != 0)
         return refuse_file("list the backups in", folder, code);
     enum backup_fate *fates = memory_grow(NULL, n + 1, sizeof *fates);
-    backup_rotation_decide(backups, n, newest, flags->backups_kept, fates);
+    backup_rotation_decide(backups, n, newest, keep, fates);
     for (size_t i = 0; i < n && code == 0; i++) {
-        /* Keep an expired backup if its chain, the log entries that were saved after it, reaches a
-         * higher revision than the newest backup.  Those entries may hold writes that the cluster
-         * has lost, for example because the nodes' disks were restored from old copies. */
-        if (fates[i] == BACKUP_EXPIRED &&
-            chain_last_revision(folder, backups[i].name) > newest->position.revision)
-            fates[i] = BACKUP_LATER_REVISION;
         if (fates[i] != BACKUP_EXPIRED)
             continue;
         code = backup_folder_remove(folder, backups[i].name);
@@ -546,7 +537,7 @@ int backup_save_lock_folder(const char *folder, int *fd)
     return backup_folder_remove_unfinished(folder);
 }
 
-int backup_save_to_folder(struct session *session, const char *folder)
+int backup_save_to_folder(struct session *session, const char *folder, uint64_t keep)
 {
     struct stored_backup newest = { .is_readable = true };
     char file[SUMS_PATH_MAX];
@@ -558,7 +549,7 @@ int backup_save_to_folder(struct session *session, const char *folder)
     int status = code == 0 ? backup_save_file(session, file, &newest.position)
                            : refuse_file("use the directory", folder, code);
     if (status == COMMAND_OK)
-        status = backup_save_rotate(&session->flags, folder, &newest);
+        status = rotate(&session->flags, folder, keep, &newest);
     if (fd >= 0)
         close(fd);
     return status;

@@ -66,14 +66,11 @@ struct client_flags {
     uint64_t lock_ttl_ms;
     struct lock_wait wait;
     const char *value; /* The text that `lock` shows to other clients as the holder. */
-    /* The value of --keep.  If it is not 0, `backup` writes into a directory and keeps this many
-     * backups there. */
-    uint64_t backups_kept;
+    uint64_t run;      /* The run of a continuous backup to read, or 0. */
+    const char *keep;  /* The value of --keep, whose meaning depends on --follow; or NULL. */
     /* --follow: `backup` keeps running, and continuously copies the cluster's new writes. */
     bool follow;
-    /* --chain-age: the longest time that `backup --follow` extends one chain (a full backup plus
-     * the log entries after it) before it makes a new full backup.  0 means the default. */
-    uint64_t chain_age_ms;
+    uint64_t checkpoint_every_ms; /* 0 means the default. */
     struct bench_plan bench;
 };
 

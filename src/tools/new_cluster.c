@@ -22,6 +22,8 @@
 static const struct flag extra_flags[] = {
     { "at", "WHEN", "restore this revision or time of a directory (default: the latest)", flag_when,
       AT(at), .groups = OPTION_RESTORE },
+    { "run", "N", "restore from this run of a continuous backup", flag_count, AT(run), .min = 1,
+      .max = UINT32_MAX, .groups = OPTION_RESTORE },
     { "min-revision", "N",
       "start the new cluster at this revision or above; needed if the clock is wrong", flag_count,
       AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,

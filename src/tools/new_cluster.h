@@ -13,6 +13,7 @@
 
 struct new_cluster_flags {
     const char *at; /* The value of --at, or NULL.  Only restore has this flag. */
+    uint64_t run;   /* The value of --run, or 0.  Only restore has this flag. */
     /* The value of --from-cluster, or NULL.  Only recover has this flag. */
     const char *from_cluster;
     uint64_t min_revision; /* The value of --min-revision, or 0 if it was not given. */

@@ -50,6 +50,7 @@ struct restore {
     struct backup_source *source;
     struct node_config *config;
     const char *at;        /* The value of --at, or NULL. */
+    uint64_t run;          /* The value of --run, or 0. */
     uint64_t min_revision; /* The value of --min-revision, or 0. */
     /* The state machine that applies the backup's log entries, or NULL. */
     struct statemachine *replay_sm;
@@ -80,12 +81,11 @@ static void choose_identity(struct restore *restore, const struct statemachine *
     /* `data_hash` goes into the new cluster's id, so that restores of different data get different
      * ids.  For a single backup file, the file's checksum identifies the data. */
     uint64_t data_hash = source->file.info.checksum;
-    /* A restore from a folder of backups may also replay log entries, so hash the replayed state's
-     * applied index and digest.  Hash the folder's latest revision too, because it determines the
-     * revision at which the new cluster starts. */
-    if (source->folder != NULL)
-        data_hash = checksum_of(data_hash, statemachine_applied(sm), statemachine_digest(sm),
-                                source->newest.revision);
+    /* A continuous backup can reach one state from several checkpoints, so hash the state itself.
+     * Hash the folder's highest revision too, because the new cluster starts above it. */
+    if (source->run != 0)
+        data_hash = checksum_of(source->file.origin, statemachine_applied(sm),
+                                statemachine_digest(sm), source->newest.revision);
     uint64_t restore_time_ms = identity->lineage.founded_ms;
     /* If the restored cluster has one member, mix the time into the cluster id, so that each
      * restore gets a new id.  In a larger cluster, each member is restored separately and must
@@ -165,6 +165,8 @@ static void print_steps_for_members(const struct restore *restore)
          * the log at a different entry than this node did. */
         printf(", with --at=%s", restore->at);
     }
+    if (restore->run != 0)
+        printf(", with --run=%" PRIu64, restore->run);
     if (restore->min_revision != 0)
         printf(", with --min-revision=%" PRIu64, restore->min_revision);
     puts(", then start each with its flags.\n"
@@ -272,23 +274,20 @@ static bool is_age(const char *at)
 static int open_backup(const char *path, struct restore *restore)
 {
     struct backup_source *source = restore->source;
-    char revision[TEXT_NUMBER_MAX];
     if (!backup_file_check_at(path, restore->at))
         return EXIT_STATUS_USAGE;
-    enum err err = backup_source_open(path, restore->at, source);
+    enum err err = backup_source_open(path, restore->at, restore->run, source);
     bool is_stream = restore_running_name_input(&source->file);
-    if (err != OK)
-        return backup_file_fail(&source->file, err);
-    if (!is_stream && !source->file.has_sha256)
-        fprintf(stderr,
-                "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
-                source->file.path);
     if (restore->config->n_members > 1 && is_age(restore->at))
         return usage_error(
             "--at=%s would mean another revision on each node; give all of them --at=%s",
-            restore->at,
-            source->replays ? TIME_TEXT(source->when.value)
-                            : (const char *)text_number(source->revision, revision).data);
+            restore->at, TIME_TEXT(source->when.value));
+    if (err != OK)
+        return backup_file_fail(&source->file, err);
+    if (!is_stream && !source->file.has_sha256 && source->run == 0)
+        fprintf(stderr,
+                "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
+                source->file.path);
     return new_cluster_check_jump(source->newest, restore->min_revision) ? EXIT_STATUS_OK
                                                                          : EXIT_STATUS_USAGE;
 }
@@ -317,7 +316,8 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
                struct backup_source *source)
 {
     static struct node_config config;
-    struct restore restore = { source, &config, flags->at, .min_revision = flags->min_revision };
+    struct restore restore = { source, &config, flags->at, flags->run,
+                               .min_revision = flags->min_revision };
     struct restore_announcement announcement;
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], why[WHY_MAX], message[STORAGE_MESSAGE_MAX];
     if (flags->running)

@@ -142,6 +142,9 @@ class RegularBackups(unittest.TestCase):
                 self.assertRegex(warning, f"kept 1 backup {reason}.* run: rm .*{good}")
                 self.assertIn(reason, self.back_up(node.url, single, "--force", "--timeout=60s", status=1).stderr)
                 self.assertEqual(single.read_bytes(), (folder / good).read_bytes())
+                refused = run("export", f"--backup={folder}")
+                self.assertEqual((refused.returncode, refused.stdout), (2, ""))
+                self.assertRegex(refused.stderr, f"unclear which backup is the newest.*{newest}.*{good}")
                 return newest
 
             lose_data()

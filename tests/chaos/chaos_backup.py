@@ -3,7 +3,6 @@ are restored from its folder, and compared with the changes that the watchers ha
 import shutil
 
 from support.chaos_cluster import seeded
-from support.cluster import wait_for
 from support.commands import run
 from support.follower import Follower, covered, exported, field
 
@@ -36,7 +35,7 @@ class Backup:
     def __enter__(self):
         self.start()
         # On a slow machine the faults could otherwise keep the first download from ending until the run is over.
-        wait_for("the first full backup is saved", self.follower.chains)
+        self.follower.wait_following()
         return self
 
     def __exit__(self, *_):
@@ -57,19 +56,19 @@ class Backup:
         data = self.cluster.directory + "/restored"
         done = run("restore", self.folder, f"--at={revision}", "--id=restored", f"--data-dir={data}",
                    f"--min-revision={10 ** 13}") # a leader's clock may have been ahead
-        assert done.returncode == 0 and "history in" not in done.stderr, done
+        assert done.returncode == 0, done
         keys = exported(data + "/restored/state/data.mdb")
         shutil.rmtree(data)
         return keys
 
     def check(self, truth, log):
         """Yields the problems."""
-        doctor, chains = covered(self.folder)
-        if doctor.returncode != 0:
+        doctor, stretches = covered(self.folder)
+        if doctor.returncode != 0 or "warning  run" in doctor.stdout:
             yield f"the backup is damaged: {doctor.stdout}"
             return
-        revisions = sorted({revision for first, last in chains for revision in range(first, last + 1)} & truth.keys())
-        log(f"the backup has {len(chains)} chains, which cover {len(revisions)} of {len(truth)} revisions")
+        revisions = sorted({revision for first, last in stretches for revision in range(first, last + 1)} & truth.keys())
+        log(f"the backup has {len(stretches)} stretches, which cover {len(revisions)} of {len(truth)} revisions")
         if len(revisions) < MOMENTS:
             yield f"this run proves nothing, the backup covers too little: {doctor.stdout}"
             return

@@ -1,25 +1,23 @@
 """Runs `holdfast backup --follow`, and reads the folder that it writes."""
 import base64
+import collections
 import json
 import pathlib
 import re
 import struct
+import time
 
 from support.cluster import PROGRAM, wait_for
 from support.commands import Program, run
 
-HEADER = struct.Struct("<8s14Q") # of a block of entries, from docs/reference/backup-format.md
+# The header of a segment, from docs/reference/backup-format.md.
+Header = collections.namedtuple("Header", "run number size revision end_ms")
+HEADER = struct.Struct("<16xQ8x2Q80xQ32xQ")
 
 
-def blocks_of(file):
-    """Yields the offset and the revision of each whole block.  The revision is 0 if the block does not reach it."""
-    data, at = file.read_bytes(), 0
-    while at + HEADER.size <= len(data):
-        _, _, size, _, _, after, _, n, _, applied, revision, *_ = HEADER.unpack_from(data, at)
-        if size < HEADER.size or at + size > len(data):
-            return
-        yield at, revision if after + n == applied else 0
-        at += size
+def header_of(file):
+    with open(file, "rb") as opened:
+        return Header(*HEADER.unpack(opened.read(HEADER.size)))
 
 
 def field(item, name):
@@ -43,23 +41,41 @@ class Follower(Program):
     def __exit__(self, *_):
         self.end()
 
-    def chains(self):
-        """The full backups, the oldest first."""
-        return sorted(self.folder.glob("*.backup"))
+    def runs(self):
+        return sorted(self.folder.glob("run-*"))
 
-    def files(self, chain=-1):
-        return sorted(pathlib.Path(f"{self.chains()[chain]}.log").glob("0*"))
+    def checkpoints(self, run=-1):
+        return sorted(self.runs()[run].glob("*.backup")) if self.runs() else []
 
-    def revision(self):
-        """The last revision in the newest chain."""
+    def files(self, run=-1):
+        """The finished segments, the oldest first."""
+        return sorted(self.runs()[run].glob("*.entries"))
+
+    def head(self):
+        """The head's header, or zeros while its run has no checkpoint."""
         try:
-            return max((revision for file in self.files() for _, revision in blocks_of(file)), default=0)
-        except (IndexError, FileNotFoundError): # there is no chain yet, or the file has just been finished
-            return 0
+            head = header_of(self.folder / "head")
+            if any(self.folder.glob(f"run-{head.run:06}-*/*.backup")):
+                return head
+        except FileNotFoundError:
+            pass
+        return Header(0, 0, 0, 0, 0)
+
+    def wait_until(self, what, condition):
+        wait_for(what, lambda: self.poll() is not None or condition())
+        assert self.poll() is None, self.lines
+        return self
+
+    def wait_following(self, times=1):
+        return self.wait_until("the backup is verified",
+                               lambda: sum("following the cluster" in line for line in self.lines) >= times)
 
     def wait_saved(self, revision):
-        wait_for(f"the backup has revision {revision}", lambda: self.poll() is not None or self.revision() >= revision)
-        assert self.poll() is None, self.lines
+        self.wait_until(f"the backup has revision {revision}", lambda: self.head().revision >= revision)
+
+    def wait_current(self):
+        now_ms = time.time() * 1000
+        self.wait_until("the backup covers the present", lambda: self.head().end_ms > now_ms)
 
     def stop(self):
         self.terminate()
@@ -67,6 +83,6 @@ class Follower(Program):
 
 
 def covered(folder):
-    """What doctor prints about the folder, and the first and last revision of each chain."""
-    done = run("doctor", f"--backup={folder}")
+    """What doctor prints about the folder, and the first and last revision of each stretch that can be restored."""
+    done = run("doctor", f"--backup={folder}", "--max-age=0")
     return done, [(int(first), int(last)) for first, last in re.findall(r"revisions (\d+) to (\d+)", done.stdout)]

@@ -156,7 +156,7 @@ static int export_backup(const struct client_flags *flags, const struct holdfast
     struct backup_export export = { slice_of(range->prefix.data, range->prefix.size),
                                     slice_of(range->match.data, range->match.size), writer, 0 };
     struct backup_source source;
-    enum err err = backup_source_open(flags->backup, flags->call.at, &source);
+    enum err err = backup_source_open(flags->backup, flags->call.at, flags->run, &source);
     if (err == OK)
         err = backup_source_read(&source, write_state, &export);
     int status = err == OK ? COMMAND_OK : backup_file_fail(&source.file, err);
@@ -180,6 +180,8 @@ int client_export(struct session *session, int argc, char **argv)
         return usage_error("--match takes a pattern of 1 to %d bytes, in which each backslash is "
                            "followed by the byte that it quotes",
                            PATTERN_SIZE_MAX);
+    if (flags->run != 0 && flags->backup == NULL)
+        return usage_error("--run needs --backup");
     struct export_writer writer = { .sums = checksums_new() };
     int status = flags->backup != NULL ? export_backup(flags, &range, &writer)
                                        : export_cluster(session, range, &writer);

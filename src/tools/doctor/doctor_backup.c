@@ -1,16 +1,20 @@
 /* doctor_backup.c - checks that a backup can be restored, without restoring it.
  *
- * A backup folder holds full backups, and the log entries that were committed after each of them.
- * All these files are verified.  Replaying the entries takes as long as a restore, so that is done
- * only for the newest full backup. */
+ * The newest moment is tried in the same way as by a restore, and only its failure or its age is a
+ * problem.  All other files are verified but not replayed, and damage to them is a warning. */
 #include "doctor_backup.h"
 
-#include <holdfast/backup_chain.h>
+#include <holdfast/arithmetic.h>
 #include <holdfast/backup_checksums.h>
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_folder.h>
+#include <holdfast/backup_listing.h>
+#include <holdfast/backup_segment.h>
 #include <holdfast/backup_source.h>
+#include <holdfast/clock.h>
 #include <holdfast/err.h>
+#include <holdfast/raft.h>
+#include <holdfast/run_reader.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/text.h>
@@ -19,9 +23,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
-/* ---- A single file */
+/* ---- Full backups */
 
 static void describe_backup(struct report *report, const struct backup_file *backup)
 {
@@ -40,140 +44,182 @@ static void describe_backup(struct report *report, const struct backup_file *bac
            MOMENT_TEXT(backup->latest));
 }
 
-static void check_file(struct report *report, const char *path)
+static void check_full_backups(struct report *report, const char *folder)
 {
-    struct backup_file backup;
-    if (backup_file_open(path, &backup) == OK)
-        describe_backup(report, &backup);
-    else
-        problem(report, "backup", "", "%s", backup.message);
-    backup_file_close(&backup);
+    struct stored_backup *backups;
+    size_t n;
+    backup_folder_list(folder, &backups, &n);
+    for (size_t i = n; i-- > 0;) {
+        char path[SUMS_PATH_MAX];
+        struct backup_file file;
+        if (backup_file_open(backup_listing_path(folder, backups[i].name, path), &file) == OK)
+            passed(report, "backup", "%s has the history from revision %s to revision %s",
+                   backups[i].name, MOMENT_TEXT(file.oldest), MOMENT_TEXT(file.latest));
+        else
+            warning(report, "backup", "", "%s", file.message);
+        backup_file_close(&file);
+    }
+    free(backups);
 }
 
-/* ---- A folder */
+/* ---- A run */
 
-/* Doctor checks a folder's backups from oldest to newest.  This struct records what the previous
- * readable backup covers, so that doctor can find a gap in time before the next backup.  Both
- * fields are 0 at the start. */
-struct coverage {
-    uint64_t timeline; /* An id that changes when the cluster is rebuilt from scratch. */
-    /* The time at which the previous backup's log entries end, or 0 if it has no entries. */
-    uint64_t end_ms;
+#define DAMAGE_ADVICE "if you have another copy of that file, put it back"
+
+/* A *stretch* is a span of time in which every moment can be restored.  It begins at an intact
+ * checkpoint, and ends at damage.  A step of the clock divides it. */
+struct run_check {
+    struct report *report;
+    const char *folder;
+    const struct backup_run *run;
+    char about[32];
+    size_t n_checked; /* The number of checkpoints that have been verified. */
+    bool is_in_stretch;
+    uint64_t begin_ms, first_revision;
 };
 
-static void check_transition(struct report *report, const struct coverage *before,
-                             const struct stored_backup *backup, const struct chain_extent *extent)
+static void end_stretch(struct run_check *check, uint64_t end_ms, uint64_t revision)
 {
-    if (before->timeline != 0 && before->timeline != backup->position.timeline)
-        warning(report, "timeline", "to restore the earlier data, give --at with one of its times",
-                "%s does not descend from the backups before it; the cluster may have started "
-                "empty after losing its data",
-                backup->name);
-    else if (before->end_ms != 0 && extent->begin_ms > before->end_ms && extent->blocks > 0)
-        noted(report, "chain", "",
-              "no entries cover the time from %s to %s; the history in the next backup may have "
-              "the keys of that time",
-              TIME_TEXT(before->end_ms), TIME_TEXT(extent->begin_ms));
+    if (check->is_in_stretch)
+        passed(check->report, check->about, "covers %s to %s, revisions %" PRIu64 " to %" PRIu64,
+               TIME_TEXT(check->begin_ms), TIME_TEXT(end_ms), check->first_revision, revision);
 }
 
-static void describe_chain(struct report *report, const char *name, const struct backup_file *file,
-                           const struct chain_extent *extent, uint64_t newest_timeline)
+/* Verifies the checkpoints up to `index`.  One that lies in `segment` can begin a stretch.
+ * `segment` is NULL if there are no intact entries for these checkpoints. */
+static void check_checkpoints(struct run_check *check, raft_index index,
+                              const struct segment *segment)
 {
-    char advice[128], revision[TEXT_NUMBER_MAX];
-    if (extent->blocks == 0)
-        passed(report, "backup",
-               "%s has no entries; its history is from revision %s to revision %s", name,
-               MOMENT_TEXT(file->oldest), MOMENT_TEXT(file->latest));
-    else
-        passed(report, "chain",
-               "%s and %s of entries cover %s to %s, revisions %" PRIu64 " to %" PRIu64, name,
-               SIZE_TEXT(extent->bytes), TIME_TEXT(extent->begin_ms), TIME_TEXT(extent->end_ms),
-               file->latest.revision, extent->latest.revision);
-    /* A cluster that restarts without data gets a new `timeline` id, and its revision numbers start
-     * over.  --at=REVISION means a revision of the newest backup's timeline.  So if the cluster was
-     * rebuilt after this backup, suggest --at=TIME. */
-    bool was_rebuilt = extent->end.timeline != newest_timeline;
-    const char *at = was_rebuilt ? TIME_TEXT(extent->end_ms)
-                                 : text_number(extent->latest.revision, revision).data;
-    snprintf(advice, sizeof advice, "the last moment that can be restored is --at=%s", at);
-    if (extent->fault[0] != '\0')
-        problem(report, "chain", advice, "%s", extent->fault);
-    else if (extent->blocks > 0 && extent->open_file_first_index == 0)
-        warning(report, "chain", "copy the whole directory again",
-                "the entries of %s end without their .open file, so later ones may be missing",
-                name);
-    else if (extent->torn_bytes > 0)
-        noted(report, "chain", "",
-              "the entries of %s end with %s that were being written, and are ignored", name,
-              SIZE_TEXT(extent->torn_bytes));
+    const struct backup_run *run = check->run;
+    while (check->n_checked < run->n_checkpoints &&
+           run->checkpoints[check->n_checked].index <= index) {
+        const struct checkpoint *checkpoint = &run->checkpoints[check->n_checked++];
+        char path[SUMS_PATH_MAX];
+        struct backup_file file;
+        if (run_reader_checkpoint(check->folder, run, checkpoint, path, &file) != OK) {
+            warning(check->report, check->about, DAMAGE_ADVICE, "%s", file.message);
+        } else if (segment == NULL || checkpoint->index < segment->begin.index) {
+            passed(check->report, check->about, "has a checkpoint at revision %s",
+                   MOMENT_TEXT(file.latest));
+        } else if (!check->is_in_stretch) {
+            check->is_in_stretch = true;
+            check->begin_ms = max_u64(segment->begin_ms, file.latest.time_ms);
+            check->first_revision = file.latest.revision;
+        }
+        backup_file_close(&file);
+    }
 }
 
-/* Checks one full backup and the log entries saved after it.  Returns true if all are intact. */
-static bool check_chain(struct report *report, const char *folder,
-                        const struct stored_backup *backup, uint64_t newest_timeline,
-                        struct coverage *coverage)
+static void check_segment(struct run_check *check, const struct segment *previous,
+                          const struct segment *segment)
+{
+    char fault[BACKUP_MESSAGE_MAX];
+    const raft_index begin = segment->begin.index, end = segment->end.index;
+    if (previous != NULL && !segment_adjoins(previous, segment)) {
+        end_stretch(check, previous->end_ms, previous->last.revision);
+        check->begin_ms = segment->begin_ms;
+        check->first_revision = segment->first.revision;
+        if (!run_reader_entries(check->folder, check->run, previous->end.index, begin, NULL, NULL,
+                                fault)) {
+            warning(check->report, check->about, DAMAGE_ADVICE, "%s", fault);
+            check->is_in_stretch = false;
+        }
+    }
+    if (run_reader_entries(check->folder, check->run, begin, end, NULL, NULL, fault)) {
+        check_checkpoints(check, end, segment);
+        return;
+    }
+    end_stretch(check, segment->begin_ms, segment->first.revision);
+    check->is_in_stretch = false;
+    warning(check->report, check->about, DAMAGE_ADVICE, "%s", fault);
+}
+
+static void check_run(struct report *report, const struct backup_listing *listing,
+                      const struct backup_run *run)
+{
+    const struct backup_run *newest = &listing->runs[listing->n_runs - 1];
+    struct run_check check = { report, listing->folder, .run = run };
+    const struct segment *last = NULL;
+    char path[SUMS_PATH_MAX];
+    snprintf(check.about, sizeof check.about, "run %" PRIu64, run->name.number);
+    for (size_t i = 0; i < run->n_segments; last = &run->segments[i++])
+        check_segment(&check, last, &run->segments[i]);
+    if (last != NULL)
+        end_stretch(&check, last->end_ms, last->last.revision);
+    check_checkpoints(&check, UINT64_MAX, NULL);
+    if (run->n_checkpoints == 0)
+        noted(report, check.about, "", "has no checkpoint, so it cannot be restored");
+    else if (run != newest && (last == NULL || !last->ends_run))
+        warning(report, check.about, DAMAGE_ADVICE, "its last file is missing or damaged");
+    if (run->timeline != newest->timeline)
+        noted(report, check.about, "",
+              "is unrelated to the newest run, so it stays until you remove %s",
+              backup_listing_run_path(listing->folder, run->name, path));
+}
+
+/* Lists the folder afresh and pins its oldest checkpoint, so that files which expire meanwhile are
+ * not reported as lost. */
+static void check_runs(struct report *report, const char *folder, uint64_t number)
 {
     char path[SUMS_PATH_MAX];
-    struct backup_file file;
-    struct chain_extent extent;
-    snprintf(path, sizeof path, "%s/%s", folder, backup->name);
-    bool is_intact = backup_file_open(path, &file) == OK && backup->is_readable;
-    if (is_intact) {
-        chain_read(folder, backup, NULL, NULL, &extent);
-        check_transition(report, coverage, backup, &extent);
-        describe_chain(report, backup->name, &file, &extent, newest_timeline);
-        *coverage =
-            (struct coverage){ backup->position.timeline, extent.blocks > 0 ? extent.end_ms : 0 };
-        is_intact = extent.fault[0] == '\0';
-    } else {
-        problem(report, "backup", "", "%s", file.message);
+    struct backup_listing listing;
+    int pin = -1;
+    size_t n = backup_listing_read(folder, &listing) == 0 ? listing.n_runs : 0;
+    for (size_t i = 0; i < n && pin < 0; i++) {
+        const struct backup_run *run = &listing.runs[i];
+        if (run->n_checkpoints > 0 && run->timeline == listing.runs[n - 1].timeline)
+            pin = backup_listing_pin(backup_listing_file_path(
+                folder, run->name, run->checkpoints[0].index, CHECKPOINT_SUFFIX, path));
     }
-    backup_file_close(&file);
-    return is_intact;
+    for (size_t i = 0; i < n; i++)
+        if (number == 0 || listing.runs[i].name.number == number)
+            check_run(report, &listing, &listing.runs[i]);
+    if (pin >= 0)
+        close(pin);
+    backup_listing_fini(&listing);
 }
+
+/* ---- The newest moment */
 
 static enum err describe_newest(void *report, struct statemachine *sm, uint64_t revision)
 {
     (void)revision;
-    passed(report, "newest", "revision %s has %s; digest %016" PRIx64,
+    passed(report, "newest", "revision %s has %s; digest %016" PRIx64 "; entry %" PRIu64,
            MOMENT_TEXT(statemachine_applied_moment(sm)), COUNTED(statemachine_keys(sm), "key"),
-           statemachine_digest(sm));
+           statemachine_digest(sm), statemachine_applied(sm));
     return OK;
 }
 
-static void check_newest(struct report *report, const char *folder)
+static void check_age(struct report *report, uint64_t current_ms, uint64_t max_age_ms)
+{
+    const uint64_t now_ms = clock_wall_ms();
+    if (max_age_ms == 0 || current_ms == 0)
+        return;
+    if (saturating_sub(now_ms, current_ms) > max_age_ms)
+        problem(report, "age",
+                "check the job that makes or copies this backup, or accept it with --max-age=0",
+                "the newest moment, %s, is older than --max-age", TIME_TEXT(current_ms));
+    else if (saturating_sub(current_ms, now_ms) > max_age_ms)
+        warning(report, "age", "check the clocks of the nodes and of this machine",
+                "the newest moment, %s, is in the future", TIME_TEXT(current_ms));
+}
+
+int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_t max_age_ms)
 {
     struct backup_source source;
-    enum err err = backup_source_open(folder, NULL, &source);
-    if (err == OK)
-        err = backup_source_read(&source, describe_newest, report);
-    if (err != OK)
-        problem(report, "newest", "", "%s", source.file.message);
-    backup_source_close(&source);
-}
-
-static void check_folder(struct report *report, const char *folder)
-{
-    struct coverage coverage = { 0 };
-    struct stored_backup *backups;
-    size_t n;
-    bool is_newest_intact = true;
-    /* If the folder cannot be listed, `n` is 0, and check_newest reports the reason. */
-    backup_source_list(folder, &backups, &n);
-    uint64_t timeline = backup_source_timeline(backups, n);
-    for (size_t i = n; i-- > 0;)
-        is_newest_intact = check_chain(report, folder, &backups[i], timeline, &coverage);
-    if (is_newest_intact)
-        check_newest(report, folder);
-    free(backups);
-}
-
-int doctor_backup(struct report *report, const char *path)
-{
-    struct stat status;
-    if (stat(path, &status) == 0 && S_ISDIR(status.st_mode))
-        check_folder(report, path);
+    if (backup_listing_is_continuous(path))
+        check_runs(report, path, run);
     else
-        check_file(report, path);
+        check_full_backups(report, path);
+    enum err err = backup_source_open(path, NULL, run, &source);
+    if (err == OK && source.folder != NULL)
+        err = backup_source_read(&source, describe_newest, report);
+    else if (err == OK)
+        describe_backup(report, &source.file);
+    if (err == OK)
+        check_age(report, source.current_ms, max_age_ms);
+    else
+        problem(report, source.folder != NULL ? "newest" : "backup", "", "%s", source.file.message);
+    backup_source_close(&source);
     return report_end(report);
 }

@@ -5,7 +5,7 @@
 
 #include "doctor_report.h"
 
-/* Prints the findings, and returns the exit status. */
-int doctor_backup(struct report *report, const char *path);
+/* Prints the findings, and returns the exit status.  `run` and `max_age_ms` may be 0 for any. */
+int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_t max_age_ms);
 
 #endif

@@ -19,7 +19,7 @@
 struct command_options {
     const char *data_dir, *id, *bundle, *backup;
     struct connect connect;
-    uint64_t timeout_ms;
+    uint64_t timeout_ms, run, max_age_ms;
     bool json;
 };
 
@@ -31,6 +31,10 @@ static const struct flag flags[] = {
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
     { "backup", "PATH", "verify this backup or directory of backups, and print what it holds",
       flag_text, AT(backup) },
+    { "run", "N", "with --backup: check only this run", flag_count, AT(run), .min = 1,
+      .max = UINT32_MAX },
+    { "max-age", "DURATION", "with --backup: fail if its newest moment is older; 0 for any age",
+      flag_duration, AT(max_age_ms), .fallback = "2d", .max = INT64_MAX },
     CONNECT_FLAGS(struct command_options, connect, 0),
     { "timeout", "DURATION", "timeout for each node's response", flag_duration, AT(timeout_ms),
       .fallback = "2s", .min = 1, .max = 3600 * 1000 },
@@ -75,7 +79,9 @@ int doctor_command(int argc, char **argv)
         return usage_error("--backup checks only that backup: give it without --data-dir, --id, "
                            "--endpoints and --bundle");
     if (options.backup != NULL)
-        return doctor_backup(&report, options.backup);
+        return doctor_backup(&report, options.backup, options.run, options.max_age_ms);
+    if (options.run != 0)
+        return usage_error("--run needs --backup");
     if (options.connect.endpoints != NULL && offline)
         return usage_error("doctor checks a data directory or a cluster: give --data-dir or "
                            "--endpoints, not both");

@@ -1,0 +1,45 @@
+/* backup_choice.h - finds the state that --at and --run name in a continuous backup.  It does no
+ * I/O, and does not know whether the files for that state are intact. */
+#ifndef HOLDFAST_BACKUP_CHOICE_H
+#define HOLDFAST_BACKUP_CHOICE_H
+
+#include <holdfast/backup_listing.h>
+#include <holdfast/raft.h>
+#include <holdfast/when.h>
+
+enum choice_verdict {
+    CHOICE_FOUND,
+    CHOICE_NO_SUCH_RUN,
+    CHOICE_MIXED, /* The folder has runs of several backups. */
+    CHOICE_NOT_COVERED,
+    CHOICE_AMBIGUOUS,
+    /* The remaining verdicts refuse only the newest state. */
+    CHOICE_UNFINISHED,  /* The newest run has no checkpoint, or is missing. */
+    CHOICE_UNRELATED,   /* The newest run does not descend from the folder's data. */
+    CHOICE_END_UNKNOWN, /* Files may be missing at the end of the run. */
+};
+
+/* A state in a run.  Its log index is between `low` and `high`; the entries tell which it is. */
+struct backup_target {
+    const struct backup_run *run;
+    raft_index low, high;
+    struct moment before; /* For a time: the last revision that is known at `low`. */
+};
+
+enum { CHOICE_TARGETS_MAX = 4 };
+
+struct backup_choice {
+    enum choice_verdict verdict;
+    /* One target with CHOICE_FOUND or CHOICE_END_UNKNOWN, and several with CHOICE_AMBIGUOUS. */
+    struct backup_target targets[CHOICE_TARGETS_MAX];
+    size_t n;
+};
+
+/* `when` is not an age.  `run` is the number of a run, or 0 for any. */
+struct backup_choice backup_choice_find(const struct backup_listing *listing, struct when when,
+                                        uint64_t run);
+/* Converts a past time by the present clock to what the cluster's clock showed then.  An age needs
+ * this, because a step of the clock is no time. */
+uint64_t backup_choice_undo_steps(const struct backup_listing *listing, uint64_t time_ms);
+
+#endif

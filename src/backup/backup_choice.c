@@ -1,0 +1,135 @@
+/* backup_choice.c - collects every state that a moment could name, and accepts exactly one. */
+#include <holdfast/backup_choice.h>
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/backup_segment.h>
+
+static void add_target(struct backup_choice *choice, struct backup_target target)
+{
+    if (choice->n < CHOICE_TARGETS_MAX)
+        choice->targets[choice->n++] = target;
+}
+
+/* ---- A time */
+
+static struct backup_target target_in(const struct backup_run *run, const struct segment *segment,
+                                      uint64_t time_ms)
+{
+    const raft_index begin = segment->begin.index, end = segment->end.index;
+    if (time_ms >= segment->last_entry_ms)
+        return (struct backup_target){ run, end, end, segment->last };
+    return (struct backup_target){ run, begin, time_ms < segment->first_entry_ms ? begin : end,
+                                   segment->first };
+}
+
+static void find_time(struct backup_choice *choice, const struct backup_run *run, uint64_t time_ms)
+{
+    for (size_t i = 0; i < run->n_segments; i++) {
+        const struct segment *segment = &run->segments[i], *next = segment + 1;
+        bool has_next = i + 1 < run->n_segments;
+        bool adjoins = has_next && segment_adjoins(segment, next);
+        if (time_ms < segment->begin_ms || (adjoins && time_ms >= next->begin_ms))
+            continue;
+        /* An entry is stamped before it is committed, so it can be older than its segment. */
+        if (adjoins && segment_has_entries(next) && time_ms >= next->first_entry_ms)
+            add_target(choice, target_in(run, next, time_ms));
+        else if (time_ms <= segment->end_ms)
+            add_target(choice, target_in(run, segment, time_ms));
+        else if (has_next && next->number > segment->number + 1 && time_ms < next->begin_ms)
+            /* The time is in a lost file.  Another state of that time must not take its place. */
+            add_target(choice, (struct backup_target){ run, segment->end.index, next->begin.index,
+                                                       segment->last });
+    }
+}
+
+uint64_t backup_choice_undo_steps(const struct backup_listing *listing, uint64_t time_ms)
+{
+    for (size_t r = listing->n_runs; r-- > 0;) {
+        const struct segment *segments = listing->runs[r].segments;
+        for (size_t i = listing->runs[r].n_segments; i-- > 0;) {
+            if (time_ms >= segments[i].begin_ms)
+                return time_ms;
+            if (i > 0 && segments[i - 1].number + 1 == segments[i].number)
+                time_ms = saturating_sub(time_ms + segments[i - 1].end_ms, segments[i].begin_ms);
+        }
+    }
+    return time_ms;
+}
+
+/* ---- A revision */
+
+static bool begins_at_end_of(const struct backup_run *run, const struct backup_run *earlier)
+{
+    return run->timeline == earlier->timeline && run->first.revision == earlier->last.revision &&
+           run->first.time_ms == earlier->last.time_ms;
+}
+
+static void find_revision(struct backup_choice *choice, const struct backup_run *run,
+                          uint64_t revision)
+{
+    if (revision < run->first.revision || revision > run->last.revision)
+        return;
+    if (choice->n == 0 || !begins_at_end_of(run, choice->targets[choice->n - 1].run))
+        add_target(choice, (struct backup_target){ run, .high = UINT64_MAX });
+    else if (run->n_checkpoints > 0 && run->checkpoints[0].latest.revision == revision)
+        choice->targets[choice->n - 1].run = run; /* The same state, without a replay. */
+}
+
+/* ---- The end of a run */
+
+static bool has_other_data(const struct backup_listing *listing, uint64_t timeline)
+{
+    for (size_t i = 0; i < listing->n_runs; i++)
+        if (listing->runs[i].timeline != timeline &&
+            listing->runs[i].last.revision > EMPTY_STORE_REVISION)
+            return true;
+    return false;
+}
+
+static enum choice_verdict find_end(struct backup_choice *choice,
+                                    const struct backup_listing *listing,
+                                    const struct backup_run *run, bool is_named)
+{
+    const struct segment *last = run->n_segments > 0 ? &run->segments[run->n_segments - 1] : NULL;
+    if (!is_named && (run->n_checkpoints == 0 || (last != NULL && last->ends_run)))
+        return CHOICE_UNFINISHED;
+    if (!is_named && (last == NULL || last->folder_timeline != run->timeline) &&
+        has_other_data(listing, run->timeline))
+        return CHOICE_UNRELATED;
+    /* In a copy, the head may be older than the newest run. */
+    bool has_head = listing->head_error == 0 &&
+                    (listing->is_mixed ? listing->head.run.id == run->name.id
+                                       : run == &listing->runs[listing->n_runs - 1]);
+    bool is_known =
+        last != NULL && last->number >= run->last_finished && (last->ends_run || has_head);
+    const raft_index end = is_known ? last->end.index : UINT64_MAX;
+    add_target(choice, (struct backup_target){ run, .low = end, .high = end });
+    return is_known ? CHOICE_FOUND : CHOICE_END_UNKNOWN;
+}
+
+struct backup_choice backup_choice_find(const struct backup_listing *listing, struct when when,
+                                        uint64_t run)
+{
+    struct backup_choice choice = { .verdict = CHOICE_FOUND };
+    const struct backup_run *newest = NULL;
+    size_t n_runs = 0;
+    for (size_t i = 0; i < listing->n_runs; i++) {
+        if (run != 0 && listing->runs[i].name.number != run)
+            continue;
+        newest = &listing->runs[i];
+        n_runs++;
+        if (when.kind == WHEN_TIME)
+            find_time(&choice, newest, when.value);
+        else if (when.kind == WHEN_REVISION)
+            find_revision(&choice, newest, when.value);
+    }
+    if (newest == NULL)
+        choice.verdict = CHOICE_NO_SUCH_RUN;
+    else if (listing->is_mixed && n_runs > 1)
+        choice.verdict = CHOICE_MIXED;
+    else if (when.kind == WHEN_NOW)
+        choice.verdict = find_end(&choice, listing, newest, run != 0);
+    else if (choice.n != 1)
+        choice.verdict = choice.n == 0 ? CHOICE_NOT_COVERED : CHOICE_AMBIGUOUS;
+    return choice;
+}
