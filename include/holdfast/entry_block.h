@@ -43,7 +43,7 @@ struct entry_block {
 
     /* The following fields describe the node at the moment when it made the block.  The node may
      * have applied more entries than fit into the block. */
-    uint64_t time_ms; /* The node's wall clock. */
+    uint64_t time_ms; /* The cluster's clock. */
     raft_index applied;
     struct moment latest; /* The revision at the index `applied`, and that revision's time. */
     /* The state's digest at the index `applied`.  It is 0 if the node was in the middle of applying

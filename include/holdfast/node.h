@@ -253,10 +253,9 @@ struct node_status {
     bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
     uint64_t wall_ms;
-    /* The time from which a new token's expiry is counted.  It is the wall-clock time `wall_ms`, or
-     * the time stamp of the last applied entry if that is later.  (Expiry is checked against those
-     * time stamps.) */
+    /* The cluster's clock, and that time minus the monotonic clock. */
     uint64_t clock_ms;
+    int64_t clock_offset_ms;
     uint32_t heartbeat_ms;
     /* The time since the leader's last message.  It is 0 on the leader, and UINT64_MAX if no leader
      * has been heard yet. */

@@ -289,6 +289,7 @@ struct read_point {
     /* The time stamp of `seen_revision`. It is set for OP_RESOLVE, and after ERR_COMPACTED or
      * ERR_OUT_OF_RANGE. */
     uint64_t seen_time_ms;
+    struct when_choices choices; /* Set if `at` was refused with ERR_BAD_REQUEST. */
 
     /* The remaining fields are private to the node. */
     enum read_stage stage;

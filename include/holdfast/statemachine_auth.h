@@ -4,8 +4,8 @@
  * A token is an identity with a list of roles.  A user of etcd's API is stored as a token too.
  *
  * All nodes must authorize a log entry in the same way.  So a token's expiry is checked against the
- * *state's clock*, and not against the node's own clock.  The state's clock is the latest time
- * stamp of any applied log entry, or 0 until the first role or token is created. */
+ * *state's clock*, and not against the node's own clock.  The state's clock is the time
+ * stamp of the last applied log entry, or 0 until the first role or token is created. */
 #ifndef HOLDFAST_STATEMACHINE_AUTH_H
 #define HOLDFAST_STATEMACHINE_AUTH_H
 
@@ -19,7 +19,7 @@
 struct statemachine;
 
 /* Returns the time against which token expiry is checked, in milliseconds since 1970.  This is the
- * latest time stamp of any applied log entry, so all nodes agree on it.  The clock starts when the
+ * time stamp of the last applied log entry, so all nodes agree on it.  The clock starts when the
  * first role or token is created, and is 0 until then. */
 uint64_t statemachine_token_clock(const struct statemachine *sm);
 /* Returns the time at which the next token expires, or 0 if no token will expire. */

@@ -36,7 +36,8 @@ uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
 /* Sets *revision to the latest revision up to which the history is due for compaction.  A revision
  * is due if either rule applies:
  *   - Size: at least `bytes` of newer changes would remain.
- *   - Age: it was made before `time_ms`.  A `time_ms` of 0 turns this rule off.
+ *   - Age: it was made before `time_ms`.  That time is the present minus an age, in which steps
+ *     of the clock do not count.  A `time_ms` of 0 turns this rule off.
  *
  * If nothing more is due, sets *revision to the current compaction revision. */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,

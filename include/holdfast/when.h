@@ -31,4 +31,13 @@ const char *moment_text(struct moment moment, char out[MOMENT_TEXT_MAX]);
 /* Calls moment_text with a buffer that is valid until the end of the enclosing block. */
 #define MOMENT_TEXT(moment) moment_text(moment, (char[MOMENT_TEXT_MAX]){ 0 })
 
+/* Says why a time names no single revision after a step of the cluster's clock. */
+enum { WHEN_CHOICES_MAX = 4, WHEN_CHOICES_TEXT_MAX = 192 };
+struct when_choices {
+    enum { TIME_UNIQUE, TIME_REPEATED, TIME_SKIPPED, TIME_UNKNOWN } kind;
+    uint32_t n;
+    uint64_t revisions[WHEN_CHOICES_MAX]; /* The latest revisions that may be meant, in order. */
+};
+const char *when_choices_text(const struct when_choices *choices, char out[WHEN_CHOICES_TEXT_MAX]);
+
 #endif

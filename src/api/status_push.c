@@ -22,12 +22,6 @@ static void without_clocks(const struct node_status *status, struct node_status 
 /* A difference in the structs' padding would only cause a needless wake-up. */
 static bool has_changed(const struct node_status *before, const struct node_status *now)
 {
-    /* If the wall clock was set back, the status that the HTTP threads have cached holds a time in
-     * the future.  They compute the expiry of a new authentication token from the cached time
-     * (tokens.c), so the token would expire too late.  Report a change, so that they get a new
-     * status. */
-    if (now->wall_ms < before->wall_ms)
-        return true;
     struct node_status a, b;
     without_clocks(before, &a);
     without_clocks(now, &b);

@@ -303,6 +303,12 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     const char *latest = MOMENT_TEXT(backup->latest);
     if (err == OK)
         return OK;
+    if (err == ERR_BAD_REQUEST) {
+        const struct when_choices choices = statemachine_time_choices(backup->sm, when);
+        char text[WHEN_CHOICES_TEXT_MAX];
+        return fail(backup, err, "--at=%s: %s; give a revision instead", at,
+                    when_choices_text(&choices, text));
+    }
     if (err != ERR_COMPACTED && err != ERR_OUT_OF_RANGE)
         return fail(backup, ERR_IO, "cannot read %s: %s", backup->path, err_text(err));
     return fail(backup, ERR_BAD_REQUEST,

@@ -27,6 +27,7 @@
 #include "node_private.h"
 #include "peers.h"
 #include "replication/apply_log.h"
+#include "replication/cluster_clock.h"
 #include "replication/follower_pacing.h"
 #include "replication/leader_promise.h"
 #include "replication/log_compaction.h"
@@ -127,6 +128,7 @@ static void check_removed(struct node *node)
 
 static void on_step(struct node *node, const struct raft_update *update, bool new_leader)
 {
+    probes_on_step(node, update);
     node->vote = update->vote;
     if (update->what & RAFT_FETCH_SNAPSHOT)
         inbox_want_snapshot(node);
@@ -167,6 +169,7 @@ static void on_installed(void *arg)
     fetch_installed(node);
     configs_installed(node);
     check_removed(node);
+    cluster_clock_start(node);
     digest_start(node);
     apply_start(node);
     space_start(node);
@@ -452,20 +455,20 @@ static void announce(struct node *node)
  *
  * Tokens expire by the time stamp of the latest applied entry, so that all nodes agree. In an idle
  * cluster that time stands still. So when a token is due to expire, the leader proposes an entry
- * that only carries the time. */
-
-enum { CLOCK_CHECK_MS = 60 * 1000 };
+ * that only carries the time. It does the same to record a step of the cluster's clock. */
 
 static uint64_t clock_deadline(const struct node *node)
 {
-    uint64_t expiry_ms = statemachine_next_token_expiry(node->sm);
-    if (expiry_ms == 0 || node->role != RAFT_LEADER || !modes_can_begin_background_work(node))
+    if (node->role != RAFT_LEADER || !modes_can_begin_background_work(node))
         return UINT64_MAX;
-    uint64_t stamp_ms = core_timestamp(node);
-    /* The next token expires at a wall-clock time, and the wall clock may jump forward while we
-     * wait.  So wait at most CLOCK_CHECK_MS before looking at the clock again. */
+    if (cluster_clock_wants_step(node))
+        return node->timers->clock_ms;
+    uint64_t expiry_ms = statemachine_next_token_expiry(node->sm);
+    if (expiry_ms == 0)
+        return UINT64_MAX;
+    uint64_t stamp_ms = cluster_clock_now(node);
     if (stamp_ms < expiry_ms)
-        return node_now(node) + min_u64(expiry_ms - stamp_ms, CLOCK_CHECK_MS);
+        return node_now(node) + min_u64(expiry_ms - stamp_ms, UINT32_MAX);
     return node->timers->clock_ms;
 }
 
@@ -916,6 +919,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     log_writer_start(node, log);
     promise_start(node);
     start_raft(node, log);
+    cluster_clock_start(node);
     compact_start(node, log->base);
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
         if (task->start != NULL)
@@ -964,6 +968,7 @@ static void free_memory(struct node *node)
 {
     free(node->applying);
     free(node->charge_limit);
+    free(node->cluster_clock);
     free(node->compaction);
     free(node->core);
     free(node->defrag);

@@ -160,7 +160,7 @@ struct node {
      * reliable.  Otherwise a node with a high --leader-priority would be handed the leadership as
      * soon as it looked healthy again. */
     enum health best_reportable_health;
-    /* The wall-clock time up to which a continuous backup has all writes, or 0 if no such backup is
+    /* The cluster's time up to which a continuous backup has all writes, or 0 if no such backup is
      * known.  Set by backup_lag.c. */
     uint64_t backed_up_ms;
 
@@ -224,6 +224,7 @@ struct node {
     struct reads *reads;
     struct watches *watches;
     struct waiters *waiters;
+    struct cluster_clock *cluster_clock;
     struct lease_clock *lease_clock;
     struct expiry *expiry;
     struct retention *retention;

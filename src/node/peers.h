@@ -10,6 +10,7 @@
 #define NODE_PEERS_H
 
 #include "node_private.h"
+#include "replication/clock_majority.h"
 
 #include <holdfast/frame.h>
 #include <holdfast/limits.h>
@@ -122,11 +123,12 @@ struct peer {
         /* When this node sent the latest status report that the peer has answered. */
         uint64_t answered_us;
         uint64_t unanswered;
-        /* `trips`, `round_trip_us` and `clock_ahead_ms` are outdated from this time on. */
+        /* The measurements below are outdated from this time on. */
         uint64_t valid_until_ms;
         struct timings trips;
         uint32_t round_trip_us; /* The shortest recent round trip, from `trips`. */
         int64_t clock_ahead_ms;
+        struct clock_bounds clock; /* Set by cluster_clock.c. */
     } probe;
 
     /* The leader's record of whether the peer keeps up with the log (member_health.c).  It is valid

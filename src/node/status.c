@@ -15,6 +15,7 @@
 #include "membership/survivors.h"
 #include "modes.h"
 #include "peers.h"
+#include "replication/cluster_clock.h"
 #include "replication/log_writer.h"
 #include "requests/history_retention.h"
 #include "requests/leases.h"
@@ -132,7 +133,8 @@ void node_status(const struct node *node, struct node_status *out)
         .split = split_other_cluster(node) != NULL || survivors_alarm_is_due(node),
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
-        .clock_ms = statemachine_token_clock(node->sm),
+        .clock_ms = cluster_clock_now(node),
+        .clock_offset_ms = cluster_clock_offset_ms(node),
         .log_write_us = log_writer_us(node),
         .disk_stalled = node->modes.disk_stalled,
         .stopping = node->modes.stopping,
@@ -141,7 +143,6 @@ void node_status(const struct node *node, struct node_status *out)
         .last_backup_ms = statemachine_last_backup_ms(node->sm),
         .backup_lag_ms = backup_lag_ms(node),
     };
-    out->clock_ms = max_u64(out->clock_ms, out->wall_ms);
     space_status(node, out);
     fetch_status(node, out);
     probes_status(node, out);

@@ -11,6 +11,7 @@
 #include "import_steps.h"
 #include "lease/lease_store.h"
 #include "members.h"
+#include "mvcc/clock_steps.h"
 #include "mvcc/compaction.h"
 #include "mvcc/tables.h"
 #include "mvcc/times.h"
@@ -189,6 +190,11 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
      * them back, so that the entry can be applied again from its start. */
     if (!is_running(sm) && sm->mvcc.unfinished_changes > 0)
         return program_roll_back(sm, work);
+    if (record_is_step(entry) && !is_running(sm)) {
+        const struct clock_step step = { sm->mvcc.revision, entry->stepped_from_ms,
+                                         entry->time_ms };
+        clock_steps_add(&sm->mvcc.steps, step);
+    }
     if (sm->awaits_jump)
         jump_apply(sm, sm->jump_min_revision, entry->time_ms);
     if (!is_running(sm)) {
@@ -207,6 +213,16 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
     mvcc_spend(&sm->mvcc, work, WORK_LOOKUP);
     *done = err == OK && !is_running(sm);
     return err;
+}
+
+/* Moves the times that are compared with the present, after a step of the clock. */
+static void follow_step(struct statemachine *sm, const struct record *entry)
+{
+    sm->mvcc.revision_ms = entry->time_ms;
+    if (sm->last_backup_ms == 0 || sm->last_backup_ms == entry->time_ms)
+        return;
+    uint64_t age_ms = saturating_sub(entry->stepped_from_ms, sm->last_backup_ms);
+    sm->last_backup_ms = max_u64(saturating_sub(entry->time_ms, age_ms), 1);
 }
 
 enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
@@ -234,6 +250,10 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
         return err;
     sm->applied = entry->index;
     sm->applied_term = entry->term;
+    if (record_is_step(entry))
+        follow_step(sm, entry);
+    if (sm->mvcc.steps.is_unsaved)
+        clock_steps_save(&sm->mvcc.steps, &sm->mvcc.tables);
     leases_applied(sm, work);
     auth_store_applied(sm, entry);
     if (!result->replayed)

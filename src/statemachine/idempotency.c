@@ -9,8 +9,8 @@
  * Large results have a memory budget of their own, so that they cannot crowd out the small ones.
  *
  * Windows are measured by a clock that is part of the replicated state.  The clock advances by the
- * difference between the time stamps of log entries, but only between entries of the same term.  So
- * results do not expire early if a new leader's wall clock is an hour ahead.
+ * difference between the time stamps of log entries, but only between entries of the same term, and
+ * without the steps of the cluster's clock.  So setting clocks makes no result expire early.
  *
  * TABLE_IDEMPOTENCY is changed only once a log entry is fully applied.  The reason is that a
  * half-applied entry can reach the disk, and crash recovery can roll back only user data, not this
@@ -94,8 +94,9 @@ static uint64_t expiry_clock_at(const struct saved_results *all, const struct re
     /* Add the time since the clock's last update, but only within one term.  Time stamps from
      * different terms may come from different leaders' clocks, and cannot be subtracted.  Skipping
      * the interval between two terms only makes results expire a little later. */
-    bool runs = entry->term == clock->term && entry->time_ms > clock->stamp_ms;
-    return clock->elapsed_ms + (runs ? entry->time_ms - clock->stamp_ms : 0);
+    uint64_t time_ms = record_is_step(entry) ? entry->stepped_from_ms : entry->time_ms;
+    bool runs = entry->term == clock->term && time_ms > clock->stamp_ms;
+    return clock->elapsed_ms + (runs ? time_ms - clock->stamp_ms : 0);
 }
 
 static struct slice clock_row(const struct saved_results *all,
@@ -113,7 +114,8 @@ static void advance_expiry_clock(struct statemachine *sm, const struct record *e
 {
     struct saved_results *all = sm->saved_results;
     /* To save writes, update the clock at most once per TICK_MS within a term. */
-    if (entry->term == all->clock.term && now_ms - all->clock.elapsed_ms < TICK_MS)
+    if (entry->term == all->clock.term && now_ms - all->clock.elapsed_ms < TICK_MS &&
+        !record_is_step(entry))
         return;
     unsigned char before[IDEMPOTENCY_CLOCK_SIZE], after[IDEMPOTENCY_CLOCK_SIZE];
     struct slice old = clock_row(all, before);
@@ -334,7 +336,7 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
 {
     struct saved_results *all = sm->saved_results;
     struct saved_result *saved_result;
-    if (all->n == 0 && !idempotency_is_given(&sm->idempotency))
+    if (all->n == 0 && !idempotency_is_given(&sm->idempotency) && !record_is_step(entry))
         return;
     uint64_t now_ms = expiry_clock_at(all, entry);
     advance_expiry_clock(sm, entry, now_ms);

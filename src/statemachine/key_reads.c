@@ -219,6 +219,16 @@ enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_
     return end_read(sm, mvcc_resolve(&sm->mvcc, when, now_ms, out));
 }
 
+struct when_choices statemachine_time_choices(struct statemachine *sm, struct when when)
+{
+    struct when_choices choices;
+    struct moment found;
+    if (when.kind == WHEN_TIME &&
+        end_read(sm, mvcc_find_time(&sm->mvcc, when.value, &found, &choices)) == ERR_BAD_REQUEST)
+        return choices;
+    return (struct when_choices){ .kind = TIME_UNKNOWN };
+}
+
 /* ---- compaction */
 
 uint64_t statemachine_compacted(const struct statemachine *sm)

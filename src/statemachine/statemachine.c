@@ -12,6 +12,7 @@
 #include "import_steps.h"
 #include "lease/lease_store.h"
 #include "members.h"
+#include "mvcc/clock_steps.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/tables.h"
 #include "mvcc/updates.h"
@@ -179,6 +180,8 @@ static enum err load_meta(struct statemachine *sm)
     sm->applied_sum -= sm->meta_digest;
     if (err == OK)
         err = load_unfinished(sm);
+    if (err == OK)
+        err = clock_steps_load(&mvcc->steps, &mvcc->tables);
     sm->durable = sm->applied;
     sm->durable_swept = mvcc->swept;
     mvcc->last_delete = mvcc_end(mvcc);

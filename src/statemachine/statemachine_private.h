@@ -220,7 +220,7 @@ static inline uint64_t meta_digest_of(const struct statemachine *sm)
     };
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++)
         values[i] = htole64(values[i]);
-    return checksum(0, slice_of(values, sizeof values));
+    return checksum(mvcc->steps.checksum, slice_of(values, sizeof values));
 }
 
 #endif

@@ -14,6 +14,7 @@
  * it reads a link to the change.  The sum must end at 0. */
 #include "auth/auth_store.h"
 #include "lease/lease_store.h"
+#include "mvcc/clock_steps.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
@@ -36,7 +37,7 @@ struct check {
     /* The `offset` that the next change in the history must have: the total size of all changes
      * before it.  A mismatch means that a change is missing. */
     uint64_t expected_offset;
-    uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
+    uint64_t time_ms; /* The time of the previous change. */
     /* A sum that ends at 0 if exactly one link points to each change.  Each change adds its
      * change_checksum, and each link subtracts the checksum of its target.  A change links to the
      * previous change of its key.  The link to a key's newest change is in TABLE_KEYS if the key
@@ -195,6 +196,14 @@ static enum err check_link(struct check *check, const struct change_row *change)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
+/* The step of a half-applied entry is not stored yet. */
+static bool may_follow_step(const struct mvcc *mvcc, uint64_t revision)
+{
+    uint32_t span = clock_steps_span_of(&mvcc->steps, revision);
+    return span != clock_steps_span_of(&mvcc->steps, revision - 1) ||
+           !clock_steps_is_ordered(&mvcc->steps, span) || revision > mvcc->revision;
+}
+
 /* Checks one row of TABLE_REVISIONS.  The `offset` of each change is the total size of all earlier
  * changes.  So in the history that is not compacted yet, a gap in the offsets means that a change
  * is missing. */
@@ -206,7 +215,9 @@ static enum err check_change(void *arg, struct slice key, struct slice row)
     if (!change_row_decode(key, row, &change) || !kv_position_before(change.at, mvcc_end(mvcc)))
         return ERR_CORRUPT;
     if (change.at.revision > mvcc->compacted) {
-        if (change.offset != check->expected_offset || change.time_ms < check->time_ms)
+        bool is_in_order =
+            change.time_ms >= check->time_ms || may_follow_step(mvcc, change.at.revision);
+        if (change.offset != check->expected_offset || !is_in_order)
             return ERR_CORRUPT;
         check->expected_offset += change_row_weight(&change);
         check->time_ms = change.time_ms;

@@ -56,22 +56,21 @@ static bool was_pushed(void *unused)
     return !push->is_superseded && !atomic_load(&push->is_in_flight);
 }
 
+static bool has_pushed_offset(void *offset_ms)
+{
+    const struct status_push *push = &rest.server->workers[1].status_push;
+    return was_pushed(NULL) && push->status.clock_offset_ms == *(int64_t *)offset_ms;
+}
+
 TEST(a_clock_that_is_set_back_reaches_the_http_threads)
 {
     enum { DAY_MS = 86400 * 1000 };
     start(use_one_thread);
-    const struct status_push *push = &rest.server->workers[1].status_push;
-    cluster_set_clocks(cluster, DAY_MS);
     rest_get(&rest, "/status");
     rest_until(&rest, was_pushed, NULL);
-    uint64_t wrong_ms = push->status.clock_ms;
-
-    cluster_set_clocks(cluster, 0);
-    /* The node itself stands still from here on, so nothing but its clock has changed. */
-    rest.backend.turn = NULL;
-    event_base_loopexit(rest.base, &(struct timeval){ .tv_usec = 200 * 1000 });
-    event_base_dispatch(rest.base);
-    ck_assert_uint_lt(push->status.clock_ms, wrong_ms - DAY_MS / 2);
+    int64_t offset_ms = rest.server->workers[1].status_push.status.clock_offset_ms - DAY_MS;
+    cluster_set_clock(cluster, 0, -DAY_MS);
+    rest_until(&rest, has_pushed_offset, &offset_ms);
 }
 
 static bool is_new_stream_open(void *previous)

@@ -63,8 +63,8 @@ struct cluster {
     struct cluster_options options;
     uint64_t now_ms, random;
     uint32_t clock_reads;
-    uint64_t wall_base_ms; /* the wall clock minus the monotonic clock */
-    uint64_t wall_off_ms;  /* how far all wall clocks are ahead */
+    uint64_t wall_base_ms;                  /* the wall clock minus the monotonic clock */
+    int64_t wall_off_ms[CLUSTER_NODES_MAX]; /* how far each wall clock is ahead */
     struct member members[CLUSTER_NODES_MAX];
     struct node_peer peers[CLUSTER_NODES_MAX];
     struct packets packets;
@@ -104,7 +104,8 @@ static uint64_t now_us(void *arg)
 static uint64_t wall_ms(void *arg)
 {
     const struct member *member = arg;
-    return member->cluster->wall_base_ms + now_ms(arg) + member->cluster->wall_off_ms;
+    return member->cluster->wall_base_ms + now_ms(arg) +
+           (uint64_t)member->cluster->wall_off_ms[member->self];
 }
 
 static void wake(void *arg)
@@ -669,7 +670,13 @@ bool cluster_take_wake(struct cluster *cluster, uint32_t i)
 
 void cluster_set_clocks(struct cluster *cluster, uint64_t ahead_ms)
 {
-    cluster->wall_off_ms = ahead_ms;
+    for (uint32_t i = 0; i < CLUSTER_NODES_MAX; i++)
+        cluster_set_clock(cluster, i, (int64_t)ahead_ms);
+}
+
+void cluster_set_clock(struct cluster *cluster, uint32_t i, int64_t ahead_ms)
+{
+    cluster->wall_off_ms[i] = ahead_ms;
 }
 
 void cluster_run(struct cluster *cluster, uint64_t ms)

@@ -59,6 +59,7 @@ void cluster_run(struct cluster *cluster, uint64_t ms);
 void cluster_skip_time(struct cluster *cluster, uint64_t ms);
 bool cluster_take_wake(struct cluster *cluster, uint32_t i);
 void cluster_set_clocks(struct cluster *cluster, uint64_t ahead_ms); /* wall clocks alone */
+void cluster_set_clock(struct cluster *cluster, uint32_t i, int64_t ahead_ms);
 /* Runs until `condition` holds; false if it does not within `ms`. */
 bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster *, void *),
                        void *arg, uint64_t ms);

@@ -133,6 +133,7 @@ const char *const sim_real_counters[] = {
     [REAL_REFUSED] = "nodes-refused",
     [REAL_SINGLE] = "runs-with-one-node",
     [REAL_SKEWED_CLOCKS] = "runs-with-skewed-clocks",
+    [REAL_CLOCK_STEPS] = "clock-steps",
     [REAL_NO_PRE_VOTE] = "runs-without-pre-vote",
     [REAL_NO_CHECK_QUORUM] = "runs-without-check-quorum",
     [REAL_MINORITY_DOWN] = "recoveries-without-a-minority",

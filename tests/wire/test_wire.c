@@ -16,13 +16,14 @@ static void expect_record(const struct record *record)
 {
     struct blob *blob = record_encode(record);
     struct record back;
-    ck_assert_uint_eq(blob->size, RECORD_HEADER_SIZE + record->payload.size);
+    ck_assert_uint_eq(blob->size, record_header_size(record) + record->payload.size);
     ck_assert_int_eq(record_decode(record->index, blob_slice(blob), &back), OK);
     ck_assert_uint_eq(back.index, record->index);
     ck_assert_uint_eq(back.term, record->term);
     ck_assert_int_eq(back.kind, record->kind);
     ck_assert_uint_eq(back.time_ms, record->time_ms);
     ck_assert_uint_eq(back.elapsed_ms, record->elapsed_ms);
+    ck_assert_uint_eq(back.stepped_from_ms, record->stepped_from_ms);
     expect_slice(back.payload, record->payload);
     blob_unref(blob);
 }
@@ -37,7 +38,7 @@ TEST(records_round_trip)
         &(struct record){ 2, 3, RAFT_DATA, 4, .payload = slice_text("x"), .elapsed_ms = 5 });
     expect_record(&(struct record){ UINT64_MAX, UINT64_MAX, RAFT_DATA, UINT64_MAX,
                                     .payload = blob_slice(large),
-                                    .elapsed_ms = RECORD_ELAPSED_MAX_MS });
+                                    .elapsed_ms = RECORD_ELAPSED_MAX_MS, .stepped_from_ms = 6 });
     blob_unref(large);
 }
 

@@ -76,7 +76,7 @@ function showFigures(status, stats) {
   render($("node"), facts({
     "Name": status.name, "Role": status.state, "Term": status.term, "Log": size(stats.log.used_bytes),
     "History from": status.compacted_revision == null ? "–" : `revision ${status.compacted_revision || 1}`,
-    "Last backup": status.last_backup_at_ms ? `${duration(status.time_ms - status.last_backup_at_ms)} ago` : "none",
+    "Last backup": status.last_backup_at_ms ? `${duration(status.cluster_time_ms - status.last_backup_at_ms)} ago` : "none",
     "In progress": status.progress.length ? status.progress.map(({ text }) => h("div", {}, text)) : null,
     "Running for": duration(status.uptime_ms), "Version": status.version, "Cluster version": status.cluster_version,
   }));

@@ -448,6 +448,7 @@ static void status_done(struct call *call)
     json_u64(&out, "cluster_version", status->cluster_version);
     json_u64(&out, "uptime_ms", call_now_ms(call) - api->started_ms);
     json_u64(&out, "time_ms", status->wall_ms);
+    json_u64(&out, "cluster_time_ms", status->clock_ms);
     json_bool(&out, "stopping", status->stopping);
     write_obstacles(&out, &status->obstacles);
     if (status->bootstrapping)

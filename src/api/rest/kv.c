@@ -93,6 +93,10 @@ void kv_fail_read(struct call *call)
     } else if (call->op.err == ERR_OUT_OF_RANGE) {
         call_reject(call, ERR_OUT_OF_RANGE, "an age needs a unit, as in 30s or 15m",
                     "that revision does not exist yet; the latest revision is %s", seen);
+    } else if (call->op.err == ERR_BAD_REQUEST && read->choices.kind != TIME_UNIQUE) {
+        char text[WHEN_CHOICES_TEXT_MAX];
+        call_reject(call, ERR_BAD_REQUEST, "give a revision instead; GET /history lists them", "%s",
+                    when_choices_text(&read->choices, text));
     } else {
         call_fail_op(call);
     }

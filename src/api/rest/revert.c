@@ -149,14 +149,15 @@ static void on_reverted(struct call *call)
 
 /* Submits the revert after its target revision has been looked up.
  *
- * If the target revision has been compacted, the request normally fails.  But a request with an
- * idempotency key may be a retry of a revert that succeeded, and must then get the stored result.
- * So that request is submitted anyway.  Its target is set to NO_SUCH_REVISION, so that it cannot
- * change anything. */
+ * If the target has been compacted or has become ambiguous, the request normally fails.  But a
+ * request with an idempotency key may be a retry of a revert that succeeded, and must then get the
+ * stored result.  So that request is submitted anyway.  Its target is set to NO_SUCH_REVISION, so
+ * that it cannot change anything. */
 static void on_target_resolved(struct call *call)
 {
     struct reverting *reverting = call->ctx;
-    bool may_be_retry = call->op.err == ERR_COMPACTED && call->idempotency.key.size > 0;
+    bool is_gone = call->op.err == ERR_COMPACTED || call->op.err == ERR_BAD_REQUEST;
+    bool may_be_retry = is_gone && call->idempotency.key.size > 0;
     if (call->op.err != OK && !may_be_retry) {
         kv_fail_read(call);
         return;

@@ -153,3 +153,17 @@ const char *moment_text(struct moment moment, char out[MOMENT_TEXT_MAX])
                  TIME_TEXT(moment.time_ms));
     return out;
 }
+
+const char *when_choices_text(const struct when_choices *choices, char out[WHEN_CHOICES_TEXT_MAX])
+{
+    const char *what = "since, and no revision is known for that time";
+    if (choices->kind == TIME_REPEATED)
+        what = "back, and has shown that time more than once: at revision";
+    else if (choices->kind == TIME_SKIPPED)
+        what = "forward, and has skipped that time at revision";
+    int used = snprintf(out, WHEN_CHOICES_TEXT_MAX, "the cluster's clock was set %s", what);
+    for (uint32_t i = 0; i < choices->n && used < WHEN_CHOICES_TEXT_MAX; i++)
+        used += snprintf(out + used, (size_t)(WHEN_CHOICES_TEXT_MAX - used), "%s %" PRIu64,
+                         i > 0 ? " and" : "", choices->revisions[i]);
+    return out;
+}

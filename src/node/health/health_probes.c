@@ -12,6 +12,7 @@
 #include "../membership/split_guard.h"
 #include "../modes.h"
 #include "../peers.h"
+#include "../replication/cluster_clock.h"
 #include "../replication/log_writer.h"
 #include "../space/space.h"
 #include "../space/space_sample.h"
@@ -117,6 +118,7 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
         return;
     struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
     reply.report_reply.wall_ms = node->host.wall_ms(node->host.arg);
+    reply.report_reply.cluster_ms = cluster_clock_is_known(node) ? cluster_clock_now(node) : 0;
     struct blob *roster = roster_for(node, &frame->report);
     if (roster != NULL)
         reply.report_reply.roster = blob_slice(roster);
@@ -175,6 +177,7 @@ void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     peer->probe.valid_until_ms = node_now(node) + SILENT_MS;
     peer->probe.clock_ahead_ms =
         clock_ahead_ms(frame->report_reply.wall_ms, wall_ms, trip_us / 1000 + 1);
+    cluster_clock_on_reply(node, from, frame, sent_us / 1000);
     roster_adopt(node, from, frame->report_reply.roster);
 }
 
@@ -213,6 +216,15 @@ void probes_notify_chosen_leader(struct node *node, raft_id successor)
 {
     peers_find(node, successor)->chosen_leader_term = node->term + 1;
     send_report(node, successor, false);
+}
+
+void probes_on_step(struct node *node, const struct raft_update *update)
+{
+    if (node->leader != 0 || cluster_clock_is_known(node))
+        return;
+    for (uint32_t i = 0; i < update->n_msgs; i++)
+        if (update->msgs[i].type == RAFT_VOTE)
+            send_report(node, update->msgs[i].to, true);
 }
 
 static void report_to_all(struct node *node, bool measure)
@@ -357,6 +369,7 @@ void probes_run(struct node *node)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
+    cluster_clock_check(node);
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     bool is_non_member = self < 0 && !node->modes.stateless && !node_is_witness(node);
     /* A non-member sends no status reports, unless it is campaigning.  (A node that is being

@@ -40,5 +40,8 @@ uint32_t probes_majority_us(const struct node *node, raft_id id);
 void probes_status(const struct node *node, struct node_status *out);
 /* Fills in the latest latencies and clock offset of the member `member->id`. */
 void probes_member(const struct node *node, struct node_member *member);
+/* A candidate that does not know the time probes each voter that it asks.  A vote waits for the
+ * disk and a probe does not, so the voters' clocks are measured before the first entry. */
+void probes_on_step(struct node *node, const struct raft_update *update);
 
 #endif

@@ -7,6 +7,7 @@
 #include "split_guard.h"
 
 #include "../peers.h"
+#include "../replication/cluster_clock.h"
 #include "../replication/log_writer.h"
 #include "../timeouts.h"
 #include "configs.h"
@@ -171,7 +172,7 @@ static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
     uint64_t served_for_ms = saturating_sub(node_now(node), split->serving_since_ms);
-    uint64_t serving_since_wall_ms = node->host.wall_ms(node->host.arg) - served_for_ms;
+    uint64_t serving_since_wall_ms = cluster_clock_now(node) - served_for_ms;
     /* `founded_ms` is the time at which the newer cluster was created, by another machine's clock.
      * If the clocks disagree, this node may mistake a real recovery for a drill, and keep serving.
      * The node then still raises the alarm about a second cluster. */

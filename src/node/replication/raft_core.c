@@ -8,6 +8,7 @@
 #include "../membership/configs.h"
 #include "../modes.h"
 #include "../peers.h"
+#include "cluster_clock.h"
 #include "follower_pacing.h"
 #include "lease_clock.h"
 #include "log_writer.h"
@@ -33,14 +34,6 @@ struct core {
      * are unreachable (report_silent_peers).  That is done once per term. */
     raft_term silent_reported_term;
     raft_term appended_term; /* The last term in which this node has added entries to its log. */
-    /* The time stamp on a leader's log entries is the monotonic clock plus `offset_ms`.  The offset
-     * is corrected gradually, so that the stamps follow the wall clock without jumping.
-     * `adjusted_ms` is the monotonic time of the last correction. */
-    struct stamp {
-        raft_term term; /* The offset is valid only in this term. */
-        uint64_t offset_ms;
-        uint64_t adjusted_ms;
-    } stamp;
 };
 
 static struct raft_position load_mark(const struct node *node)
@@ -65,54 +58,13 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
     node->commit = boot->commit;
 }
 
-/* ---- the time stamps of entries, by which tokens expire
- *
- * A new leader starts with its wall clock. From then on its time stamps follow the monotonic clock,
- * and are corrected toward the wall clock by at most a tenth of the elapsed time. So a wall clock
- * that is wrong for a moment neither ends a token early nor extends one. */
-
-enum { SLEW_DIVISOR = 10, ADJUST_MS = 1000 };
-
-/* Returns the offset that converts the monotonic time `now_ms` into the time stamp for a log entry.
- * The unsigned offset may wrap around, but adding it to `now_ms` still gives the right time. */
-static uint64_t offset_at(const struct node *node, uint64_t now_ms)
-{
-    const struct stamp *stamp = &node->core->stamp;
-    uint64_t offset = node->host.wall_ms(node->host.arg) - now_ms;
-    if (stamp->term != node->term)
-        return offset;
-    int64_t correction = (int64_t)(offset - stamp->offset_ms);
-    int64_t limit = (int64_t)((now_ms - stamp->adjusted_ms) / SLEW_DIVISOR);
-    if (correction > limit)
-        correction = limit;
-    else if (correction < -limit)
-        correction = -limit;
-    return stamp->offset_ms + (uint64_t)correction;
-}
-
-uint64_t core_timestamp(const struct node *node)
-{
-    uint64_t now_ms = node_now(node);
-    return now_ms + offset_at(node, now_ms);
-}
-
-static uint64_t timestamp_take(struct node *node)
-{
-    struct stamp *stamp = &node->core->stamp;
-    uint64_t now_ms = node_now(node);
-    uint64_t offset = offset_at(node, now_ms);
-    if (stamp->term != node->term || now_ms - stamp->adjusted_ms >= ADJUST_MS)
-        *stamp = (struct stamp){ node->term, offset, now_ms };
-    return now_ms + offset;
-}
-
 /* ---- building the log write that a step asks for */
 
 /* Encodes one log entry for each client write in `ops`. All entries point into one shared buffer,
  * so a batch needs a single allocation. */
 static void encode_proposal(struct log_job *job, const struct op_list *ops, struct record record)
 {
-    size_t size = 0;
+    size_t size = record_header_size(&record) - RECORD_HEADER_SIZE;
     const struct op *op;
     TAILQ_FOREACH (op, ops, link)
         size += RECORD_HEADER_SIZE + op->write.command->size;
@@ -124,12 +76,12 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
         record.payload = blob_slice(op->write.command);
         record.cost = op->write.cost;
         record_encode_header(&record, at);
-        memcpy(at + RECORD_HEADER_SIZE, op->write.command->data, op->write.command->size);
-        entry->record = slice_of(at, RECORD_HEADER_SIZE + op->write.command->size);
+        memcpy(at + record_header_size(&record), op->write.command->data, op->write.command->size);
+        entry->record = slice_of(at, record_header_size(&record) + op->write.command->size);
         entry->owner = blob_ref(blob);
         at += entry->record.size;
         record.index++;
-        record.elapsed_ms = 0;
+        record.elapsed_ms = record.stepped_from_ms = 0;
         entry++;
     }
     ASSERT(entry == job->entries + job->n);
@@ -161,6 +113,7 @@ static void take_received(struct node *node, struct log_job *job, const struct s
     for (uint32_t i = 0; i < job->n; i++) {
         job->entries[i].record = source->bytes[skip + i];
         job->entries[i].owner = blob_ref(source->owner);
+        cluster_clock_on_received(node, &source->records[skip + i]);
         if (source->records[skip + i].kind != RAFT_MEMBERS)
             continue;
         enum err err = configuration_decode(source->records[skip + i].payload, &configuration);
@@ -172,15 +125,15 @@ static void take_received(struct node *node, struct log_job *job, const struct s
 static void add_entries(struct node *node, struct log_job *job, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
-    struct record record = {
-        .index = u->save.first, .term = u->term, .kind = RAFT_NOOP, .time_ms = timestamp_take(node)
-    };
+    struct record record = { .index = u->save.first, .term = u->term, .kind = RAFT_NOOP };
     job->first = u->save.first;
     configs_truncate(node, job->first);
-    if (u->role == RAFT_LEADER)
+    if (u->role == RAFT_LEADER) {
+        cluster_clock_stamp(node, &record);
         record.elapsed_ms = lease_clock_take_elapsed(node, u->term != node->core->appended_term);
-    else
+    } else {
         lease_clock_on_received(node);
+    }
     node->core->appended_term = u->term;
     if (u->what & RAFT_SAVE_NOOP) {
         job->entries[0].owner = record_encode(&record);

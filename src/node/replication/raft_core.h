@@ -48,8 +48,6 @@ bool core_is_stepping(const struct node *node);
  * outbox.c has cut short (because of congestion, for example). */
 void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
-/* Returns the time stamp that a new entry would get now, in milliseconds since the epoch. */
-uint64_t core_timestamp(const struct node *node);
 /* Returns the sequence number of the log write that the Raft core's last step started, or 0 if that
  * step started none.  The write is durable once node->durable_ticket has reached this number. */
 raft_ticket core_last_ticket(const struct node *node);

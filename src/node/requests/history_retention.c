@@ -12,6 +12,7 @@
 #include "history_retention.h"
 
 #include "../modes.h"
+#include "../replication/cluster_clock.h"
 #include "../replication/flush_policy.h"
 #include "../space/charge_limit.h"
 #include "../space/space.h"
@@ -139,16 +140,16 @@ static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_
                   statemachine_history_bytes(node->sm));
 }
 
-/* Returns a cutoff on the wall clock: revisions made before it are too old to keep
+/* Returns a cutoff on the cluster's clock: revisions made before it are too old to keep
  * (`config.history_age_ms`).  Returns 0 if there is no age limit, or if the next check of the age
  * is not due yet. */
 static uint64_t age_limit(struct node *node, uint64_t now_ms)
 {
-    uint64_t age_ms = node->config.history_age_ms, wall_ms = node->host.wall_ms(node->host.arg);
-    if (age_ms == 0 || age_ms >= wall_ms || now_ms < node->retention->age_check_ms)
+    uint64_t age_ms = node->config.history_age_ms;
+    if (age_ms == 0 || now_ms < node->retention->age_check_ms)
         return 0;
     node->retention->age_check_ms = now_ms + min_u64(age_ms / BATCH_DIVISOR, HOLD_MAX_MS);
-    return wall_ms - age_ms;
+    return saturating_sub(cluster_clock_applied(node), age_ms);
 }
 
 /* Call when a lack of disk space makes the leader want to compact up to `revision`.  Returns the
@@ -158,7 +159,7 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
 static uint64_t keep_recent_history(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
-    uint64_t before_ms = saturating_sub(node->host.wall_ms(node->host.arg), KEEP_RECENT_MS);
+    uint64_t before_ms = saturating_sub(cluster_clock_applied(node), KEEP_RECENT_MS);
     uint64_t recent_start_revision = 0;
     /* `spared_recent_at_ms` is when a compaction for lack of space last spared the recent history.
      * If that was at least KEEP_RECENT_MS ago, the spared history has become old.  So start over,

@@ -16,6 +16,7 @@
  *     on them, and queues the remaining ones like large reads. */
 #include "queries.h"
 
+#include "../replication/cluster_clock.h"
 #include "../replication/lease_clock.h"
 #include "../snapshot/backup_entries.h"
 #include "access.h"
@@ -100,7 +101,9 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
     uint64_t work_before = statemachine_rows_work(node->sm);
     if (!may_look_up_past(node, work))
         return false;
-    *err = statemachine_resolve(node->sm, read->at, node->host.wall_ms(node->host.arg), &moment);
+    *err = statemachine_resolve(node->sm, read->at, cluster_clock_applied(node), &moment);
+    if (*err == ERR_BAD_REQUEST)
+        read->choices = statemachine_time_choices(node->sm, read->at);
     account_past_lookup(node, work, work_before);
     set_seen(read, moment);
     return true;

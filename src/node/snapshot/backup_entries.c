@@ -6,6 +6,7 @@
 #include "backup_entries.h"
 
 #include "../health/backup_lag.h"
+#include "../replication/cluster_clock.h"
 #include "../replication/log_writer.h"
 
 #include <holdfast/arithmetic.h>
@@ -30,7 +31,7 @@ struct reading {
     struct entries_op *op;
     size_t capacity; /* The allocated size of op->buffer. */
     uint64_t work;   /* The request's remaining processor budget, in units of about 50 ns. */
-    /* The client has already saved every write made before this wall-clock time.  The value is the
+    /* The client has already saved every write made before this time.  The value is the
      * time stamp of the first entry that the client lacks, or the current time if it lacks none. */
     uint64_t complete_ms;
 };
@@ -72,7 +73,7 @@ static struct entry_block block_header(const struct node *node, raft_index after
     const struct statemachine *sm = node->sm;
     return (struct entry_block){
         .begin = { node->config.identity.cluster, statemachine_timeline(sm), after_index, 0 },
-        .time_ms = node->host.wall_ms(node->host.arg),
+        .time_ms = cluster_clock_applied(node),
         .applied = statemachine_applied(sm),
         .latest = statemachine_applied_moment(sm),
         .digest = statemachine_is_applying(sm) ? 0 : statemachine_digest(sm),

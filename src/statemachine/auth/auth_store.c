@@ -28,6 +28,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
 #include <holdfast/command_program.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
@@ -64,7 +65,7 @@ struct identities {
     struct token *by_name[TOKENS_MAX];
     /* The stored command that enabled authentication, or NULL while it is not enabled. */
     struct blob *enabled;
-    /* `clock_ms` is the latest time stamp of any applied entry.  It stays 0 until the first role or
+    /* `clock_ms` is the time stamp of the last applied entry.  It stays 0 until the first role or
      * token is created.  `next_expiry_ms` is the time at which the next token expires, or 0 if no
      * token will expire. */
     uint64_t clock_ms, next_expiry_ms;
@@ -242,12 +243,13 @@ void auth_store_applied(struct statemachine *sm, const struct record *entry)
     struct identities *all = sm->identities;
     if (all->clock_ms == 0 && all->n_roles == 0 && all->n_tokens == 0)
         return;
-    if (entry->time_ms <= all->clock_ms)
+    bool goes_back = entry->time_ms < all->clock_ms && entry->time_ms != 0 && record_is_step(entry);
+    if (entry->time_ms <= all->clock_ms && !goes_back)
         return;
     sm->mvcc.tables.sum -= clock_row_checksum(all);
     all->clock_ms = entry->time_ms;
     sm->mvcc.tables.sum += clock_row_checksum(all);
-    if (all->next_expiry_ms != 0 && all->next_expiry_ms <= all->clock_ms)
+    if (goes_back || (all->next_expiry_ms != 0 && all->next_expiry_ms <= all->clock_ms))
         find_next_expiry(all);
 }
 

@@ -26,6 +26,7 @@
  * the older row always goes first, an interrupted sweep can simply start over. */
 #include "compaction.h"
 
+#include "clock_steps.h"
 #include "rows.h"
 #include "tables.h"
 #include "times.h"
@@ -175,6 +176,7 @@ void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms)
     mvcc->revision = mvcc->compacted = mvcc->horizon = revision;
     mvcc->compacted_offset = mvcc->offset;
     mvcc->revision_ms = mvcc->compacted_ms = time_ms;
+    clock_steps_clear(&mvcc->steps);
     mvcc->unswept_bytes = 0;
 }
 
@@ -191,6 +193,11 @@ static enum err check_compactable(struct mvcc *mvcc, uint64_t revision, uint64_t
     *compactable = mvcc->offset - offset >= bytes;
     if (err != OK || *compactable || time_ms == 0)
         return err;
+    uint32_t span = clock_steps_span_of(&mvcc->steps, revision);
+    uint32_t limit_span = clock_steps_go_back(&mvcc->steps, 0, &time_ms);
+    *compactable = span < limit_span;
+    if (span != limit_span || !clock_steps_is_ordered(&mvcc->steps, span))
+        return OK;
     err = first_change_from(mvcc, revision, &change);
     *compactable = err == OK && change.time_ms < time_ms;
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;

@@ -27,6 +27,7 @@
 #define STATEMACHINE_MVCC_MVCC_H
 
 #include "claim_cache.h"
+#include "clock_steps.h"
 #include "count_cache.h"
 #include "tables.h"
 
@@ -78,8 +79,10 @@ struct mvcc {
     /* `compacted` is the revision up to which the history has been compacted.  `compacted_offset`
      * is the total size of all changes up to and including that revision (see `offset`). */
     uint64_t compacted, compacted_offset;
-    /* The wall-clock times of the revisions `revision` and `compacted`. */
+    /* The times of the revisions `revision` and `compacted`.  A step of the clock replaces
+     * `revision_ms` by the new time, so that it can always be compared with the present. */
     uint64_t revision_ms, compacted_ms;
+    struct clock_steps steps;
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
 

@@ -1,12 +1,12 @@
 /* times.c - finds the wall-clock time of a revision, and finds the revision that was current at a
  * given time.
  *
- * Each change stores the time of its revision.  A revision normally takes the time stamp of its
- * Raft log entry.  But if the previous revision has a later time, the new revision keeps that later
- * time.  So times never go backward, even if a leader's clock did, and a binary search over the
- * revisions can find a given time. */
+ * Each change stores the time of its revision: the time stamp of its log entry.  Times go back only
+ * at a step of the clock, so a binary search finds a time within a span (clock_steps.h).  A time
+ * names a revision if all spans that contain the time agree on that revision. */
 #include "times.h"
 
+#include "clock_steps.h"
 #include "rows.h"
 #include "tables.h"
 #include "versions.h"
@@ -14,14 +14,16 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/kv.h>
 
+#include <string.h>
+
 /* Sets the time to be stored with a new revision to `entry_ms`, the time stamp of its log entry,
  * but not earlier than the time of the previous revision.
  *
- * That lower bound does not apply if the previous revision is compacted.  So if a leader's clock
- * was far ahead, an operator can get correct times again by compacting the whole history. */
+ * That lower bound does not apply if the previous revision is compacted, or the entry is a step. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
-    uint64_t earliest_ms = mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0;
+    bool is_bounded = mvcc->revision > mvcc->compacted && !mvcc->steps.is_unsaved;
+    uint64_t earliest_ms = is_bounded ? mvcc->revision_ms : 0;
     mvcc->time_ms = max_u64(entry_ms, earliest_ms);
 }
 
@@ -48,31 +50,96 @@ enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time
     return err;
 }
 
-/* Sets *found to the last revision at or before `time_ms`, by binary search.  Returns ERR_COMPACTED
- * if even the oldest readable revision is later than `time_ms`. */
-static enum err find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found)
+static uint32_t oldest_span(const struct mvcc *mvcc)
 {
+    return clock_steps_span_of(&mvcc->steps, mvcc_oldest(mvcc).revision);
+}
+
+/* Sets *found to the revision that was current at `time_ms` of `span`.  Returns ERR_COMPACTED if
+ * even the oldest readable revision is later. */
+static enum err find_in_span(struct mvcc *mvcc, uint32_t span, uint64_t time_ms,
+                             struct moment *found)
+{
+    const struct clock_steps *steps = &mvcc->steps;
+    uint32_t first = oldest_span(mvcc);
     *found = mvcc_oldest(mvcc);
-    for (uint64_t high = mvcc_readable_revision(mvcc); found->revision < high;) {
+    if (span < first || (span == first && time_ms < found->time_ms))
+        return ERR_COMPACTED;
+    if (!clock_steps_is_ordered(steps, span))
+        return ERR_BAD_REQUEST;
+    if (span > first)
+        found->revision = steps->at[span - 1].revision;
+    uint64_t high = span < steps->n ? steps->at[span].revision : mvcc_readable_revision(mvcc);
+    enum err err = mvcc_revision_time(mvcc, found->revision, &found->time_ms);
+    while (err == OK && found->revision < high) {
         struct moment middle = { .revision = high - (high - found->revision) / 2 };
-        enum err err = mvcc_revision_time(mvcc, middle.revision, &middle.time_ms);
-        if (err != OK)
-            return err;
+        err = mvcc_revision_time(mvcc, middle.revision, &middle.time_ms);
         if (middle.time_ms <= time_ms)
             *found = middle;
         else
             high = middle.revision - 1;
     }
-    return found->time_ms <= time_ms ? OK : ERR_COMPACTED;
+    return err;
+}
+
+static void add_choice(struct when_choices *choices, uint64_t revision)
+{
+    uint64_t *all = choices->revisions;
+    if (choices->n > 0 && all[choices->n - 1] == revision)
+        return;
+    if (choices->n == WHEN_CHOICES_MAX)
+        memmove(all, all + 1, --choices->n * sizeof *all);
+    all[choices->n++] = revision;
+}
+
+/* Returns the error for a time that no span contains. */
+static enum err refuse_unseen(struct mvcc *mvcc, uint64_t time_ms, struct moment *found,
+                              struct when_choices *choices)
+{
+    const struct clock_steps *steps = &mvcc->steps;
+    for (uint32_t i = oldest_span(mvcc); i < steps->n; i++)
+        if (steps->at[i].from_ms < time_ms && time_ms < steps->at[i].to_ms)
+            add_choice(choices, steps->at[i].revision);
+    choices->kind = choices->n > 0 ? TIME_SKIPPED : TIME_UNKNOWN;
+    *found = mvcc_oldest(mvcc);
+    return choices->n == 0 && time_ms < found->time_ms ? ERR_COMPACTED : ERR_BAD_REQUEST;
+}
+
+enum err mvcc_find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found,
+                        struct when_choices *choices)
+{
+    const struct clock_steps *steps = &mvcc->steps;
+    *choices = (struct when_choices){ 0 };
+    *found = mvcc_oldest(mvcc);
+    for (uint32_t span = oldest_span(mvcc); span <= steps->n; span++) {
+        bool has_begun = span == 0 || steps->at[span - 1].to_ms <= time_ms;
+        bool has_ended = span < steps->n && steps->at[span].from_ms < time_ms;
+        if (!has_begun || has_ended || !clock_steps_is_ordered(steps, span))
+            continue;
+        enum err err = find_in_span(mvcc, span, time_ms, found);
+        if (err != OK && err != ERR_COMPACTED)
+            return err;
+        /* Revision 1 has no time.  A clock that began too fast has not shown all earlier times. */
+        bool is_before_start = found->revision == 1 && span == 0 && steps->n > 0;
+        if (err == OK && !is_before_start)
+            add_choice(choices, found->revision);
+    }
+    if (choices->n == 0)
+        return refuse_unseen(mvcc, time_ms, found, choices);
+    choices->kind = choices->n == 1 ? TIME_UNIQUE : TIME_REPEATED;
+    return choices->n == 1 ? OK : ERR_BAD_REQUEST;
 }
 
 enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms, struct moment *out)
 {
     uint64_t latest = mvcc_readable_revision(mvcc);
     if (when.kind == WHEN_TIME)
-        return find_time(mvcc, when.value, out);
-    if (when.kind == WHEN_AGE)
-        return find_time(mvcc, saturating_sub(now_ms, when.value), out);
+        return mvcc_find_time(mvcc, when.value, out, &(struct when_choices){ 0 });
+    if (when.kind == WHEN_AGE) {
+        uint64_t time_ms = now_ms;
+        uint32_t span = clock_steps_go_back(&mvcc->steps, when.value, &time_ms);
+        return find_in_span(mvcc, span, time_ms, out);
+    }
     *out = mvcc_oldest(mvcc);
     uint64_t revision = when.kind == WHEN_REVISION ? when.value : latest;
     if (revision < out->revision)

@@ -425,10 +425,13 @@ static bool copy_entry(void *arg, const struct readonly_entry *entry)
 /* Appends a new entry to the new log, and releases `payload`. */
 static void append_new(struct plan *plan, raft_term term, enum raft_kind kind, struct blob *payload)
 {
+    uint64_t now_ms = clock_wall_ms(), last_ms = plan->found->last_ms;
+    bool is_step = next_index(plan) == plan->found->last + 1 && now_ms + CLOCK_STEP_MS < last_ms;
     const struct record record = { .index = next_index(plan),
                                    .term = term,
                                    .kind = kind,
-                                   .time_ms = clock_wall_ms(),
+                                   .time_ms = now_ms,
+                                   .stepped_from_ms = is_step ? last_ms : 0,
                                    .payload = blob_slice(payload) };
     struct blob *bytes = record_encode(&record);
     append(plan, blob_slice(bytes));

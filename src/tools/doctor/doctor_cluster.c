@@ -199,16 +199,17 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->compacted_early = tree_is_true(json, "compacted_early");
     read_waiting_for(tree_get(json, "waiting_for"), out);
     out->fetching = cJSON_IsObject(tree_get(json, "snapshot_fetch"));
-    out->time_ms = number(json, "time_ms");
+    uint64_t wall_ms = number(json, "time_ms"), cluster_ms = number(json, "cluster_time_ms");
+    out->time_ms = cluster_ms != UINT64_MAX ? cluster_ms : wall_ms;
     out->last_backup_ms = number(json, "last_backup_at_ms");
     out->backup_lag_ms = number(json, "backup_lag_ms");
     out->file_bytes = number(json, "file_bytes");
     out->unused_bytes = number(json, "unused_bytes");
-    out->clock_known = out->time_ms != UINT64_MAX;
+    out->clock_known = wall_ms != UINT64_MAX;
     if (out->clock_known) {
         /* Assume that the node has read its clock halfway through the request. */
         uint64_t half_request_ms = (after_ms - before_ms) / 2;
-        out->clock_offset_ms = (int64_t)(out->time_ms - (before_ms + half_request_ms));
+        out->clock_offset_ms = (int64_t)(wall_ms - (before_ms + half_request_ms));
         out->clock_error_ms = (int64_t)(half_request_ms + 1);
     }
     out->responds = out->id[0] != '\0';

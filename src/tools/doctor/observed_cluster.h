@@ -108,7 +108,7 @@ struct observed_node {
     uint64_t turned_away[OVERLOAD_COUNT];
     /* The size of the node's files, and the part of that size that consists of free pages. */
     uint64_t file_bytes, unused_bytes;
-    uint64_t time_ms; /* The node's wall clock when it responded. */
+    uint64_t time_ms; /* The cluster's clock when the node responded. */
     /* The time of the cluster's last verified backup.  Both 0 and UINT64_MAX mean that no such
      * backup is known. */
     uint64_t last_backup_ms;

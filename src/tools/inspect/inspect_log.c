@@ -423,6 +423,8 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
         json_u64(&json, "term", entry->record.term);
         json_u64(&json, "time_ms", entry->record.time_ms);
         json_text(&json, "time", TIME_TEXT(entry->record.time_ms));
+        if (record_is_step(&entry->record))
+            json_u64(&json, "stepped_from_ms", entry->record.stepped_from_ms);
     }
     const struct command *command = &decoded->command;
     if (may_have_header(decoded) && command->as != 0)

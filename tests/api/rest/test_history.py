@@ -214,7 +214,7 @@ class OneNode(unittest.TestCase):
                 lines = [line for line in map(json.loads, file) if line["action"] == "POST /compact"]
             self.assertEqual([(line["to"], line.get("revision")) for line in lines], [("now", None), ("now", revision)])
 
-    def test_times_do_not_go_back_with_the_clock(self):
+    def test_a_start_with_a_wrong_clock_spoils_no_later_times(self):
         cluster = Cluster(1)
         faults = disk_faults.Faults(os.path.join(cluster.directory, "faults"))
         self.addCleanup(faults.close)
@@ -233,11 +233,7 @@ class OneNode(unittest.TestCase):
             true, _ = put_with_clock(0 * HOUR)
             ahead, two_hours_ago = put_with_clock(24 * HOUR)
             self.assertEqual(two_hours_ago, true.revision)
-            self.assertGreaterEqual(put_with_clock(0 * HOUR)[0].time, ahead.time)
-
-            db.compact("now")
-            db.put("k", "recovered")
-            self.assertLess(db.history("k")[0].time, ahead.time - HOUR)
+            self.assertLess(put_with_clock(0 * HOUR)[0].time, ahead.time - HOUR)
 
     def test_a_long_history_comes_in_bounded_pages(self):
         with Cluster(1, environment=PATIENT) as cluster, cluster.client() as db:

@@ -496,7 +496,7 @@ TEST(a_token_expires_on_an_idle_cluster)
     cluster_free(cluster);
 }
 
-TEST(a_brief_clock_jump_expires_no_token)
+TEST(a_brief_clock_jump_spoils_no_token)
 {
     struct cluster *cluster = guarded(7);
     struct node_status status;
@@ -506,8 +506,9 @@ TEST(a_brief_clock_jump_expires_no_token)
     must_set_token(cluster, &made);
     cluster_set_clocks(cluster, 2 * 86400 * 1000);
     cluster_run(cluster, 2000);
-    ck_assert_int_eq(put(cluster, 1, token(LATE), "app/a"), OK);
+    ck_assert_int_eq(put(cluster, 1, token(LATE), "app/a"), ERR_UNAUTHENTICATED);
     cluster_set_clocks(cluster, 0);
+    cluster_run(cluster, 2000);
     ck_assert_int_eq(put(cluster, 1, token(LATE), "app/a"), OK);
     cluster_run(cluster, 65000);
     ck_assert_int_eq(put(cluster, 1, token(LATE), "app/a"), ERR_UNAUTHENTICATED);

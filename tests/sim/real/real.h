@@ -172,6 +172,7 @@ enum real_counter {
     REAL_REFUSED,
     REAL_SINGLE,
     REAL_SKEWED_CLOCKS,
+    REAL_CLOCK_STEPS,
     REAL_NO_PRE_VOTE,
     REAL_NO_CHECK_QUORUM,
     REAL_MINORITY_DOWN,
@@ -483,6 +484,14 @@ uint16_t real_versions_supported(uint32_t i);
 void real_versions_turn(struct real_world *w, uint32_t i);
 void real_versions_committed(struct real_world *w, const struct record *record);
 void real_versions_refusal(const char *why);
+
+/* real_clocks.c */
+uint64_t real_wall_ms(const struct real_node *m);
+void real_clocks_reset(void);
+void real_clocks_begin(struct real_world *w); /* before the nodes start */
+void real_clocks_set(struct real_world *w, uint32_t i);
+void real_clocks_turn(const struct real_node *m);
+void real_clocks_committed(struct real_world *w, const struct record *record);
 
 /* ---- real_auth.c */
 void real_auth_begin(struct real_world *w);

@@ -239,7 +239,7 @@ void real_auth_committed(struct real_world *w, const struct record *record)
         model.clock_ms = record->time_ms;
     if (record->kind == RAFT_DATA && command_decode(record->payload, ops, &command) == OK)
         model.after[record->index].err = follow(&command);
-    if (record->time_ms > model.clock_ms && model.any)
+    if ((record->time_ms > model.clock_ms || record_is_step(record)) && model.any)
         model.clock_ms = record->time_ms;
     for (uint32_t i = 0; i < TOKENS; i++)
         model.after[record->index].rights[i] = rights_of(i);

@@ -37,8 +37,7 @@ static uint64_t now_us(void *arg)
 
 static uint64_t wall_ms(void *arg)
 {
-    const struct real_node *m = arg;
-    return 1700000000000 + real_local_ms(m) + m->wall_skew_ms;
+    return real_wall_ms(arg);
 }
 
 static void wake(void *arg)
@@ -554,6 +553,7 @@ void real_begin(struct real_world *w, uint64_t seed, uint64_t *coverage)
     TAILQ_INIT(&w->ops);
     real_split_begin();
     real_versions_reset();
+    real_clocks_reset();
 }
 
 void real_nodes_start(struct real_world *w)

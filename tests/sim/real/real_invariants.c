@@ -35,6 +35,7 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
         if (record.kind == RAFT_MEMBERS)
             real_world()->configured = record.index;
         real_auth_committed(real_world(), &record);
+        real_clocks_committed(real_world(), &record);
         real_leases_committed(real_world(), &record);
         real_space_committed(real_world(), &record);
         real_store_committed(real_world(), &record);
@@ -83,6 +84,7 @@ static bool log_may_be_damaged(const struct real_world *w)
 /* I5, I6: what is committed is the same everywhere, and on the disks of a majority. */
 void real_check_commit(struct real_world *w, struct real_node *m)
 {
+    real_clocks_turn(m);
     struct node *node = m->node;
     MUST(node->commit >= m->commit, "I6: the commit index of n%u went back", m->self + 1);
     for (raft_index i = m->commit + 1; i <= node->commit; i++) {

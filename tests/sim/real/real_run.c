@@ -189,6 +189,7 @@ static void begin(struct real_world *w)
         o->check_quorum, o->skewed_clocks, o->safety_ms, o->flush_ms, o->lease_stress, o->timeouts);
     real_store_begin(w);
     real_versions_begin(w);
+    real_clocks_begin(w);
     real_nodes_start(w);
     real_clients_start(w);
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 600000), REAL_FAULT, 0, 0, 0);
@@ -352,7 +353,7 @@ static void inject_fault(struct real_world *w, enum fault fault, uint32_t i)
             real_wipe(w, i);
         break;
     case FAULT_WALL:
-        w->node[i].wall_skew_ms += sim_below(&w->random, 1000000);
+        real_clocks_set(w, i);
         break;
     case FAULT_DEAF:
         if (w->options.lease_stress)

@@ -94,14 +94,10 @@ static void on_created(struct call *call)
     call_reply_object(call, 201, &out);
 }
 
-/* Returns the time from which a new token's lifetime is counted: the wall clock, or the time stamp
- * of the last applied log entry if that is later. */
+/* Returns the cluster's time.  The status's `clock_ms` goes stale while the node is idle. */
 static uint64_t token_clock_ms(struct call *call)
 {
-    /* The node computes `clock_ms` as the later of those two times.  But this thread has only a
-     * copy of the node's status, which goes stale while the node is idle.  So compare with the
-     * current wall clock again. */
-    return max_u64(call_node_status(call)->clock_ms, call_wall_ms(call));
+    return call_now_ms(call) + (uint64_t)call_node_status(call)->clock_offset_ms;
 }
 
 void tokens_post(struct call *call)
