@@ -9,11 +9,11 @@
 # own registry in both places below and remove imagePullPolicy.  The pods meet the "restricted" level.
 #
 # Clients in the same namespace use http://holdfast:8001.  To grow the cluster, raise `replicas`: new nodes
-# join by themselves.  So does a pod that has lost its volume, or that was removed earlier.
+# join by themselves.  So does a pod that has lost its volume, or that was removed as below.
 # To shrink it, first remove the members with the highest numbers, and then lower `replicas`.  (A removed
 # pod that still runs stays unready.  If it is restarted, it joins again.)
 #
-#   kubectl exec holdfast-0 -- holdfast member remove holdfast-4 holdfast-3
+#   kubectl exec holdfast-0 -- holdfast member remove --until-restart holdfast-4 holdfast-3
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -205,4 +205,4 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: holdfast-backups }
-# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: 80a8f3218996184c
+# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: 24f6b6e34d7c9b0d

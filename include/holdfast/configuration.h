@@ -12,6 +12,25 @@
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 
+/* Why a member was removed.  The leader writes the cause into the configuration that removes the
+ * member, and the state keeps it with the member's id.  The removed node reads it there, or in the
+ * refusals of its peers.  If they name different causes, the lowest value counts. */
+enum removal {
+    REMOVAL_REQUESTED,     /* An operator has asked for the removal. */
+    REMOVAL_REPLACED,      /* Another node has joined in order to take this member's place. */
+    REMOVAL_UNTIL_RESTART, /* An operator has asked, and lets the node rejoin at its next start. */
+    REMOVAL_DEAD,          /* The leader has removed the member, because it did not answer. */
+    /* The following values are never in a configuration. */
+    REMOVAL_UNKNOWN,   /* A witness may skip configurations, so it does not know the cause. */
+    REMOVAL_FORGOTTEN, /* Later removals have displaced the record (REMOVED_MAX). */
+    REMOVAL_CAUSES
+};
+
+/* Returns a single word, such as "dead". */
+const char *removal_name(enum removal cause);
+/* Returns the cause with whose name `text` begins, or else REMOVAL_REQUESTED. */
+enum removal removal_parse(const char *text);
+
 struct configuration {
     struct raft_members members;
     /* Element i of `raft_addr`, `stays` and `replaces` belongs to members.at[i]. */
@@ -21,6 +40,7 @@ struct configuration {
     bool stays[MEMBERS_MAX]; /* True if the learner must not be promoted to voter automatically. */
     /* The id of the member to remove when the learner is promoted, or 0 for none. */
     raft_id replaces[MEMBERS_MAX];
+    enum removal removal; /* The cause, if the change to this configuration removes members. */
 };
 
 /* Returns false if there are no voters or too many, or if the configuration has a duplicate id, an

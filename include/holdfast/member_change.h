@@ -37,6 +37,8 @@ struct member_change {
     bool stay_learner;
     bool witness; /* True if the new member is a witness, a voter that stores no data. */
     bool force;   /* If set, a learner is promoted even though it lags or is unhealthy. */
+    /* If set, MEMBER_REMOVE records REMOVAL_UNTIL_RESTART as the cause. */
+    bool until_restart;
 };
 
 /* The maximum size, in bytes, of the message that explains why a membership change was refused. */

@@ -108,7 +108,7 @@ struct node_host {
     void (*refused)(void *arg, const char *why);
     /* Called after this node has been removed from the cluster and has recorded that on disk.  It
      * is called only once.  The host should shut down cleanly.  If this callback is NULL, `refused`
-     * is called instead. */
+     * is called instead.  `why` is the removal_name of the cause. */
     void (*removed)(void *arg, const char *why);
     /* Called with ERR_CORRUPT or ERR_IO if stored data is unreadable.  The host should stop
      * serving, and check the stores before the next node_new.  May be NULL. */
@@ -519,6 +519,10 @@ void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
  * this for each member that another node lists.  A member that joined while this node was down may
  * be the leader by now, so this node needs a connection to it. */
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
+/* Reports that the member `id` has answered at `contact`.  That address must come from the flags,
+ * DNS or the configuration, and not from a peer: it gives the member a say in whether this node was
+ * removed. */
+void node_member_answered(struct node *node, raft_id id, const char *contact);
 
 const struct identity *node_identity(const struct node *node);
 

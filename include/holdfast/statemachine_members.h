@@ -49,6 +49,10 @@ bool statemachine_first_configuration(const struct statemachine *sm, struct conf
 enum { REMOVED_MAX = 64 };
 /* Returns true if `id` is among the last REMOVED_MAX members that were removed. */
 bool statemachine_was_removed(const struct statemachine *sm, raft_id id);
+/* Returns why `id` was removed, or REMOVAL_FORGOTTEN if it is not among those members. */
+enum removal statemachine_removal(const struct statemachine *sm, raft_id id);
+/* Returns true if the list of removed members is full, so that earlier ones may be missing. */
+bool statemachine_forgets_removals(const struct statemachine *sm);
 /* Returns the name and addresses that member `id` has announced, or NULL if it has announced none.
  * The pointer is valid until the next entry is applied. */
 const struct member_info *statemachine_member(const struct statemachine *sm, raft_id id);

@@ -245,6 +245,7 @@ static const struct {
     { "serializable", PARAM_SERIALIZABLE, read_flag, TO(serializable) },
     { "exclude", PARAM_EXCLUDE, NULL, 0 },
     { "force", PARAM_FORCE, read_flag, TO(force) },
+    { "until_restart", PARAM_UNTIL_RESTART, read_flag, TO(until_restart) },
     { "from_revision", PARAM_FROM_REVISION, read_revision, TO(from_revision) },
     { "timeline", PARAM_TIMELINE, read_timeline, TO(timeline) },
     { "revision", PARAM_REVISION, read_revision, TO(revision) },

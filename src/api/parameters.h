@@ -53,6 +53,7 @@
 #define PARAM_STORED (UINT64_C(1) << 34)
 /* In a request to /locks, ?limit=N means that up to N clients may hold the lock at once. */
 #define PARAM_HOLDERS (UINT64_C(1) << 35)
+#define PARAM_UNTIL_RESTART (UINT64_C(1) << 36)
 
 #define PARAMS_FORWARDED (PARAM_TIMEOUT | PARAM_REDIRECT)
 #define PARAMS_WRITE (PARAMS_FORWARDED | PARAM_IDEMPOTENCY)
@@ -65,7 +66,8 @@
     (PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY | PARAM_MATCH)
 #define PARAMS_WATCH                                                                               \
     (PARAM_KEY | PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_FROM_REVISION | PARAM_PREVIOUS |   \
-     PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE | PARAM_MATCH)
+     PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE |             \
+     PARAM_MATCH)
 
 struct parameter_defaults {
     /* The atomic fields may be changed by a configuration reload while HTTP threads read them. */
@@ -78,6 +80,7 @@ struct parameters {
     uint64_t given; /* The PARAM_ bits of the parameters that the request contains. */
     uint32_t timeout_ms;
     bool redirect, raw, keys_only, count_only, descending, verbose, force, serializable;
+    bool until_restart;
     enum consistency consistency;
     uint64_t max_stale_ms; /* UINT64_MAX, the default, lets a stale read return data of any age. */
     uint64_t min_revision;

@@ -53,9 +53,7 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
  * enum route_needs without the prefix NEEDS_.  Unlike a plain initializer, the macro does not
  * compile if a row omits the permission. */
 #define ROUTE(methods, path, prefix, label, class, parameters, handle, needs)                      \
-    {                                                                                              \
-        methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs             \
-    }
+    { methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs }
 
 static const struct route table[] = {
     /* The routes for keys.  They come first because they are used most often, and find_route
@@ -115,7 +113,7 @@ static const struct route table[] = {
     ROUTE(HTTP_POST, "/cluster/members", false, "POST /cluster/members", OTHER, PARAMS_FORWARDED,
           members_add, MEMBERS),
     ROUTE(HTTP_DELETE, "/cluster/members/", true, "DELETE /cluster/members/{member}", OTHER,
-          PARAMS_FORWARDED | PARAM_FORCE, members_delete, MEMBERS),
+          PARAMS_FORWARDED | PARAM_FORCE | PARAM_UNTIL_RESTART, members_delete, MEMBERS),
     ROUTE(HTTP_POST, "/cluster/members/", true, "POST /cluster/members/{member}/promote|replace",
           OTHER, PARAMS_FORWARDED | PARAM_FORCE, members_post, MEMBERS),
     ROUTE(HTTP_POST, "/cluster/leader", false, "POST /cluster/leader", OTHER, PARAMS_FORWARDED,

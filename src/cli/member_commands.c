@@ -189,7 +189,10 @@ static int promote(struct session *session, const char *member)
 static int remove_member(struct session *session, const char *member, const char *name)
 {
     char path[PATH_TEXT_MAX], done[320];
-    client_path(path, "/cluster/members/", member, session->flags.force ? "?force" : "");
+    const char *query = session->flags.force ? "?force" : "";
+    if (session->flags.until_restart)
+        query = session->flags.force ? "?force&until_restart" : "?until_restart";
+    client_path(path, "/cluster/members/", member, query);
     struct holdfast_result *result = client_request(session, "DELETE", path, NULL);
     snprintf(done, sizeof done, "%.200s was removed%s", name,
              leaves_one_copy(result)
@@ -255,6 +258,8 @@ int client_member(struct session *session, int argc, char **argv)
     const char *what = argc > 0 ? argv[0] : "list";
     if (session->flags.learner && strcmp(what, "add") != 0)
         return usage_error("--learner is only for: holdfast member add HOST:RAFTPORT");
+    if (session->flags.until_restart && strcmp(what, "remove") != 0)
+        return usage_error("--until-restart is only for: holdfast member remove MEMBER...");
     if (session->flags.if_present ? strcmp(what, "remove") != 0 : session->flags.if_running)
         return usage_error("--if-present and --if-running are only for: holdfast member remove "
                            "--if-present [--if-running] MEMBER...");

@@ -55,6 +55,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
 #include <holdfast/log.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
@@ -110,20 +111,22 @@ static void end_refused_requests(struct node *node)
     watches_refuse_all(node, refusal);
 }
 
-static void note_removed(struct node *node, const char *why)
+static void note_removed(struct node *node, enum removal cause)
 {
     if (node->modes.removed)
         return;
     node->modes.removed = true;
-    log_warn("this node was removed from the cluster", "why=\"%s\"", why);
-    log_writer_save_row(node, REMOVED_ROW, why);
+    log_warn("this node was removed from the cluster", "cause=%s", removal_name(cause));
+    log_writer_save_row(node, REMOVED_ROW, removal_name(cause));
     end_refused_requests(node);
 }
 
+/* A witness lacks the cause, so it waits for the refusals of the others. */
 static void check_removed(struct node *node)
 {
-    if (statemachine_was_removed(node->sm, node->config.identity.id))
-        note_removed(node, "it was removed by a membership change");
+    enum removal cause = statemachine_removal(node->sm, node->config.identity.id);
+    if (cause < REMOVAL_UNKNOWN)
+        note_removed(node, cause);
 }
 
 static void on_step(struct node *node, const struct raft_update *update, bool new_leader)
@@ -188,11 +191,11 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct node *node = arg;
     split_on_refused(node, peer, why);
-    enum refusal_outcome outcome = refusals_evaluate(node, peer, &why);
+    enum refusal_outcome outcome = refusals_evaluate(node, peer, why);
     if (outcome == REFUSAL_PROVES_REPLACEMENT)
         node->host.refused(node->host.arg, why);
     else if (outcome == REFUSAL_PROVES_REMOVAL)
-        note_removed(node, why);
+        note_removed(node, refusals_removal(node));
 }
 
 /* If two processes run on copies of one data directory, they compare their *standing* (how far each
@@ -498,6 +501,13 @@ void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr)
         peer = peers_add(node, id, raft_addr);
     if (peer != NULL && !peer->member)
         peers_greet(node, id);
+}
+
+void node_member_answered(struct node *node, raft_id id, const char *contact)
+{
+    struct peer *peer = peers_find(node, id);
+    if (peer != NULL)
+        refusals_note_contact(peer, contact);
 }
 
 /* Returns the time at which this node should next contact the other members to look for a leader,

@@ -12,6 +12,7 @@
 #include "node_private.h"
 #include "replication/clock_majority.h"
 
+#include <holdfast/configuration.h>
 #include <holdfast/frame.h>
 #include <holdfast/limits.h>
 #include <holdfast/member_report.h>
@@ -46,6 +47,12 @@ struct peer {
     uint64_t error_logged_ms; /* When an error about this peer was last logged (peers_may_log). */
     /* When the peer last answered that this node was removed or replaced, or 0 if it never did. */
     uint64_t refused_ms;
+    /* What that answer said: the cause of the removal, and how many voters the cluster has.  The
+     * number is 0 unless the peer is one of them, and has reported a removal. */
+    enum removal refused_cause;
+    uint32_t refused_voters;
+    /* The checksum of the address at which this node has found the peer by itself, or 0. */
+    uint64_t contact_checksum;
     /* When this node last asked the peer again, to see whether the answer is still "removed" or
      * "replaced". */
     uint64_t refusal_rechecked_ms;

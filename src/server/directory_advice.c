@@ -49,7 +49,7 @@ void server_data_path(const struct options *options, char *out, size_t size)
     snprintf(out, size, "%s/%s", options->data_dir, options->id);
 }
 
-void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
+static void aside_path(const char *path, char out[ASIDE_PATH_MAX])
 {
     snprintf(out, ASIDE_PATH_MAX, "%s.old", path);
     for (unsigned n = 2; access(out, F_OK) == 0; n++)
@@ -97,7 +97,7 @@ static char *move_command(const char *path,
 
 char *server_aside_command(const char *path)
 {
-    return move_command(path, server_aside_path);
+    return move_command(path, aside_path);
 }
 
 char *server_retire_command(const char *path)

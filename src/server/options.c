@@ -104,8 +104,8 @@ static bool check_bootstrap(const struct options *out, char *why)
         snprintf(why, WHY_MAX, "bootstrap-marker requires discover");
     else if (!may_join && must_join)
         snprintf(why, WHY_MAX, "%s requires join or discover", join_option);
-    else if (out->rejoin && (!may_join || out->storage == STORAGE_MEMORY))
-        snprintf(why, WHY_MAX, "rejoin requires join or discover, and a data directory");
+    else if (out->rejoin && out->storage == STORAGE_MEMORY)
+        snprintf(why, WHY_MAX, "rejoin requires a data directory");
     else if (out->expect > 0 && must_join)
         snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect",
                  join_option);

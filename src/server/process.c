@@ -450,24 +450,12 @@ static void on_fenced(void *arg, const char *raft_addr)
     server_advise_on_fence(process_of(arg), raft_addr);
 }
 
-/* Called when the node learns that it was removed from its cluster.  Begins a graceful shutdown.
- * With --rejoin, also decides what the process does after the shutdown (rejoin.h). */
+/* Called when the node learns that it was removed from its cluster.  Begins a graceful shutdown. */
 static void on_removed(void *arg, const char *why)
 {
     struct process *process = process_of(arg);
-    struct node_status status;
-    node_status(process->node, &status);
     if (process->options.rejoin && process->stop_deadline_ms == 0) {
-        bool joined_in_this_run = process->directory->created;
-        bool never_heard_leader = status.leader_silence_ms == UINT64_MAX;
-        bool is_starting = status.witness ? never_heard_leader : status.catching_up;
-        /* The node cannot know when it was removed, so this is a guess. */
-        bool removed_while_down = is_starting && !joined_in_this_run;
-        /* Rejoin only if the node was removed while it was down: the operator who restarted it
-         * wants it back.  A node that was removed while running stays out, or it would undo a
-         * deliberate removal. */
-        process->after_stop = removed_while_down ? AFTER_STOP_REJOIN : AFTER_STOP_WAIT;
-        log_warn("this node was removed from the cluster", "why=\"%s\"", why);
+        server_note_removal(process);
         begin_stop(process, REMOVED_STOP_MS);
         return;
     }
@@ -830,7 +818,6 @@ static void close_all(struct process *process)
 static int run_after_stop_action(const struct process *process, int status)
 {
     switch (process->after_stop) {
-    case AFTER_STOP_WAIT:
     case AFTER_STOP_REJOIN:
         return server_after_removal(process);
     case AFTER_STOP_RELEASE:

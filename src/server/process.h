@@ -27,11 +27,7 @@
 /* What the process does after its node has shut down. */
 enum after_stop {
     AFTER_STOP_EXIT,
-    /* The node was removed.  Stay up without serving until a signal arrives.  If the process
-     * exited, it might be restarted and join the cluster again, which would undo the removal. */
-    AFTER_STOP_WAIT,
-    /* The node was removed.  Move the data directory aside, restart, and join the cluster as a new
-     * member. */
+    /* The node was removed, and has --rejoin (rejoin.h). */
     AFTER_STOP_REJOIN,
     /* Wait until the tool that has asked for the data directory has ended, and restart (release.h).
      */
@@ -109,6 +105,8 @@ struct process {
     /* The time since which the node has had no leader.  `upkeep_timer` sets this field to the
      * current time on its first run, and on every run at which there is a leader. */
     uint64_t leaderless_since_ms;
+    /* True if the node was removed after it had joined, or caught up, in this process. */
+    bool was_removed_in_this_run;
     /* True once the node has looked for directories that --rejoin has set aside. */
     bool has_swept_old_directories;
 

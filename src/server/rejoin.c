@@ -1,102 +1,200 @@
 /* rejoin.c - what a node with --rejoin does once it is removed from its cluster.
  *
  * --rejoin is for nodes that are always restarted with the same flags and the same disk, as in a
- * Kubernetes StatefulSet.  There are two cases:
+ * Kubernetes StatefulSet.  The recorded cause of the removal decides between two courses:
  *
- *   - The node was removed while it was down.  Someone has started it again, so it is wanted
- *     back.  It moves its data directory aside, restarts, and joins as a new member.
- *   - The node was removed while it ran.  If it exited, it would be restarted and join again,
- *     which would undo the removal.  So it stays up without serving, until it is stopped.
+ *   - The node moves its data aside, restarts, and joins as a new member.
+ *   - The node stays out.  It does not exit, because its supervisor would only restart it.
  *
  * A directory that was moved aside is deleted when the new member has all data.  Otherwise each
  * round of shrinking and growing a cluster would leave another copy of the data on the disk. */
 #include "rejoin.h"
 
+#include "bootstrap/join.h"
 #include "damage.h"
 #include "mount_check.h"
 #include "process.h"
 #include "stand_in.h"
 #include "supervisor.h"
 
-#include <holdfast/command_line.h>
+#include <holdfast/configuration.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/directory_remove.h>
 #include <holdfast/directory_scan.h>
 #include <holdfast/err.h>
+#include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node.h>
+#include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_members.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-/* A rejoin keeps the old data directory as PATH.old, or as PATH.old2, PATH.old3 and so on if that
- * name is taken.  server_sweep_old_directories cleans up only up to this number. */
-enum { OLD_DIRECTORIES_MAX = 9 };
+/* Old directories are numbered from 1.  Up to this number, a gap does not end the search. */
+enum { OLD_DIRECTORIES_SEARCHED = 9 };
 
-static int start_anew(const struct process *process)
+/* ---- the directories that were moved aside */
+
+/* Writes the name of the `n`th old directory of the data directory `path`: PATH.old, PATH.old2 and
+ * so on.  For a link or a mount point it is PATH/node.old, which is on the same disk.  Returns
+ * false if a search can end here. */
+static bool old_path(const char *path, unsigned n, char out[ASIDE_PATH_MAX])
 {
-    const char *path = process->path;
-    char aside[ASIDE_PATH_MAX];
-    server_aside_path(path, aside);
-    /* Renaming a symbolic link would succeed, but put the new data on the wrong disk. */
-    bool is_movable = server_is_movable(path);
-    if (!is_movable || rename(path, aside) != 0) {
-        const char *why =
-            is_movable ? strerror(errno) : "it is a link, a mount point or in a read-only folder";
-        char *command = server_aside_command(path);
-        usage_error("this node was removed from its cluster, and cannot move %s aside to join "
-                    "again: %s; run: %s",
-                    path, why, command);
-        free(command);
-        return EXIT_STATUS_USAGE;
-    }
-    log_warn("this node was removed from the cluster and joins as a new member; its old data is "
-             "kept until it has caught up",
-             "old_data=%s", aside);
-    server_restart();
-    return EXIT_STATUS_IO;
+    const char *inner = server_is_movable(path) ? "" : "/node";
+    if (n == 1)
+        snprintf(out, ASIDE_PATH_MAX, "%s%s.old", path, inner);
+    else
+        snprintf(out, ASIDE_PATH_MAX, "%s%s.old%u", path, inner, n);
+    return n <= OLD_DIRECTORIES_SEARCHED || access(out, F_OK) == 0;
 }
-
-int server_after_removal(const struct process *process)
-{
-    if (process->after_stop == AFTER_STOP_REJOIN)
-        return start_anew(process);
-    waiting_begin();
-    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
-                                               "this node was removed from the cluster");
-    log_info("waiting to be stopped; at its next start this node joins as a new member", "");
-    while (!waiting_sleep_or_stop())
-        continue;
-    stand_in_stop(stand_in);
-    return EXIT_STATUS_OK;
-}
-
-/* ---- deleting the directories that were moved aside */
 
 struct old_directory {
     bool was_removed;
+    enum removal cause;
     uint64_t timeline, revision;
 };
 
 static bool on_log_row(void *arg, struct slice key, struct slice text)
 {
     struct old_directory *old = arg;
-    (void)text;
-    if (slice_equal(key, slice_text("removed")))
-        old->was_removed = true;
+    char cause[META_TEXT_MAX];
+    if (!slice_equal(key, slice_text("removed")))
+        return true;
+    snprintf(cause, sizeof cause, "%.*s", (int)text.size, (const char *)text.data);
+    old->was_removed = true;
+    old->cause = removal_parse(cause);
     return true;
 }
+
+static struct old_directory read_removal(const char *path)
+{
+    struct old_directory old = { .cause = REMOVAL_REQUESTED };
+    directory_scan_rows(path, READONLY_LOG, on_log_row, &old);
+    return old;
+}
+
+static enum err move_aside(const char *path, char *message)
+{
+    char aside[ASIDE_PATH_MAX];
+    for (unsigned n = 1; old_path(path, n, aside) && access(aside, F_OK) == 0; n++)
+        continue;
+    enum err err = data_directory_vacate(path, aside, message);
+    if (err == OK)
+        log_warn(
+            "this node was removed from the cluster and joins as a new member; its old data is "
+            "kept until it has caught up",
+            "old_data=%s", aside);
+    return err;
+}
+
+enum err server_finish_moving_aside(const char *path, char *message)
+{
+    return data_directory_is_vacating(path) ? move_aside(path, message) : OK;
+}
+
+/* ---- joining again */
+
+static void add_contact(struct address_list *list, const char *address)
+{
+    char why[WHY_MAX];
+    for (uint32_t i = 0; i < list->n; i++)
+        if (strcmp(list->at[i], address) == 0)
+            return;
+    if (list->n < MEMBERS_MAX && value_address(address, list->at[list->n], why))
+        list->n++;
+}
+
+/* Adds --peers, and the members that the directory `path` knows: the flags may be outdated. */
+static void add_contacts(struct address_list *list, const struct options *options, const char *path)
+{
+    char stored[PEER_LIST_MAX], *rest = stored;
+    server_stored_members(path, stored);
+    while (rest != NULL)
+        add_contact(list, strsep(&rest, ","));
+    for (uint32_t i = 0; i < options->peers.n; i++)
+        add_contact(list, options->peers.at[i]);
+}
+
+void server_prepare_rejoin(struct process *process)
+{
+    struct options *options = &process->options;
+    char path[ASIDE_PATH_MAX];
+    for (unsigned n = 1; old_path(process->path, n, path); n++) {
+        if (!read_removal(path).was_removed)
+            continue;
+        options->replace[0] = '\0'; /* That flag was for the node's first membership. */
+        if (options->discover.kind == DISCOVER_NONE)
+            add_contacts(&options->join, options, path);
+    }
+}
+
+/* ---- the decision */
+
+void server_note_removal(struct process *process)
+{
+    struct node_status status;
+    node_status(process->node, &status);
+    bool is_starting = status.witness ? status.leader_silence_ms == UINT64_MAX : status.catching_up;
+    process->was_removed_in_this_run = process->directory->created || !is_starting;
+    process->after_stop = AFTER_STOP_REJOIN;
+}
+
+static bool may_return(const struct process *process, enum removal cause)
+{
+    if (cause == REMOVAL_UNTIL_RESTART)
+        return !process->was_removed_in_this_run;
+    /* Only automatic removals come in such numbers that the cluster forgets one. */
+    return cause == REMOVAL_DEAD || cause == REMOVAL_FORGOTTEN;
+}
+
+static int stay_out(const struct process *process, enum removal cause)
+{
+    waiting_begin();
+    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
+                                               "this node was removed from the cluster");
+    char *command = server_aside_command(process->path);
+    if (cause == REMOVAL_UNTIL_RESTART)
+        log_info("waiting to be stopped; at its next start this node joins as a new member", "");
+    else
+        log_warn(
+            "waiting to be stopped; this node was removed on request, and stays out; to bring it "
+            "back, restart it on a new volume, or after running this",
+            "cause=%s command=\"%s\"", removal_name(cause), command);
+    free(command);
+    do {
+        systemd_ready();
+    } while (!waiting_sleep_or_stop());
+    stand_in_stop(stand_in);
+    return EXIT_STATUS_OK;
+}
+
+int server_after_removal(const struct process *process)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    enum removal cause = read_removal(process->path).cause;
+    if (!may_return(process, cause))
+        return stay_out(process, cause);
+    if (move_aside(process->path, message) == OK)
+        server_restart();
+    else
+        log_error("this node was removed, and cannot join again", "why=\"%s\"", message);
+    return EXIT_STATUS_IO;
+}
+
+/* ---- deleting the directories that were moved aside */
 
 static bool on_state_row(void *arg, struct slice key, struct slice text)
 {
@@ -126,13 +224,13 @@ static bool is_safe_to_delete(const char *path, const struct process *process,
 {
     char message[STORAGE_MESSAGE_MAX];
     struct identity identity;
-    struct old_directory old = { .was_removed = false };
     if (data_directory_identity(path, &identity, message) != OK ||
         identity.cluster != process->config.identity.cluster)
         return false;
-    directory_scan_rows(path, READONLY_LOG, on_log_row, &old);
+    struct old_directory old = read_removal(path);
     directory_scan_rows(path, READONLY_STATE, on_state_row, &old);
-    if (!old.was_removed)
+    /* A state that was set aside for a snapshot has writes that the cluster may lack. */
+    if (!old.was_removed || set_aside_states(path) > 0)
         return false;
     /* The directory of a witness holds no writes that could be lost. */
     if (identity.witness)
@@ -150,21 +248,21 @@ static bool is_safe_to_delete(const char *path, const struct process *process,
         statemachine_was_removed(node_statemachine(process->node), identity.id);
     bool cluster_continues_old_history =
         old.timeline == status->timeline && old.revision <= status->revision;
-    return cluster_remembers_removal && cluster_continues_old_history;
+    /* A node may be removed before it has a timeline.  If it had joined, its id is random, so only
+     * its own cluster can remember that id. */
+    bool has_applied_nothing = old.timeline == 0 && server_has_joined(&identity);
+    return cluster_remembers_removal && (cluster_continues_old_history || has_applied_nothing);
 }
 
 void server_sweep_old_directories(struct process *process, const struct node_status *status)
 {
     bool has_caught_up = status->leader != 0 && (status->witness || !status->catching_up);
-    if (process->has_swept_old_directories || !status->voter || !has_caught_up)
+    bool has_its_role = status->voter || process->options.learner;
+    if (process->has_swept_old_directories || !has_its_role || !has_caught_up)
         return;
     process->has_swept_old_directories = true;
-    for (unsigned n = 1; n <= OLD_DIRECTORIES_MAX; n++) {
-        char path[ASIDE_PATH_MAX], message[STORAGE_MESSAGE_MAX];
-        if (n == 1)
-            snprintf(path, sizeof path, "%s.old", process->path);
-        else
-            snprintf(path, sizeof path, "%s.old%u", process->path, n);
+    char path[ASIDE_PATH_MAX], message[STORAGE_MESSAGE_MAX];
+    for (unsigned n = 1; old_path(process->path, n, path); n++) {
         bool exists = access(path, F_OK) == 0;
         if (exists && !is_safe_to_delete(path, process, status))
             continue;

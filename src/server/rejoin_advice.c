@@ -193,7 +193,8 @@ void server_warn_if_alone(const struct process *process)
  * itself, because that data may be the only good copy. */
 static void advise_new_volume(const struct process *process)
 {
-    bool is_probably_in_kubernetes = process->options.rejoin;
+    bool is_probably_in_kubernetes =
+        process->options.rejoin && process->options.discover.kind != DISCOVER_NONE;
     if (is_probably_in_kubernetes)
         log_error("to rejoin the cluster, restart this node on a new volume, and keep the old one",
                   "in_kubernetes=\"kubectl patch pv $(kubectl get pvc/data-%s -o "

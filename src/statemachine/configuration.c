@@ -8,14 +8,15 @@
  *                             89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
  *     initial_configuration   (the cluster's first configuration, in the same form)
  *     cluster_version         2
- *     removed                 76543210fedcba98 ...
+ *     removed                 76543210fedcba98 fedcba9876543210,dead ...
  *     timeline                3f9d0c27a41be586
  *
  * A configuration begins with the index of its log entry and its kind, "simple" or "joint".  One
  * line for each member follows.  A new cluster's configuration is in no log entry yet, and has
  * index 0 and the kind "bootstrapping".
  *
- * `removed` lists the ids of removed members.
+ * `removed` lists the ids of removed members.  The cause of a removal follows the id, and the kind
+ * of the configuration that makes it, after a comma.  REMOVAL_REQUESTED is left out.
  *
  * A cluster that is rebuilt from an empty store uses the same revision numbers again.  It gets a
  * different `timeline`, so that clients can detect the rebuild (statemachine_timeline).
@@ -48,8 +49,9 @@ static const char ROW[] = "configuration", ROW_FIRST[] = "initial_configuration"
 
 enum {
     ID_DIGITS = 16,
-    ID_FIELD_SIZE = ID_DIGITS + 1, /* In the row "removed", a space separates the ids. */
-    REMOVED_TEXT_MAX = REMOVED_MAX * ID_FIELD_SIZE + 1,
+    CAUSE_TEXT_MAX = sizeof ",until-restart",
+    REMOVED_WORD_MAX = ID_DIGITS + CAUSE_TEXT_MAX,
+    REMOVED_TEXT_MAX = REMOVED_MAX * REMOVED_WORD_MAX,
 };
 
 /* ---- writing the rows */
@@ -66,6 +68,12 @@ static const char *kind_name(const struct raft_members *members)
     if (members->joint)
         return "joint";
     return members->bootstrapping ? "bootstrapping" : "simple";
+}
+
+static const char *cause_suffix(enum removal cause, char out[CAUSE_TEXT_MAX])
+{
+    snprintf(out, CAUSE_TEXT_MAX, ",%s", removal_name(cause));
+    return cause == REMOVAL_REQUESTED ? "" : out;
 }
 
 static int write_member(const struct configuration *configuration, uint32_t i, char *out,
@@ -90,7 +98,9 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
 {
     static char text[CONFIGURATION_TEXT_MAX];
     const struct raft_members *members = &configuration->members;
-    int size = snprintf(text, sizeof text, "%" PRIu64 " %s\n", index, kind_name(members));
+    char cause[CAUSE_TEXT_MAX];
+    int size = snprintf(text, sizeof text, "%" PRIu64 " %s%s\n", index, kind_name(members),
+                        cause_suffix(configuration->removal, cause));
     for (uint32_t i = 0; i < members->n; i++)
         size += write_member(configuration, i, text + size, sizeof text - (size_t)size);
     ASSERT(size > 0 && (size_t)size < sizeof text);
@@ -116,11 +126,12 @@ static void put_configuration(struct statemachine *sm)
 
 static void put_removed(struct statemachine *sm)
 {
-    char text[REMOVED_TEXT_MAX];
+    char text[REMOVED_TEXT_MAX], cause[CAUSE_TEXT_MAX];
     int size = 0;
     for (uint32_t i = 0; i < sm->n_removed; i++)
-        size += snprintf(text + size, sizeof text - (size_t)size, "%s%016" PRIx64, i > 0 ? " " : "",
-                         sm->removed[i]);
+        size += snprintf(text + size, sizeof text - (size_t)size, "%s%016" PRIx64 "%s",
+                         i > 0 ? " " : "", sm->removed[i].id,
+                         cause_suffix(sm->removed[i].cause, cause));
     tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
 }
 
@@ -158,6 +169,18 @@ static bool parse_named_id(const char *word, const char *name, uint64_t *id)
 {
     size_t size = strlen(name);
     return strncmp(word, name, size) == 0 && text_read_id(slice_text(word + size), id);
+}
+
+/* Cuts the suffix with a cause off `word`.  Returns false if the suffix names no cause. */
+static bool cut_cause(char *word, enum removal *out)
+{
+    char *comma = strchr(word, ',');
+    *out = REMOVAL_REQUESTED;
+    if (comma == NULL)
+        return true;
+    *comma = '\0';
+    *out = removal_parse(comma + 1);
+    return strcmp(comma + 1, removal_name(*out)) == 0;
 }
 
 static bool parse_roles(char *text, struct configuration *out, uint32_t i)
@@ -204,7 +227,8 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
     char number[24], kind[24];
     memset(out, 0, sizeof *out);
     if (text.size == 0 || !take(&at, stop, ' ', number, sizeof number) ||
-        !take(&at, stop, '\n', kind, sizeof kind) || sscanf(number, "%" SCNu64, index) != 1)
+        !take(&at, stop, '\n', kind, sizeof kind) || sscanf(number, "%" SCNu64, index) != 1 ||
+        !cut_cause(kind, &out->removal))
         return false;
     out->members.version = version;
     out->members.joint = strcmp(kind, "joint") == 0;
@@ -221,18 +245,18 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
 
 static bool parse_removed(struct statemachine *sm, struct slice text)
 {
-    const char *at = text.data;
-    /* The text is a list of ids, with a space after each id except the last.  Add 1 for that
-     * missing space, so that every id counts as ID_FIELD_SIZE bytes. */
-    size_t size = text.size + 1;
-    if (size % ID_FIELD_SIZE != 0 || size / ID_FIELD_SIZE > REMOVED_MAX)
+    char list[REMOVED_TEXT_MAX], *rest = list;
+    if (text.size >= sizeof list)
         return false;
-    for (size_t i = 0; i < text.size; i += ID_FIELD_SIZE) {
-        if (!text_read_id(slice_of(at + i, ID_DIGITS), &sm->removed[sm->n_removed]))
+    slice_copy(list, text);
+    list[text.size] = '\0';
+    while (rest != NULL && sm->n_removed < REMOVED_MAX) {
+        char *word = strsep(&rest, " ");
+        struct removed_member *member = &sm->removed[sm->n_removed++];
+        if (!cut_cause(word, &member->cause) || !text_read_id(slice_text(word), &member->id))
             return false;
-        sm->n_removed++;
     }
-    return true;
+    return rest == NULL;
 }
 
 /* Reads the stored cluster version.  Sets *out to 0 if the row is absent, or if this release does
@@ -282,18 +306,19 @@ enum err configuration_load(struct statemachine *sm)
 
 /* ---- changing the configuration */
 
-static void remember_removed(struct statemachine *sm, raft_id id)
+static void remember_removed(struct statemachine *sm, raft_id id, enum removal cause)
 {
     if (sm->n_removed == REMOVED_MAX) {
         sm->n_removed--;
         memmove(sm->removed, sm->removed + 1, sm->n_removed * sizeof sm->removed[0]);
     }
-    sm->removed[sm->n_removed++] = id;
+    sm->removed[sm->n_removed++] = (struct removed_member){ id, cause };
 }
 
 /* Finds the members of `before` that are not in the current configuration.  Deletes their announced
  * addresses, and records their ids as removed. */
-static void drop_departed(struct statemachine *sm, const struct configuration *before)
+static void drop_departed(struct statemachine *sm, const struct configuration *before,
+                          enum removal cause)
 {
     bool any = false;
     for (uint32_t i = 0; i < before->members.n; i++) {
@@ -301,14 +326,15 @@ static void drop_departed(struct statemachine *sm, const struct configuration *b
         if (configuration_slot(&sm->configuration, id) >= 0)
             continue;
         members_forget(sm, id);
-        remember_removed(sm, id);
+        remember_removed(sm, id, cause);
         any = true;
     }
     if (any)
         put_removed(sm);
 }
 
-enum err configuration_apply(struct statemachine *sm, raft_index index, struct slice payload)
+/* `is_next` is false if configurations before `payload` may have been skipped. */
+static enum err adopt(struct statemachine *sm, raft_index index, struct slice payload, bool is_next)
 {
     struct configuration before = sm->configuration;
     if (configuration_decode(payload, &sm->configuration) != OK) {
@@ -319,10 +345,15 @@ enum err configuration_apply(struct statemachine *sm, raft_index index, struct s
     if (sm->timeline == 0)
         begin_timeline(sm, payload);
     if (sm->configured && !sm->configuration.members.joint)
-        drop_departed(sm, &before);
+        drop_departed(sm, &before, is_next ? sm->configuration.removal : REMOVAL_UNKNOWN);
     sm->configured = true;
     put_configuration(sm);
     return OK;
+}
+
+enum err configuration_apply(struct statemachine *sm, raft_index index, struct slice payload)
+{
+    return adopt(sm, index, payload, true);
 }
 
 enum err configuration_set_address(struct statemachine *sm, raft_id id, struct slice raft_addr)
@@ -375,7 +406,7 @@ bool statemachine_adopt_roster(struct statemachine *sm, struct slice bytes)
     struct roster roster;
     struct command command;
     if (!roster_decode(bytes, &roster) || roster.index < sm->configuration_index ||
-        configuration_apply(sm, roster.index, roster.configuration) != OK)
+        adopt(sm, roster.index, roster.configuration, false) != OK)
         return false;
     for (uint32_t i = 0; i < roster.n; i++)
         if (command_decode(roster.announcements[i], sm->ops, &command) != OK ||
@@ -417,10 +448,20 @@ uint64_t statemachine_timeline(const struct statemachine *sm)
     return sm->timeline;
 }
 
-bool statemachine_was_removed(const struct statemachine *sm, raft_id id)
+enum removal statemachine_removal(const struct statemachine *sm, raft_id id)
 {
     for (uint32_t i = 0; i < sm->n_removed; i++)
-        if (sm->removed[i] == id)
-            return true;
-    return false;
+        if (sm->removed[i].id == id)
+            return sm->removed[i].cause;
+    return REMOVAL_FORGOTTEN;
+}
+
+bool statemachine_was_removed(const struct statemachine *sm, raft_id id)
+{
+    return statemachine_removal(sm, id) != REMOVAL_FORGOTTEN;
+}
+
+bool statemachine_forgets_removals(const struct statemachine *sm)
+{
+    return sm->n_removed == REMOVED_MAX;
 }

@@ -118,7 +118,10 @@ struct statemachine {
     struct configuration first; /* The cluster's first configuration.  Valid if `has_first`. */
     uint64_t timeline;
     uint32_t n_removed;
-    raft_id removed[REMOVED_MAX]; /* The ids of removed members, in order of removal. */
+    struct removed_member {
+        raft_id id;
+        enum removal cause;
+    } removed[REMOVED_MAX]; /* In order of removal. */
     bool awaits_jump;
     /* A cluster that is restored from a backup first raises its revision above every revision of
      * the old cluster.  While that jump is pending (`awaits_jump`), this field holds the operator's

@@ -25,6 +25,28 @@ enum {
     FLAGS = FLAG_VOTER | FLAG_OLD_VOTER | FLAG_LEAVING | FLAG_STAYS | FLAG_WITNESS,
 };
 
+static const char *const causes[REMOVAL_CAUSES] = {
+    [REMOVAL_REQUESTED] = "requested",
+    [REMOVAL_REPLACED] = "replaced",
+    [REMOVAL_UNTIL_RESTART] = "until-restart",
+    [REMOVAL_DEAD] = "dead",
+    [REMOVAL_UNKNOWN] = "unknown",
+    [REMOVAL_FORGOTTEN] = "forgotten",
+};
+
+const char *removal_name(enum removal cause)
+{
+    return causes[cause];
+}
+
+enum removal removal_parse(const char *text)
+{
+    for (enum removal cause = 0; cause < REMOVAL_CAUSES; cause++)
+        if (strncmp(text, causes[cause], strlen(causes[cause])) == 0)
+            return cause;
+    return REMOVAL_REQUESTED;
+}
+
 static bool member_valid(const struct configuration *configuration, uint32_t i)
 {
     const struct raft_member *member = &configuration->members.at[i];
@@ -61,6 +83,8 @@ bool configuration_valid(const struct configuration *configuration)
         if (members->at[i].old_voter)
             old_voters++;
     }
+    if (configuration->removal > REMOVAL_DEAD)
+        return false;
     if (voters == 0 || voters > VOTERS_MAX || old_voters > VOTERS_MAX)
         return false;
     return members->joint == (old_voters > 0) && raft_witnesses_are_valid(members);
@@ -86,7 +110,7 @@ struct blob *configuration_encode(const struct configuration *configuration)
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
     write_u8(&writer, members->joint ? FLAG_JOINT : 0);
-    write_zeros(&writer, 1);
+    write_u8(&writer, (uint8_t)configuration->removal);
     write_u16(&writer, members->version);
     write_u32(&writer, members->n);
     for (uint32_t i = 0; i < members->n; i++) {
@@ -133,7 +157,7 @@ enum err configuration_decode(struct slice bytes, struct configuration *out)
     struct reader reader = reader_of(bytes);
     memset(out, 0, sizeof *out);
     uint8_t flags = read_u8(&reader);
-    read_zeros(&reader, 1);
+    out->removal = (enum removal)read_u8(&reader);
     out->members.version = read_u16(&reader);
     uint32_t n = read_u32(&reader);
     if (out->members.version > cluster_version_supported())

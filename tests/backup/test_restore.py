@@ -293,7 +293,8 @@ class OldDirectories(unittest.TestCase):
             # The node finishes this interrupted deletion after it has examined the directories with lower numbers.
             interrupted = second.data + ".old9.deleting"
             os.mkdir(interrupted)
-            second.start("--peers=", f"--join={first.raft_addr}", "--rejoin")
+            os.rename(second.data, second.data + ".old3")
+            second.start("--rejoin")
             wait_for("the old directories have been examined", lambda: not os.path.exists(interrupted))
             self.assertEqual([suffix for suffix in kept if os.path.exists(second.data + suffix)], list(kept))
 

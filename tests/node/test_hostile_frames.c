@@ -104,7 +104,7 @@ TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)
 /* A node that has no leader asks all others; it is removed only if more than one says so. */
 TEST(one_member_cannot_convince_a_node_that_it_was_removed)
 {
-    static const char why[] = "removed: by me";
+    static const char why[] = "removed: dead: by me; voters 1";
     set_up(1);
     ck_assert_int_eq(put(leader, 10000), OK);
     uint32_t victim = (leader + 2) % N;

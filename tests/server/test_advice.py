@@ -18,7 +18,7 @@ from support import advice, ram_disk
 from support.cluster import HANG_S, SEED, Cluster, ask, env_int, main, wait_for
 from support.commands import backup, doctor_problems, restore, run
 from support.disk_faults import CALL_READ, FAILED, FILE_LOG, FILE_STATE, Faults, flip
-from support.members import Joiner, settle, wait_members
+from support.members import settle, wait_members
 
 setUpModule = ram_disk.use_in_module
 LONG = env_int("HOLDFAST_ALL_ADVICE", 0)
@@ -383,26 +383,6 @@ class Rejoining(unittest.TestCase):
             command, = wait_for("it advises how to join", lambda: advice.logged(node))
             own = [flag for flag in node.flags() if flag != "--peers="]
             self.assertEqual(shlex.split(command.partition("holdfast server")[2]), [*own, *kept, "--join=127.0.0.1:1"])
-
-    def test_a_removed_node_whose_directory_is_a_link_stays_on_its_disk(self):
-        with Cluster(1) as cluster:
-            leader = cluster.wait_ready()
-            node = Joiner(cluster, "node2", "--rejoin", "--learner")
-            cluster.nodes.append(node.start())
-            cluster.wait_announced()
-            self.assertEqual(ask(leader, "DELETE", "/cluster/members/node2").status, 200)
-            wait_for("it stays out", lambda: "waiting to be stopped" in node.log())
-            self.assertEqual(node.stop(), 0)
-            disk = f"{cluster.directory}/disk"
-            os.rename(node.data, disk)
-            os.symlink(disk, node.data)
-            node.start()
-            wait_for("it ends or moves the link", lambda: not node.running() or not os.path.islink(node.data))
-            self.assertEqual(node.process.poll(), 2)
-            self.assertEqual(advice.paste(node.log().rpartition("; run: ")[2]).returncode, 0)
-            node.start()
-            cluster.wait_announced()
-            self.assertTrue(os.path.exists(f"{disk}/{LOG}") and os.path.exists(f"{disk}/node.old/{LOG}"))
 
 
 if __name__ == "__main__":

@@ -133,7 +133,8 @@ class Kubernetes(PodTest):
         wait_for_voters(pods)
         wait_for("no pile has grown", lambda: sorted(os.listdir(os.path.dirname(pods[3].data)))[3:] == ["holdfast-3", "holdfast-3.old"])
 
-        shrink = ["member", "remove", "--if-present", "holdfast-4", "holdfast-3", "holdfast-2", f"--endpoints={pods[0].url}"]
+        shrink = ["member", "remove", "--until-restart", "--if-present", "holdfast-4", "holdfast-3", "holdfast-2",
+                  f"--endpoints={pods[0].url}"]
         wait_for("the surplus members are removed", lambda: command(*shrink).returncode == 0)
         wait_for_voters(pods[:2])
         self.assertEqual(command(*shrink).stdout, "")
@@ -172,7 +173,7 @@ class Kubernetes(PodTest):
     def remove(other, pod):
         def removed():
             """A removal that timed out may have taken effect."""
-            other.request("DELETE", f"/cluster/members/{pod.member_id}")
+            other.request("DELETE", f"/cluster/members/{pod.member_id}?until_restart")
             found = other.request("GET", "/cluster/members").json()
             return found.get("from_leader") and not found["change_under_way"] and all(
                 member["id"] != pod.member_id for member in found["members"])

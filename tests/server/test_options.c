@@ -213,8 +213,8 @@ TEST(contradictory_ways_of_joining_are_refused)
 {
     ck_refused("learner requires join", "--learner", NULL);
     ck_refused("replace requires join", "--replace=node2", NULL);
-    ck_refused("rejoin requires join", "--rejoin", NULL);
-    ck_refused("and a data directory", "--join=a:1", "--rejoin", "--storage=memory", NULL);
+    ck_assert_msg(load("--rejoin", NULL), "%s", why);
+    ck_refused("requires a data directory", "--join=a:1", "--rejoin", "--storage=memory", NULL);
     ck_refused("a witness only votes", "--join=a:1", "--witness", "--learner", NULL);
     ck_refused("cannot replace a member", "--join=a:1", "--replace=b", "--storage=memory", NULL);
 }

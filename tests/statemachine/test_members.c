@@ -87,6 +87,7 @@ TEST(every_part_of_a_configuration_survives)
     joint.members.at[1] =
         (struct raft_member){ .id = 2, .old_voter = true, .leaving = true, .incarnation = 9 };
     joint.members.at[3].voter = false;
+    joint.removal = REMOVAL_UNTIL_RESTART;
     joint.stays[3] = true;
     joint.replaces[3] = 2;
     machine_init(&m);
@@ -161,11 +162,12 @@ TEST(only_the_most_recently_removed_members_are_remembered)
     machine_init(&m);
     for (raft_id i = 0; i < REMOVED_MAX + 3; i++) {
         struct configuration pair = simple((raft_id[]){ 1, 100 + i }, 2);
+        pair.removal = REMOVAL_UNTIL_RESTART; /* It has the longest name. */
         apply_configuration(&m, &pair);
     }
     restart(&m);
     ck_assert(!statemachine_was_removed(m.sm, 101));
-    ck_assert(statemachine_was_removed(m.sm, 102));
+    ck_assert_int_eq(statemachine_removal(m.sm, 102), REMOVAL_UNTIL_RESTART);
     ck_assert(statemachine_was_removed(m.sm, 100 + REMOVED_MAX + 1));
     ck_assert(!statemachine_was_removed(m.sm, 100 + REMOVED_MAX + 2));
     machine_fini(&m);

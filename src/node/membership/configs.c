@@ -262,6 +262,7 @@ void configs_build(struct node *node, const struct raft_members *members,
     const struct configuration *sources[] = { wanted != NULL ? wanted : current, current };
     memset(out, 0, sizeof *out);
     out->members = *members;
+    out->removal = sources[0]->removal; /* A final configuration inherits from the joint one. */
     for (uint32_t i = 0; i < members->n; i++) {
         bool learner = !members->at[i].voter && !members->at[i].leaving;
         int k = -1;

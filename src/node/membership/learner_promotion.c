@@ -85,7 +85,7 @@ static bool remove_dead_member(struct node *node, struct plan *plan)
         return false;
     }
     plan_init(node, plan);
-    plan_remove(&plan->to, decision.id);
+    plan_remove(&plan->to, decision.id, REMOVAL_DEAD);
     if (decision.action == DEAD_REPLACE && plan_promote(plan, decision.successor) != OK)
         return false;
     if (!propose(node, plan))
@@ -123,7 +123,7 @@ static bool remove_overdue_learner(struct node *node, struct plan *plan)
     if (id == 0)
         return false;
     plan_init(node, plan);
-    plan_remove(&plan->to, id);
+    plan_remove(&plan->to, id, REMOVAL_DEAD);
     if (!propose(node, plan))
         return false;
     log_warn("removing a learner that never connected", "peer=%016" PRIx64 " raft_addr=%s", id,

@@ -207,11 +207,12 @@ void plan_init(const struct node *node, struct plan *plan)
     }
 }
 
-void plan_remove(struct configuration *c, raft_id id)
+void plan_remove(struct configuration *c, raft_id id, enum removal cause)
 {
     int slot = configuration_slot(c, id);
     if (slot < 0)
         return;
+    c->removal = cause;
     c->members.n--;
     for (uint32_t i = (uint32_t)slot; i < c->members.n; i++)
         copy_member(c, i, c, i + 1);
@@ -232,7 +233,7 @@ static void remove_replaced(struct configuration *c, raft_id old, raft_id succes
         if (slot < 0)
             break;
         raft_id next = c->replaces[slot];
-        plan_remove(c, old);
+        plan_remove(c, old, REMOVAL_REPLACED);
         old = next;
     }
 }
@@ -309,7 +310,7 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
         c->stays[newcomer] = c->stays[newcomer] || c->stays[i];
         if (c->replaces[newcomer] == 0)
             c->replaces[newcomer] = c->replaces[i];
-        plan_remove(c, id);
+        plan_remove(c, id, REMOVAL_REPLACED);
         return OK;
     }
     return OK;
@@ -389,7 +390,7 @@ static enum err satisfied_if(struct plan *plan, bool satisfied, raft_id id)
     return satisfied ? OK : refuse(plan, ERR_NO_MEMBER, "there is no member %016" PRIx64, id);
 }
 
-static enum err remove_member(struct node *node, struct plan *plan, raft_id id)
+static enum err remove_member(struct node *node, struct plan *plan, raft_id id, enum removal cause)
 {
     struct configuration *c = &plan->to;
     int i = configuration_slot(c, id);
@@ -400,7 +401,7 @@ static enum err remove_member(struct node *node, struct plan *plan, raft_id id)
         return refuse(plan, ERR_QUORUM_AT_RISK,
                       "this is the last voter with data: stop it instead, or add another "
                       "one first");
-    plan_remove(c, id);
+    plan_remove(c, id, cause);
     return OK;
 }
 
@@ -438,7 +439,7 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
         return OK;
     }
     if (c->members.at[new].voter)
-        return remove_member(node, plan, change->id);
+        return remove_member(node, plan, change->id, REMOVAL_REPLACED);
     c->replaces[new] = change->id;
     return promote_on_request(node, plan, new, change->force);
 }
@@ -486,7 +487,8 @@ static enum err plan_request(struct node *node, struct plan *plan,
         plan->satisfied = change->id != 0 && i >= 0;
         return plan->satisfied ? OK : add_or_replace_dead(node, plan, change);
     case MEMBER_REMOVE:
-        return remove_member(node, plan, change->id);
+        return remove_member(node, plan, change->id,
+                             change->until_restart ? REMOVAL_UNTIL_RESTART : REMOVAL_REQUESTED);
     case MEMBER_REPLACE:
         return replace(node, plan, change);
     case MEMBER_PROMOTE:

@@ -24,8 +24,8 @@ struct plan {
  * gets only its new half, without the members that are leaving. */
 void plan_init(const struct node *node, struct plan *plan);
 /* Removes the member `id` from the configuration `c`, if it is there.  Also clears every element of
- * `c->replaces` that names `id`. */
-void plan_remove(struct configuration *c, raft_id id);
+ * `c->replaces` that names `id`.  All removals of one change have the same `cause`. */
+void plan_remove(struct configuration *c, raft_id id, enum removal cause);
 /* Makes the learner `id` a voter in the plan.  If the learner was added to replace another member,
  * also removes that member.
  *

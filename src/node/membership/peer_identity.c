@@ -10,6 +10,7 @@
  * the refused node reacts. */
 #include "peer_identity.h"
 
+#include "../modes.h"
 #include "../peers.h"
 #include "configs.h"
 #include "refusals.h"
@@ -29,8 +30,8 @@
 
 /* A *refusal* is the text that explains to a peer why its message was rejected.  These prefixes
  * mark the kinds of refusal. */
-static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
-                  RECOVERED[] = "recovered", STILL_LISTED[] = REFUSAL_STILL_LISTED;
+static const char REPLACED[] = REFUSAL_REPLACED, RECOVERED[] = "recovered",
+                  STILL_LISTED[] = REFUSAL_STILL_LISTED;
 
 /* Writes to `why` the reason for refusing a peer that belongs to this node's former cluster.  This
  * node left that cluster through `holdfast recover`.  The text also appears in the peer's log, so
@@ -159,12 +160,26 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
                       envelope->from, envelope->cluster, own->cluster, members);
 }
 
+/* Returns true if a sender that is not a member may have been removed too long ago to be on record.
+ * The sender may instead be so new that this node lacks its entry.  But a majority has that entry,
+ * so such refusals do not stop it.  A node without a leader must listen to it: it may be the
+ * leader. */
+static bool may_be_forgotten(const struct node *node, const struct envelope *envelope)
+{
+    return statemachine_forgets_removals(node->sm) && !node_is_witness(node) && node->leader != 0 &&
+           node->leader != envelope->from && !node_is_catching_up(node) &&
+           !is_logged_address_of_other_voter(node, envelope->raft_addr);
+}
+
 /* If the message's sender was removed from the cluster, writes the reason for refusing it to `why`
  * and returns true. */
 static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct peer *peer = peers_find(node, envelope->from);
-    if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
+    if (peer != NULL && peer->member)
+        return false;
+    enum removal cause = statemachine_removal(node->sm, envelope->from);
+    if (cause == REMOVAL_FORGOTTEN && !may_be_forgotten(node, envelope))
         return false;
     /* The sender has a removed member's id, but may not be that member.  Suppose that voter B took
      * over the address of removed member A, and then lost its disk.  B has forgotten its own id,
@@ -177,8 +192,7 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
                  envelope->raft_addr);
     else
-        snprintf(why, REFUSAL_MAX, "%s: this node was removed from the cluster %016" PRIx64,
-                 REMOVED, node->config.identity.cluster);
+        refusals_write_removal(node, cause, why);
     return true;
 }
 

@@ -6,6 +6,7 @@
 #include "../peers.h"
 #include "configs.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/configuration.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
@@ -15,8 +16,13 @@
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
+#include <holdfast/text.h>
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
+
+static const char REMOVED_PREFIX[] = "removed: ", VOTERS_FIELD[] = "; voters ";
 
 bool refusals_is_lone_founder(const struct node *node)
 {
@@ -71,10 +77,8 @@ static bool counts_as_voter(const struct node *node, const struct peer *peer)
     return is_new_voter;
 }
 
-/* Returns true if a majority of the voters has recently rejected this node as removed or replaced.
- * Returns false while this node has a leader that accepts it, because the leader has the newest
- * configuration. */
-static bool is_refused_by_majority(const struct node *node)
+/* Returns true if a majority of the voters that this node knows has recently rejected it. */
+static bool is_refused_by_known_majority(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
     int self = configuration_slot(current, node->config.identity.id);
@@ -85,11 +89,86 @@ static bool is_refused_by_majority(const struct node *node)
         if (!counts_as_voter(node, peer))
             continue;
         voters++;
-        if (refuses(node, peer))
+        /* The lack of a record proves nothing unless the present majority lacks it. */
+        if (refuses(node, peer) && peer->refused_cause != REMOVAL_FORGOTTEN)
             refusing++;
     }
+    return refusing > voters / 2;
+}
+
+void refusals_note_contact(struct peer *peer, const char *contact)
+{
+    peer->contact_checksum = checksum(0, slice_text(contact));
+}
+
+/* Returns the checksum of the address by which this node knows `peer`, or 0 if it has only the word
+ * of a peer that `peer` exists. */
+static uint64_t source_of(const struct peer *peer)
+{
+    return peer->member ? checksum(0, slice_text(peer->raft_addr)) : peer->contact_checksum;
+}
+
+static bool confirms_removal(const struct node *node, const struct peer *peer)
+{
+    return refuses(node, peer) && peer->refused_voters != 0 && source_of(peer) != 0;
+}
+
+/* One process can be two peers: it also answers for the earlier member at its address. */
+static bool has_confirmed_as_earlier_peer(const struct node *node, const struct peer *peer)
+{
+    for (const struct peer *other = node->peers; other != peer; other++)
+        if (confirms_removal(node, other) &&
+            (source_of(other) == source_of(peer) || strcmp(other->raft_addr, peer->raft_addr) == 0))
+            return true;
+    return false;
+}
+
+static bool is_removed_by_present_majority(const struct node *node)
+{
+    uint32_t voters = 0, confirming = 0;
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
+        if (!confirms_removal(node, peer) || has_confirmed_as_earlier_peer(node, peer))
+            continue;
+        confirming++;
+        if (peer->refused_voters > voters)
+            voters = peer->refused_voters;
+    }
+    return confirming >= 2 && confirming > voters / 2;
+}
+
+/* Returns false while this node has a leader that accepts it, because the leader has the newest
+ * configuration. */
+static bool is_refused_by_majority(const struct node *node)
+{
     bool has_accepting_leader = node->leader != 0 && !refuses(node, peers_find(node, node->leader));
-    return refusing > voters / 2 && !has_accepting_leader;
+    return !has_accepting_leader &&
+           (is_refused_by_known_majority(node) || is_removed_by_present_majority(node));
+}
+
+enum removal refusals_removal(const struct node *node)
+{
+    enum removal cause = REMOVAL_FORGOTTEN;
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (refuses(node, peer) && peer->refused_cause < cause)
+            cause = peer->refused_cause;
+    return cause;
+}
+
+void refusals_write_removal(const struct node *node, enum removal cause, char *why)
+{
+    bool is_voter = configs_is_voter(node, node->config.identity.id);
+    snprintf(why, REFUSAL_MAX, "%s%s: this node was removed from the cluster %016" PRIx64 "%s%u",
+             REMOVED_PREFIX, removal_name(cause), node->config.identity.cluster, VOTERS_FIELD,
+             is_voter ? configs_voters(configs_current(node)) : 0);
+}
+
+static uint32_t parse_voters(const char *why)
+{
+    const char *field = strstr(why, VOTERS_FIELD);
+    uint64_t voters;
+    if (field == NULL || !text_read_number(slice_text(field + strlen(VOTERS_FIELD)), &voters))
+        return 0;
+    return voters <= VOTERS_MAX ? (uint32_t)voters : 0;
 }
 
 static void dispute(struct node *node, const struct peer *peer, const char *why)
@@ -107,15 +186,14 @@ static bool begins_with(const char *why, const char *word)
     return slice_has_prefix(slice_text(why), slice_text(word));
 }
 
-enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char **why)
+enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char *why)
 {
-    static const char removed_prefix[] = REFUSAL_REMOVED ": ";
     struct peer *peer = peers_find(node, by);
     bool is_founder = refusals_is_lone_founder(node);
     bool is_empty = has_no_data(node);
-    bool says_removed = begins_with(*why, removed_prefix);
-    bool says_other_directory = begins_with(*why, REFUSAL_REPLACED);
-    bool says_still_listed = begins_with(*why, REFUSAL_STILL_LISTED);
+    bool says_removed = begins_with(why, REMOVED_PREFIX);
+    bool says_other_directory = begins_with(why, REFUSAL_REPLACED);
+    bool says_still_listed = begins_with(why, REFUSAL_STILL_LISTED);
     /* A node that loses its disk restarts with no data (`is_empty`).  If its command line names no
      * other members, it also creates a new one-node cluster (`is_founder`). */
     bool may_have_lost_disk = is_founder || is_empty;
@@ -127,15 +205,14 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char
     if (peer == NULL || !(says_removed || says_replaced))
         return REFUSAL_IGNORED;
     peer->refused_ms = node_now(node);
-    if (is_empty || is_refused_by_majority(node)) {
-        if (!says_removed)
-            return REFUSAL_PROVES_REPLACEMENT;
-        *why += strlen(removed_prefix);
-        return REFUSAL_PROVES_REMOVAL;
-    }
+    peer->refused_cause =
+        says_removed ? removal_parse(why + strlen(REMOVED_PREFIX)) : REMOVAL_REPLACED;
+    peer->refused_voters = says_removed ? parse_voters(why) : 0;
+    if (is_empty || is_refused_by_majority(node))
+        return says_removed ? REFUSAL_PROVES_REMOVAL : REFUSAL_PROVES_REPLACEMENT;
     if (!is_founder)
         return REFUSAL_IGNORED;
-    dispute(node, peer, *why);
+    dispute(node, peer, why);
     return REFUSAL_DISPUTES;
 }
 

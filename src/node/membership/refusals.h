@@ -5,7 +5,9 @@
  * A peer may be faulty, so a single peer must not be able to stop a node that has data:
  *
  *   - A node that has no data yet stops when any peer refuses it.
- *   - A node that has data stops when a majority of the voters refuses it.
+ *   - A node that has data stops when a majority of the voters refuses it.  Those are the voters
+ *     that it knows.  But they may have left too, so for a removal a majority of the present voters
+ *     also counts, if they are at least two and the node has found each of them by itself.
  *   - A node that has data, and is alone in a cluster that it founded, has no other voters to ask.
  *     When any peer refuses it, the node becomes *disputed*: it runs, but serves no clients.
  *
@@ -20,11 +22,9 @@
 
 #include "../node_private.h"
 
+#include <holdfast/configuration.h>
 #include <holdfast/raft.h>
 
-/* A node that refuses a peer sends the peer a text whose first word is the reason.  REFUSAL_REMOVED
- * means: "You were removed from the cluster."  holdfast/peer.h defines further reasons. */
-#define REFUSAL_REMOVED "removed"
 /* The first word of a refusal that means: "The refused node now runs in a different cluster, but
  * the refusing node's cluster still lists it as a member."  That happens, for example, after
  * `holdfast recover` was run on the refused node. */
@@ -37,11 +37,16 @@ enum refusal_outcome {
     REFUSAL_PROVES_REPLACEMENT
 };
 
-/* Call when the peer `by` has rejected this node as a member.  `*why` is the peer's explanation.
+/* Call when the peer `by` has rejected this node as a member.  `why` is the peer's explanation.
  * One peer may be faulty, so the result also takes the recent rejections by other peers into
- * account (see the list at the top of this file).  If the result is REFUSAL_PROVES_REMOVAL, `*why`
- * is advanced past its first word, "removed". */
-enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char **why);
+ * account (see the list at the top of this file). */
+enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char *why);
+/* Returns the cause of this node's removal.  Call after REFUSAL_PROVES_REMOVAL. */
+enum removal refusals_removal(const struct node *node);
+/* Writes the refusal of a removed member to `why`, which has REFUSAL_MAX bytes. */
+void refusals_write_removal(const struct node *node, enum removal cause, char *why);
+/* See node_member_answered. */
+void refusals_note_contact(struct peer *peer, const char *contact);
 /* Ends `modes.disputed` when its cause has gone.  Call at least once a second.
  *
  * A disputed node serves no clients, because a peer has refused it (see the top of this file).

@@ -12,6 +12,7 @@
 
 #include "../mount_check.h"
 #include "../process.h"
+#include "../rejoin.h"
 #include "../rejoin_advice.h"
 #include "join.h"
 
@@ -202,6 +203,8 @@ static bool find_identity(struct process *process, bool *must_bootstrap, enum er
     enum err err = ERR_NOT_FOUND;
     if (options->storage == STORAGE_LMDB)
         err = data_directory_act_as_owner(path, message);
+    if (err == OK)
+        err = server_finish_moving_aside(path, message);
     if (err == OK) {
         data_directory_prepare_start(path);
         err = data_directory_identity(path, identity, message);
@@ -233,6 +236,8 @@ static bool find_identity(struct process *process, bool *must_bootstrap, enum er
         return false;
     }
     *identity = (struct identity){ .witness = options->witness };
+    if (options->rejoin)
+        server_prepare_rejoin(process);
     if (options->join.n == 0 && !discovers) {
         *must_bootstrap = true;
         return true;

@@ -244,9 +244,10 @@ static bool notify_if_rival(struct locate_request *request, struct bufferevent *
 
 /* ---- sending GET /raft/whois, and handling the answers */
 
-static void learn_addresses(struct locator *locator, struct bufferevent *connection,
+static void learn_addresses(const struct locate_request *request, struct bufferevent *connection,
                             const cJSON *whois)
 {
+    struct locator *locator = request->locator;
     const char *raft_addr = answer_raft_addr(whois);
     uint64_t cluster, id;
     if (locator->bootstrapping || !answer_id(whois, "cluster_id", &cluster) ||
@@ -257,6 +258,7 @@ static void learn_addresses(struct locator *locator, struct bufferevent *connect
     note_address(locator, connection, id, raft_addr);
     if (locator->seeks_leader)
         greet_unknown_members(locator->process->node, whois);
+    node_member_answered(locator->process->node, id, request->contact);
 }
 
 static void on_reply(void *arg, const struct http_client_response *response)
@@ -275,7 +277,7 @@ static void on_reply(void *arg, const struct http_client_response *response)
          * cluster ids would not be enough: the id is computed from the command line, so nodes that
          * lose their disks and restart can form a new cluster with our id. */
         if (!is_rival)
-            learn_addresses(request->locator, response->connection, json);
+            learn_addresses(request, response->connection, json);
     }
     cJSON_Delete(json);
 }

@@ -1,14 +1,17 @@
-/* directory_remove.c - deletes a data directory or a temporary directory, with all its contents. */
+/* directory_remove.c - deletes or empties a data directory, or deletes a temporary directory. */
 #include <holdfast/directory_remove.h>
 
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
+#include "directory_access.h"
 #include "directory_lock.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 enum { OPEN_FOLDERS_MAX = 4 };
@@ -75,4 +78,61 @@ enum err data_directory_remove(const char *path, char *message)
     files_sync(&code, doomed, "..");
     return code == 0 ? remove_renamed(doomed, message)
                      : storage_fail_code(message, code, "delete", path);
+}
+
+/* ---- moving a node out of its directory
+ *
+ * That takes several renames.  They collect the files in this folder, which gets its final name
+ * last. So the folder exists exactly while the move is unfinished. */
+
+#define VACATING_DIRECTORY "vacating"
+
+bool data_directory_is_vacating(const char *path)
+{
+    return files_exist(path, VACATING_DIRECTORY);
+}
+
+static int collect_files(const char *path)
+{
+    DIR *dir = opendir(path);
+    if (dir == NULL)
+        return errno;
+    int code = 0;
+    while (code == 0) {
+        char target[ENV_PATH_MAX];
+        errno = 0;
+        const struct dirent *entry = readdir(dir);
+        if (entry == NULL) {
+            code = errno;
+            break;
+        }
+        if (!directory_uses_name(entry->d_name) || strcmp(entry->d_name, "LOCK") == 0)
+            continue;
+        code = files_join(target, VACATING_DIRECTORY, entry->d_name);
+        files_move(&code, path, entry->d_name, target);
+    }
+    closedir(dir);
+    return code;
+}
+
+enum err data_directory_vacate(const char *path, const char *aside, char *message)
+{
+    char collected[ENV_PATH_MAX];
+    int lock, code = files_join(collected, path, VACATING_DIRECTORY);
+    enum err err = directory_lock(path, &lock, message);
+    if (err != OK)
+        return err;
+    if (!data_directory_is_vacating(path))
+        files_make_directory(&code, path, VACATING_DIRECTORY);
+    files_sync(&code, path, ".");
+    if (code == 0)
+        code = collect_files(path);
+    files_sync(&code, path, VACATING_DIRECTORY);
+    files_sync(&code, path, ".");
+    if (code == 0 && rename(collected, aside) != 0)
+        code = errno;
+    files_sync(&code, aside, "..");
+    files_sync(&code, path, ".");
+    close(lock);
+    return code == 0 ? OK : storage_fail_code(message, code, "move the data aside in", path);
 }

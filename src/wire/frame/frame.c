@@ -41,7 +41,13 @@ enum {
 
 /* ---- A membership change that is forwarded to the leader, and its reply */
 
-enum { FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1, FLAG_WITNESS = 1 << 2, FLAG_UNCHECKED = 1 << 3 };
+enum {
+    FLAG_STAY = 1 << 0,
+    FLAG_FORCE = 1 << 1,
+    FLAG_WITNESS = 1 << 2,
+    FLAG_UNCHECKED = 1 << 3,
+    FLAG_UNTIL_RESTART = 1 << 4,
+};
 
 static void write_change(struct writer *writer, const struct frame *frame)
 {
@@ -53,6 +59,7 @@ static void write_change(struct writer *writer, const struct frame *frame)
     write_u8(writer,
              (uint8_t)(flag_if(change->stay_learner, FLAG_STAY) |
                        flag_if(change->force, FLAG_FORCE) | flag_if(change->witness, FLAG_WITNESS) |
+                       flag_if(change->until_restart, FLAG_UNTIL_RESTART) |
                        flag_if(frame->change.is_unchecked, FLAG_UNCHECKED)));
     write_u16(writer, (uint16_t)address.size);
     write_u64(writer, frame->change.term);
@@ -75,12 +82,15 @@ static bool read_change(struct reader *reader, struct frame *out)
     change->incarnation = read_u64(reader);
     struct slice address = read_slice(reader, size);
     bool type_valid = type >= MEMBER_ADD && type <= MEMBER_FINALIZE;
-    bool flags_valid = (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS | FLAG_UNCHECKED)) == 0;
+    bool flags_valid =
+        (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS | FLAG_UNCHECKED | FLAG_UNTIL_RESTART)) ==
+        0;
     if (reader->bad || !type_valid || !flags_valid || size > ADDRESS_MAX)
         return false;
     change->type = (enum member_change_type)type;
     change->stay_learner = flags & FLAG_STAY;
     change->force = flags & FLAG_FORCE;
+    change->until_restart = flags & FLAG_UNTIL_RESTART;
     change->witness = flags & FLAG_WITNESS;
     out->change.is_unchecked = flags & FLAG_UNCHECKED;
     slice_copy(change->raft_addr, address);

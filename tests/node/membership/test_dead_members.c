@@ -7,6 +7,7 @@
 
 #include <holdfast/log.h>
 #include <holdfast/options.h>
+#include <holdfast/statemachine_members.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -408,6 +409,95 @@ TEST(only_the_value_of_the_leader_counts_and_a_reload_applies_at_once)
     cluster_run(cluster, 1000);
     expect_members(3, 0);
     ck_assert_uint_eq(node->stats.dead_members_removed, 1);
+    cluster_free(cluster);
+}
+
+/* ---- a removed node learns the cause */
+
+static void expect_cause(uint32_t i, const char *cause)
+{
+    cluster_restart(cluster, i);
+    cluster_run(cluster, 5000);
+    ck_assert_pstr_eq(cluster_removed(cluster, i), cause);
+}
+
+/* Node 3 is the witness.  It is either the removed node, or one of those that refuse it. */
+LOOP_TEST(the_cause_outlasts_a_partition_and_restarts_of_the_others, 0, 8)
+{
+    static const char *const causes[] = { "dead", "requested", "until-restart", "replaced" };
+    uint32_t how = (uint32_t)_i / 2, victim = 2 + (uint32_t)_i % 2;
+    start((struct cluster_options){ .n = 4, .witnesses = 1 << 3, .log_keep = 1 });
+    cluster_isolate(cluster, victim, true);
+    cluster_run(cluster, how == 0 ? LONG_MS : 3000);
+    /* A request for a member that is gone already changes nothing. */
+    struct member_change change = { .type = how == 3 ? MEMBER_REPLACE : MEMBER_REMOVE,
+                                    .id = cluster_id(cluster, victim),
+                                    .new_id = cluster_id(cluster, 0),
+                                    .until_restart = how == 2 };
+    struct client_op op;
+    client_change(cluster, leader() == 0 ? 1 : 0, &op, &change, 5000);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    for (uint32_t i = 0; i < 2; i++) {
+        cluster_run(cluster, 3000);
+        cluster_crash(cluster, i, 0);
+        cluster_restart(cluster, i);
+    }
+    cluster_isolate(cluster, victim, false);
+    expect_cause(victim, causes[how]);
+    cluster_free(cluster);
+}
+
+TEST(a_node_learns_of_its_removal_although_most_of_its_voters_were_removed_too)
+{
+    start((struct cluster_options){ .n = 7 });
+    for (uint32_t i = 3; i < 7; i++)
+        kill_and_wait(i);
+    expect_members(3, 0);
+    expect_cause(3, "dead");
+    cluster_free(cluster);
+}
+
+TEST(new_voters_prove_a_removal_only_if_the_node_has_found_two_by_itself)
+{
+    start((struct cluster_options){ .n = 3, .log_keep = 1 });
+    for (uint32_t old = 0; old < 3; old++) {
+        kill_and_wait(old);
+        join();
+    }
+    expect_cause(0, NULL);
+    struct node *node = cluster_node(cluster, 0);
+    enum { ONLY_LISTED, AT_ONE_ADDRESS, AT_THEIR_OWN };
+    for (int found = ONLY_LISTED; found <= AT_THEIR_OWN; found++) {
+        for (uint32_t i = 3; i < 6; i++) {
+            const char *own = cluster_raft_addr(cluster, i);
+            node_greet_if_unknown(node, cluster_id(cluster, i), own);
+            if (found != ONLY_LISTED)
+                node_member_answered(node, cluster_id(cluster, i),
+                                     found == AT_THEIR_OWN ? own : "liar:1");
+        }
+        expect_cause(0, found == AT_THEIR_OWN ? "dead" : NULL);
+    }
+    cluster_free(cluster);
+}
+
+TEST(a_node_learns_of_a_removal_that_is_no_longer_on_record)
+{
+    uint32_t spare = start_with_spare_voter();
+    kill_and_wait(spare);
+    for (raft_id id = 1000; id < 1000 + REMOVED_MAX; id++) {
+        struct member_change change = { .type = MEMBER_ADD, .id = id, .raft_addr = "absent:1" };
+        ck_assert_int_eq(request(change), OK);
+        change.type = MEMBER_REMOVE;
+        ck_assert_int_eq(request(change), OK);
+    }
+    expect_cause(spare, "forgotten");
+    /* As with --join, the new node sends nothing before it has been added. */
+    uint32_t newcomer = cluster_add_joiner(cluster, leader());
+    cluster_crash(cluster, newcomer, 0);
+    ck_assert_int_eq(add(newcomer, (struct member_change){ 0 }), OK);
+    expect_cause(newcomer, NULL);
+    expect_members(4, 0);
     cluster_free(cluster);
 }
 

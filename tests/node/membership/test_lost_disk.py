@@ -62,7 +62,7 @@ class LostDisk(unittest.TestCase):
                      lambda: accepts_write(first, "a") and first.status()["log_first_index"] > 1, every=0.1)
             node = JoinedNode(cluster, "node2", cluster.ports.take(), cluster.ports.take())
             cluster.nodes.append(node.start("--rejoin", "--learner"))
-            path = "/cluster/members/" + wait_for("it has joined", node.status)["id"]
+            path = "/cluster/members/" + wait_for("it has joined", node.status)["id"] + "?until_restart"
             wait_for("it is removed", lambda: first.request("DELETE", path).status == 200)
             wait_for("it does not join again", lambda: "waiting to be stopped" in node.log())
             self.assertEqual(node.stop(), 0)

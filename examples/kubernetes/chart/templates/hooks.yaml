@@ -49,7 +49,7 @@ The Job is part of every revision, because a rollback runs the hooks of the revi
 to.  With --if-running, it does not block the upgrade of a cluster that is down.  That flag is left
 out if `lookup` shows that this upgrade stops pods.
 */}}
-{{- $remove := list "member" "remove" "--if-present" "--timeout=20s" }}
+{{- $remove := list "member" "remove" "--until-restart" "--if-present" "--timeout=20s" }}
 {{- /* The Service also reaches the surplus pods, in case all of the remaining pods are down. */}}
 {{- $anyPod := append $endpoints (printf "%s://%s:8001" (include "holdfast.scheme" .) $name) }}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}

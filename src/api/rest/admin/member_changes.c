@@ -437,6 +437,7 @@ static void remove_member(struct call *call)
     struct member_change *change = call_member_change(call);
     struct problem problem;
     change->type = MEMBER_REMOVE;
+    change->until_restart = call->parameters.until_restart;
     change->force = call->parameters.force;
     submit_or_fail(call, path_member(call, "", &problem), &problem);
 }
