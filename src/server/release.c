@@ -10,6 +10,7 @@
 #include <holdfast/directory_release.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
+#include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/protections.h>
 
@@ -57,9 +58,9 @@ int release_wait_and_restart(const struct process *process)
 {
     bool is_stopped = false;
     waiting_begin();
-    log_info("pausing, because holdfast recover or restore has asked for the data directory", "");
     struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
                                                "this node is being recovered or restored");
+    log_info("pausing, because holdfast recover or restore has asked for the data directory", "");
     while (!is_stopped && directory_release_is_pending(process->path))
         is_stopped = waiting_sleep_or_stop();
     stand_in_stop(stand_in);

@@ -10,7 +10,7 @@
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/protections.h>
-#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 
 #include <errno.h>

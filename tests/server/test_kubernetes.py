@@ -6,6 +6,7 @@ HOLDFAST_ROUNDS repeats the race between restores."""
 import contextlib
 import http.client
 import http.server
+import itertools
 import json
 import os
 import pathlib
@@ -14,6 +15,7 @@ import resource
 import shutil
 import subprocess
 import threading
+import time
 import unittest
 import urllib.request
 
@@ -291,6 +293,19 @@ class RestoreRunning(PodTest):
         self.assertIn("has data", self.finish(stalled, self.backups[0][100:])[1])
         self.wait_for_refusal(second, "has data")
 
+    def test_pods_that_ask_in_vain_to_join_allow_a_restore_only_when_the_survivor_is_empty_too(self):
+        self.marker.unlink()
+        survivor, *others = [pod.start() for pod in self.pods]
+        wait_for_voters(self.pods)
+        self.marker.touch()
+        self.lose_volumes(others)
+        for pod in others:
+            wait_for("the pod asks to join", lambda pod=pod: "asking to join" in pod.log())
+        self.wait_for_refusal(others[0], "has data")
+        self.lose_volumes([survivor])
+        wait_for("it is restored", lambda: self.finish(self.begin(survivor), self.backups[1])[0] == 0, every=0.5)
+        self.assert_restored(b"1")
+
     def test_a_failed_restore_leaves_the_pod_waiting_as_before(self):
         self.marker.write_text("call the operator\n", "ascii")
         pod, whole, faults = self.pods[0].start("--expect=1"), self.backups[0], self.make_faults()
@@ -376,13 +391,19 @@ class RestoreRunning(PodTest):
         targets, files = [*self.pods, self.pods[0]], [self.backup_file(i % 2) for i in range(4)]
 
         def race():
-            tools = [self.begin(pod, file) for pod, file in zip(targets, files)]
+            """All restores may be refused, so each further try starts them further apart."""
+            tools, gap_s = [], next(gaps_s)
+            for pod, file in zip(targets, files):
+                tools.append(self.begin(pod, file))
+                time.sleep(gap_s)
             return [file.stem for tool, file in zip(tools, files) if self.finish(tool)[0] == 0]
         for pod in self.pods:
             pod.start()
         for number in range(int(os.environ.get("HOLDFAST_ROUNDS", 1))):
             if number > 0:
                 self.lose_volumes(self.pods)
+            wait_for("all pods wait", lambda: all("has existed before" in pod.log() for pod in self.pods))
+            gaps_s = itertools.count(0, 0.005)
             winners = wait_for("a restore succeeds", race)
             self.assertEqual(len(winners), 1)
             self.assert_restored(winners[0].encode())
