@@ -43,7 +43,8 @@ enum {
     POLL_MS = 200, /* The time between two commits, and between two requests once caught up. */
     LEARN_MEMBERS_MS = 30 * 1000,
     CHECKPOINT_EVERY_DEFAULT_MS = 24 * 3600 * 1000,
-    /* A download puts load on the cluster, so the pause after it doubles with each failure. */
+    /* A download puts load on the cluster, so the pause after it doubles until one has passed its
+       check. */
     DOWNLOAD_PAUSE_MIN_MS = 500,
     DOWNLOAD_PAUSE_MAX_MS = 10 * 60 * 1000,
     /* The pause after a check is so long that checking takes at most 2% of a processor. */
@@ -56,6 +57,7 @@ enum {
 struct base {
     enum { BASE_NONE, BASE_DAMAGED, BASE_UNCHECKED, BASE_VERIFIED } state;
     raft_index index;
+    bool is_new;      /* True until the first check of this checkpoint. */
     uint64_t time_ms; /* When the checkpoint was made, on the cluster's clock. */
     struct checkpoint_facts facts;
 };
@@ -151,6 +153,7 @@ static void set_base(struct backup_loop *loop, raft_index index, char path[SUMS_
     loop->base = (struct base){
         .state = loop->base.state == BASE_VERIFIED ? BASE_VERIFIED : BASE_UNCHECKED,
         .index = index,
+        .is_new = true,
         .time_ms = head->end_ms,
         .facts = { .checkpoint_bytes = stat(path, &status) == 0 ? (uint64_t)status.st_size : 0,
                    .first_version = head->cluster_version },
@@ -233,6 +236,11 @@ static void on_check_ended(struct backup_loop *loop, bool is_intact, uint64_t no
     if (is_intact && loop->base.state != BASE_VERIFIED)
         say("following the cluster in %s",
             backup_listing_run_path(loop->folder, loop->writer.head.run, path));
+    if (is_intact && loop->base.is_new) {
+        loop->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
+        loop->next_download_ms = now_ms;
+    }
+    loop->base.is_new = false;
     loop->base.state = is_intact ? BASE_VERIFIED : BASE_DAMAGED;
 }
 
@@ -241,14 +249,12 @@ static void on_download_ended(struct backup_loop *loop, bool is_complete, uint64
     char path[SUMS_PATH_MAX];
     const struct log_place *end = &loop->writer.head.end;
     backup_listing_path(loop->folder, CHECKPOINT_PART_NAME, path);
-    if (is_complete && backup_file_read_position(path, &loop->download) &&
-        loop->download.cluster == end->cluster && loop->download.timeline == end->timeline) {
-        loop->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
-    } else {
+    if (!is_complete || !backup_file_read_position(path, &loop->download) ||
+        loop->download.cluster != end->cluster || loop->download.timeline != end->timeline) {
         drop_job(loop);
         backup_fetch_change_node(&loop->fetcher);
-        loop->download_pause_ms = min_u64(2 * loop->download_pause_ms, DOWNLOAD_PAUSE_MAX_MS);
     }
+    loop->download_pause_ms = min_u64(2 * loop->download_pause_ms, DOWNLOAD_PAUSE_MAX_MS);
     loop->next_download_ms = now_ms + loop->download_pause_ms;
 }
 
