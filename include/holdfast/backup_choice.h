@@ -33,6 +33,9 @@ struct backup_choice {
     /* One target with CHOICE_FOUND or CHOICE_END_UNKNOWN, and several with CHOICE_AMBIGUOUS. */
     struct backup_target targets[CHOICE_TARGETS_MAX];
     size_t n;
+    /* For a revision: an earlier run that ends with the very state with which the target's run
+     * begins, or NULL. */
+    const struct backup_run *same_state;
 };
 
 /* `when` is not an age.  `run` is the number of a run, or 0 for any. */

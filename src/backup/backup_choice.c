@@ -69,10 +69,12 @@ static void find_revision(struct backup_choice *choice, const struct backup_run 
 {
     if (revision < run->first.revision || revision > run->last.revision)
         return;
-    if (choice->n == 0 || !begins_at_end_of(run, choice->targets[choice->n - 1].run))
-        add_target(choice, (struct backup_target){ run, .high = UINT64_MAX });
-    else if (run->n_checkpoints > 0 && run->checkpoints[0].latest.revision == revision)
-        choice->targets[choice->n - 1].run = run; /* The same state, without a replay. */
+    if (choice->n == 1 && begins_at_end_of(run, choice->targets[0].run)) {
+        const struct backup_run *earlier = choice->targets[--choice->n].run;
+        if (earlier->n_checkpoints > 0)
+            choice->same_state = earlier;
+    }
+    add_target(choice, (struct backup_target){ run, .high = UINT64_MAX });
 }
 
 /* ---- The end of a run */

@@ -123,6 +123,8 @@ static void add_segment(struct backup_listing *listing, struct backup_run *run,
     /* A step of the clock corrects the revision's time, so the later record counts. */
     if (segment->highest.revision >= listing->highest.revision)
         listing->highest = segment->highest;
+    if (segment->last.revision == run->last.revision)
+        run->last = segment->last;
 }
 
 static void list_segment(struct backup_listing *listing, struct backup_run *run, uint64_t number)

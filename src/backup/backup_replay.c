@@ -148,7 +148,12 @@ static enum err check_result(const struct replay *replay)
     if (fault != NULL)
         return source_message_add(source, ERR_CORRUPT, "%s %s; use another backup", source->path,
                                   fault);
-    if (source->when.kind == WHEN_REVISION && reached.revision != source->when.value)
+    if (source->when.kind == WHEN_REVISION && reached.revision < source->when.value) {
+        source_message_add(source, ERR_CORRUPT,
+                           "the entries after %" PRIu64 " are missing or damaged", applied);
+        return source_message_offer(source, ERR_CORRUPT, reached);
+    }
+    if (source->when.kind == WHEN_REVISION && reached.revision > source->when.value)
         return source_message_add(source, ERR_BAD_REQUEST,
                                   "the cluster has skipped revision %" PRIu64
                                   "; the next one is --at=%" PRIu64,

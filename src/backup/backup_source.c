@@ -77,6 +77,7 @@ static enum err open_checkpoint(struct backup_source *source, raft_index index, 
 {
     const struct backup_run *run = source->chosen;
     enum err err = ERR_NOT_FOUND;
+    close_file(source);
     for (size_t i = run->n_checkpoints; i-- > 0 && err != OK;) {
         const struct checkpoint *checkpoint = &run->checkpoints[i];
         if (checkpoint->index > index || checkpoint->latest.revision > revision)
@@ -95,6 +96,8 @@ struct reach {
     uint64_t wanted_revision;
     struct moment moment;
     raft_index index;
+    /* A block that is not complete gives only an upper bound for its revisions. */
+    uint64_t revision_max;
     char fault[BACKUP_MESSAGE_MAX];
 };
 
@@ -102,6 +105,7 @@ static bool reach_block(void *arg, const struct entry_block *block)
 {
     struct reach *reach = arg;
     reach->index = block->end.index;
+    reach->revision_max = block->latest.revision;
     if (entry_block_is_complete(block))
         reach->moment = block->latest;
     return reach->moment.revision < reach->wanted_revision;
@@ -133,7 +137,8 @@ static enum err open_revision(struct backup_source *source, uint64_t revision)
         enum err err = open_checkpoint(source, UINT64_MAX, revision);
         if (err != OK)
             return err;
-        if (!reaches(source, UINT64_MAX, revision, &reach))
+        /* If the intact entries may include the revision, the replay finds out. */
+        if (!reaches(source, UINT64_MAX, revision, &reach) && reach.revision_max < revision)
             return refuse_entries(source, &reach);
     }
     source->end = reach.index;
@@ -175,9 +180,13 @@ static enum err open_continuous(struct backup_source *source)
     if (choice.verdict != CHOICE_FOUND && choice.verdict != CHOICE_END_UNKNOWN)
         return source_message_refuse(source, &choice);
     source->chosen = choice.targets[0].run;
-    source->run = source->chosen->name.number;
     enum err err = when->kind == WHEN_REVISION ? open_revision(source, when->value)
                                                : open_index(source, &choice);
+    if (err != OK && choice.same_state != NULL) {
+        source->chosen = choice.same_state;
+        err = open_revision(source, when->value);
+    }
+    source->run = source->chosen->name.number;
     if (err != OK && source->file.sm == NULL)
         return source_message_add(source, err == ERR_NOT_FOUND ? ERR_BAD_REQUEST : err,
                                   "run %" PRIu64 " has no intact checkpoint before that moment; "

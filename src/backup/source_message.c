@@ -81,7 +81,7 @@ static void offer_targets(struct backup_source *source, const struct backup_choi
     for (size_t i = 0; i < choice->n; i++) {
         const struct backup_target *target = &choice->targets[i];
         if (source->when.kind == WHEN_TIME)
-            offer(source, "one is at or just after", target->run, target->before);
+            offer(source, "one is at or after", target->run, target->before);
         else
             SAY(source, "one is --run=%" PRIu64 " --at=%" PRIu64, target->run->name.number,
                 source->when.value);

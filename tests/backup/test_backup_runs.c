@@ -271,6 +271,17 @@ TEST(overlapping_runs_need_a_number_even_if_one_has_lost_the_file)
     remove_folder();
 }
 
+TEST(a_revision_at_which_two_runs_meet_is_one_state)
+{
+    create_folder();
+    save();
+    begin_run(REAL, 11, 1100);
+    const struct backup_choice choice = choose(WHEN_REVISION, 11, 0);
+    ck_assert_int_eq(choice.verdict, CHOICE_FOUND);
+    ck_assert_ptr_eq(choice.same_state, &listing.runs[0]);
+    remove_folder();
+}
+
 TEST(an_unrelated_cluster_never_becomes_the_default)
 {
     create_folder();

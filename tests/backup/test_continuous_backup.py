@@ -255,6 +255,17 @@ class ContinuousBackup(unittest.TestCase):
         self.assertIn("does not cover", self.refusal(2, f"--at={in_gap}"))
         self.assertEqual(len(saved(self.folder, *offered(self.refusal(2, f"--at={time_in_gap}")))), 3)
 
+    def test_a_revision_in_a_block_of_a_backlog_needs_no_later_block(self):
+        node = self.start(1)
+        self.follow().stop()
+        revisions = [put(node, key, "x" * 900_000) for key in "abcd"]
+        follower = self.follow()
+        follower.stop()
+        last = follower.files()[-1]
+        last.write_bytes(flipped(last.read_bytes(), -100_000))
+        self.assertEqual(set(saved(self.folder, f"--at={revisions[0]}")), {b"a"})
+        self.assertIn(b"a", saved(self.folder, *offered(self.refusal(65, f"--at={revisions[-1]}"))))
+
     def test_a_time_outside_the_backup_is_refused_and_an_old_backup_fails_doctor(self):
         node = self.start(1)
         file, nightly = (pathlib.Path(self.cluster.directory, name) for name in ("file", "nightly"))
