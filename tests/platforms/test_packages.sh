@@ -146,7 +146,7 @@ timeout 120 sh -c 'until [ -n "$(systemctl show -P ExecMainExitTimestamp holdfas
 (cd /var/lib/holdfast-backup && sha256sum -c holdfast-*.sha256)
 [ "$(systemctl is-enabled holdfast-follow)" = disabled ]
 systemctl enable --now holdfast-follow
-timeout 120 sh -c 'until holdfast doctor --backup=/var/lib/holdfast-follow | grep -q "entries cover"; do sleep 0.5; done'
+timeout 120 sh -c 'until holdfast doctor --backup=/var/lib/holdfast-follow | grep -q "^ok *newest"; do sleep 0.5; done'
 systemctl disable --now holdfast-follow
 [ "$(systemctl show -P Result holdfast-follow)" = success ]
 printf 'id = b\nhttp-addr = localhost:8002\nraft-addr = localhost:9002\n' >/etc/holdfast/b.conf
