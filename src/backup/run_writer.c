@@ -12,7 +12,6 @@
 #include <holdfast/backup_checksums.h>
 #include <holdfast/blob.h>
 #include <holdfast/descriptors.h>
-#include <holdfast/err.h>
 #include <holdfast/log_record.h>
 #include <holdfast/random.h>
 #include <holdfast/secret_file.h>

@@ -1,15 +1,14 @@
 /* handle.c - opens and closes a library handle: its options, its credentials, and the pool of
  * idle connections that its threads share. */
-#include <holdfast/client.h>
+#include "handle.h"
+
+#include "buffer.h"
+#include "fork.h"
+#include "tls_errors.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "buffer.h"
-#include "fork.h"
-#include "handle.h"
-#include "tls_errors.h"
 
 enum {
     /* A handle keeps at most this many unused `struct connection`s for later calls. */

@@ -194,12 +194,12 @@ TEST(a_run_continues_after_a_crash_and_finished_files_stay_as_they_are)
     ck_assert_uint_eq(newest(), 11);
     crash();
     save();
-    ck_assert_int_eq(link(head, segment_path(1)), 0); /* The first step of finishing the head. */
+    ck_assert_int_eq(link(head, segment_path(2)), 0); /* The first step of finishing the head. */
     ck_assert_uint_eq(newest(), 12);
     crash();
     save();
     ck_assert_uint_eq(newest(), 13);
-    ck_assert_uint_eq(listing.runs[0].segments[0].end.index, 12);
+    ck_assert_uint_eq(listing.runs[0].segments[1].end.index, 12);
     remove_folder();
 }
 

@@ -118,7 +118,7 @@ class Fixtures(unittest.TestCase):
         for archive in ARCHIVES:
             with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
                 expected, file = contents["backup"], f"{cluster.directory}/backup"
-                output_of("doctor", f"--backup={file}")
+                output_of("doctor", f"--backup={file}", "--max-age=0")
                 shutil.rmtree(f"{cluster.directory}/data", ignore_errors=True)
                 # With --min-revision, this machine's clock may be behind the fixture's.
                 restore(cluster, file, "--min-revision=1")

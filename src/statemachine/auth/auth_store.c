@@ -28,7 +28,6 @@
 #include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
 #include <holdfast/command_program.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>

@@ -11,7 +11,6 @@
 #include "auth_json.h"
 #include "roles.h"
 
-#include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_auth.h>
