@@ -526,8 +526,4 @@ void node_member_answered(struct node *node, raft_id id, const char *contact);
 
 const struct identity *node_identity(const struct node *node);
 
-/* Callbacks for verifier_init (verify.h), which verifies a snapshot or a state file.  They check
- * that each row decodes, and that a state machine can be loaded from the file. */
-extern const struct state_checks node_state_checks;
-
 #endif

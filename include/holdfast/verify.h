@@ -15,7 +15,7 @@
 #include <holdfast/storage.h>
 
 /* The checks that need the state machine.  src/storage cannot call the state machine, so the caller
- * passes them in, usually by pointing to the global node_state_checks (node.h). */
+ * passes them in, usually by pointing to the global statemachine_checks. */
 struct state_checks {
     bool (*row_decodes)(enum state_table table, struct slice key, struct slice content);
     /* Checks that a state machine can be loaded from the read-only `store`.  It is called after all

@@ -9,11 +9,11 @@
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/lmdb_version_check.h>
-#include <holdfast/node.h>
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
+#include <holdfast/statemachine_checks.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 #include <holdfast/thread.h>
@@ -129,7 +129,7 @@ const char *backup_file_check_index(uint64_t index, uint64_t term)
 static enum err check_contents(struct backup_file *backup)
 {
     struct verifier verifier;
-    verifier_init(&verifier, &node_state_checks);
+    verifier_init(&verifier, &statemachine_checks);
     enum err err = snapshot_file_open(backup->path, &verifier, &backup->file);
     if (err != OK)
         snprintf(backup->fault, sizeof backup->fault, "%s", verifier.fault);

@@ -2,12 +2,12 @@
 #include <holdfast/backup_writer.h>
 
 #include <holdfast/descriptors.h>
-#include <holdfast/node.h>
 #include <holdfast/panic.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/state_stream.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_checks.h>
 #include <holdfast/statemachine_restore.h>
 #include <holdfast/verify.h>
 
@@ -117,7 +117,7 @@ enum err backup_writer_copy_source(struct backup_writer *writer, struct backup_s
                                    struct snapshot_info *info)
 {
     struct source_copy copy = { .writer = writer, .source = source };
-    verifier_init(&copy.verifier, &node_state_checks);
+    verifier_init(&copy.verifier, &statemachine_checks);
     enum err err = backup_source_read(source, copy_state, &copy);
     if (copy.verifier.fault[0] != '\0')
         snprintf(source->file.message, sizeof source->file.message, "the state of that moment %s",

@@ -13,11 +13,11 @@
 #include <holdfast/directory_scan.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/node.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
 #include <holdfast/slice.h>
+#include <holdfast/statemachine_checks.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
@@ -234,7 +234,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
                                               .raft_addr = options->raft_addr,
                                               .min_revision = flags->min_revision,
                                               .from_cluster = from_cluster,
-                                              .checks = &node_state_checks,
+                                              .checks = &statemachine_checks,
                                               .confirm = confirm,
                                               .arg = &dialogue };
     enum err err = data_directory_recover(path, &request, &recovery, message);

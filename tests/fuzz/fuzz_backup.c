@@ -4,7 +4,7 @@
 #include "tests/fuzz/fuzz.h"
 #include <holdfast/state_stream.h>
 
-#include <holdfast/node.h>
+#include <holdfast/statemachine_checks.h>
 
 #include <sys/param.h>
 
@@ -13,7 +13,7 @@ static enum err read_stream(struct slice bytes, size_t part, struct state_store 
 {
     struct stream_reader reader;
     enum err err = OK;
-    verifier_init(verifier, &node_state_checks);
+    verifier_init(verifier, &statemachine_checks);
     stream_reader_init(&reader, verifier, view != NULL ? stream_view_add : NULL, view);
     for (size_t at = 0; err == OK && at < bytes.size; at += part)
         err = row_decoder_feed(&reader.decoder,

@@ -30,6 +30,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_checks.h>
 #include <holdfast/statemachine_compaction.h>
 #include <holdfast/text.h>
 
@@ -316,7 +317,7 @@ void defrag_run(struct node *node)
         defrag->phase = REWRITING_STATE;
         defrag->job = (struct snapshot_job){ .type = SNAPSHOT_REWRITE,
                                              .size = space_last_sample(node)->reserve_bytes,
-                                             .checks = &node_state_checks };
+                                             .checks = &statemachine_checks };
         node->snapshots->ops->submit(node->snapshots, &defrag->job);
     }
 }

@@ -47,6 +47,7 @@
 #include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_checks.h>
 
 #include <inttypes.h>
 #include <string.h>
@@ -294,7 +295,7 @@ static void store_next(struct node *node)
         fetch->asked_ms = node_now(node);
         submit(node, (struct snapshot_job){ .type = SNAPSHOT_VERIFY,
                                             .info = fetch->info,
-                                            .checks = &node_state_checks });
+                                            .checks = &statemachine_checks });
         return;
     }
     struct blob *next = fetch->chunks[0].bytes;
@@ -400,7 +401,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     fetch->progress_ms = now;
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN,
                                         .info = fetch->info,
-                                        .checks = &node_state_checks,
+                                        .checks = &statemachine_checks,
                                         .sets_state_aside = fetch->sets_state_aside,
                                         .may_discard_state = is_state_dispensable(node) });
 }

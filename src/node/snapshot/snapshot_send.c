@@ -35,6 +35,7 @@
 #include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_checks.h>
 #include <holdfast/statemachine_compaction.h>
 #include <holdfast/statemachine_members.h>
 
@@ -329,7 +330,7 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot, raft_i
                                    .space = snapshot_space_begin(node),
                                    .used_ms = node_now(node) };
     snapshot->job = (struct snapshot_job){ .type = SNAPSHOT_COPY,
-                                           .checks = follower == 0 ? &node_state_checks : NULL,
+                                           .checks = follower == 0 ? &statemachine_checks : NULL,
                                            .user = snapshot };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }

@@ -1,17 +1,18 @@
 /* doctor_state.c - verifies the whole state for `holdfast doctor --data-dir`.  It runs the same
  * verifier as the node (verify.h), and reports the damaged rows as findings. */
 #include "doctor_state.h"
+
 #include "../readonly_walk.h"
 #include "doctor_report.h"
 
 #include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
-#include <holdfast/node.h>
 #include <holdfast/progress.h>
 #include <holdfast/readonly.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
+#include <holdfast/statemachine_checks.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
@@ -111,7 +112,7 @@ void doctor_check_state(struct directory_check *directory)
     if (readonly_begin(directory->state) == OK)
         readonly_number(directory->state, "keys", &check.expected_keys);
     readonly_end(directory->state);
-    verifier_init(verifier, &node_state_checks);
+    verifier_init(verifier, &statemachine_checks);
     verifier->on_row = on_row;
     verifier->arg = &check;
     enum err err = readonly_verify(directory->state, verifier);

@@ -14,10 +14,10 @@
 #include <holdfast/checksum.h>
 #include <holdfast/command_header.h>
 #include <holdfast/log.h>
-#include <holdfast/node.h>
 #include <holdfast/pattern.h>
 #include <holdfast/permission_checks.h>
 #include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_checks.h>
 
 #include <inttypes.h>
 
@@ -526,7 +526,7 @@ static void install_snapshot(struct world *world, struct replica *replica)
     EXPECT_EQ(info.revision, world->log[info.index].revision);
     EXPECT_EQ(info.keys, world->log[info.index].keys);
     EXPECT_EQ(info.digest, world->log[info.index].digest);
-    struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .checks = &node_state_checks };
+    struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .checks = &statemachine_checks };
     EXPECT_EQ(snapshot_do(&replica->stores, &verify), OK);
     snapshot_install(&replica->stores, &info, 1);
     load(world, replica);
