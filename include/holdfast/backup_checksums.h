@@ -14,7 +14,6 @@ struct checksums;
 
 struct checksums *checksums_new(void);
 void checksums_free(struct checksums *sums); /* Does nothing if `sums` is NULL. */
-void checksums_reset(struct checksums *sums);
 void checksums_add(struct checksums *sums, const void *data, size_t size);
 uint64_t checksums_xxh3(const struct checksums *sums);
 void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX]);

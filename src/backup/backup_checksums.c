@@ -33,7 +33,8 @@ struct checksums *checksums_new(void)
     sums->xxh3 = XXH3_createState();
     sums->sha256 = EVP_MD_CTX_new();
     require_memory(sums->xxh3 != NULL && sums->sha256 != NULL);
-    checksums_reset(sums);
+    require_memory(EVP_DigestInit_ex(sums->sha256, EVP_sha256(), NULL) == 1);
+    XXH3_64bits_reset(sums->xxh3);
     return sums;
 }
 
@@ -44,12 +45,6 @@ void checksums_free(struct checksums *sums)
     EVP_MD_CTX_free(sums->sha256);
     XXH3_freeState(sums->xxh3);
     free(sums);
-}
-
-void checksums_reset(struct checksums *sums)
-{
-    require_memory(EVP_DigestInit_ex(sums->sha256, EVP_sha256(), NULL) == 1);
-    XXH3_64bits_reset(sums->xxh3);
 }
 
 void checksums_add(struct checksums *sums, const void *data, size_t size)
