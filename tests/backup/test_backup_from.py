@@ -18,8 +18,8 @@ from support.follower import Follower, exported
 setUpModule = ram_disk.use_in_module
 
 
-def put(node, key, **fields):
-    return ask(node, "PUT", f"/kv/{key}", {"value": "1", **fields}).json()["revision"]
+def put(node, key):
+    return ask(node, "PUT", f"/kv/{key}", {"value": "1"}).json()["revision"]
 
 
 def restore_anew(cluster, *words):
@@ -60,9 +60,9 @@ class BackupFrom(unittest.TestCase):
             return command("export").splitlines()[:-1], command("role", "list"), command("token", "list")
 
         lease = ask(node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
-        put(node, "leased", lease=lease)
+        put(node, f"leased?lease={lease}")
         command("role", "set", "app", "read:app/")
-        at, wanted = f"--at={put(node, 'expiring', ttl='30d')}", state()
+        at, wanted = f"--at={put(node, 'expiring?ttl=30d')}", state()
         ask(node, "DELETE", f"/leases/{lease}")
         command("role", "set", "app", "write:app/")
         command("token", "create", "later", "--role=app")
