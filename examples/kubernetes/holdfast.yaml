@@ -102,6 +102,7 @@ spec:
             - --http-addr=$(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc.cluster.local:8001
             - --rejoin
             - --expect=3
+            - --min-voters=3
             - "--raft-listen=[::]:9001"
             - "--http-listen=[::]:8001"
             - --discover=dns:holdfast-peers.$(POD_NAMESPACE).svc.cluster.local:9001
@@ -201,8 +202,8 @@ spec:
                   cpu: 100m
                   memory: 256Mi
               volumeMounts:
-                - { name: backups, mountPath: /backups }
+                - { name: backups, subPath: nightly, mountPath: /backups }
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: holdfast-backups }
-# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: 24f6b6e34d7c9b0d
+# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: 7e8c292dc32a24e6

@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import ssl
@@ -92,12 +93,16 @@ def wait_healthy(names):
              lambda: ready_pods() == names and set(members()) == set(names), seconds=240, every=1)
 
 
-def signal_pods(names, number):
+def signal_processes(arguments, number):
+    """Signals each process of the machine that has one of these arguments."""
     for path in glob.glob("/proc/[0-9]*/cmdline"):
         with contextlib.suppress(OSError): # the process has ended
-            words = pathlib.Path(path).read_text("utf-8").split("\0")
-            if any(f"--id={name}" in words for name in names):
+            if set(arguments) & set(pathlib.Path(path).read_text("utf-8").split("\0")):
                 os.kill(int(path.split("/")[2]), number)
+
+
+def signal_pods(names, number):
+    signal_processes([f"--id={name}" for name in names], number)
 
 
 def destroy(names):
@@ -108,6 +113,29 @@ def destroy(names):
         shutil.rmtree(folder)
     signal_pods(names, signal.SIGKILL)
     run("kubectl", "delete", "pod", "--now", *names)
+
+
+def wait_until_waiting(names):
+    for name in names:
+        wait_for(f"{name} waits for a restore",
+                 lambda name=name: "no node with data answers" in attempt(f"kubectl logs {name}")[1], every=1)
+
+
+def is_too_early(output):
+    """Whether a restore was refused because DNS does not have the new pods yet.  The guide says to run it again."""
+    return re.search("refuses the restore: .*(does not answer|found only)", output)
+
+
+def restore(script, names):
+    """Runs a restore of the guide on new, empty pods."""
+    def succeeds():
+        status, output = attempt(script)
+        print(output, flush=True)
+        assert status == 0 or is_too_early(output), f"exit status {status} of\n{script}"
+        return status == 0
+    wait_until_waiting(names)
+    wait_for("the restore is accepted", succeeds, every=2)
+    wait_healthy(names)
 
 
 class Clients:
@@ -177,6 +205,7 @@ class ChartTest(unittest.TestCase):
         self.addCleanup(self.remove_everything)
         for block in blocks(GUIDE, "Install")[:2]:
             paste(block)
+        paste(f"echo dnsCacheSeconds: {machine.DNS_CACHE_S} >> values.yaml")
 
     def remove_everything(self):
         if self.clients:

@@ -32,6 +32,7 @@ ADDRESS, STORE_ADDRESSES = "192.0.2.10", ["192.0.2.11", "192.0.2.12", "192.0.2.1
 IMAGES = ["registry.example.com/holdfast:1", "registry.example.com/holdfast:2", "localhost/holdfast:latest"]
 PROGRAMS = "helm kubeadm kubelet kubectl kube-proxy coredns containerd ctr runc ptp nft buildah".split()
 LIFETIME_S = 3600 # the machine ends after this time, even if its command hangs
+DNS_CACHE_S = int(os.environ.get("HOLDFAST_MACHINE_DNS_CACHE_S", 30)) # the default is that of kubeadm
 CGROUPS = "/sys/fs/cgroup"
 
 
@@ -203,14 +204,13 @@ def start_kubernetes(version):
              "[kubelet-start] Starting the kubelet" in pathlib.Path("kubeadm.log").read_text("utf-8"), every=0.2)
     start("kubelet", "kubelet", "--config=/var/lib/kubelet/config.yaml", "--kubeconfig=/etc/kubernetes/kubelet.conf", f"--node-ip={ADDRESS}")
     assert init.wait() == 0, pathlib.Path("kubeadm.log").read_text("utf-8")
-    # The times to live are those that kubeadm gives to CoreDNS.
     pathlib.Path("Corefile").write_text(f""".:53 {{
         bind {ADDRESS}
         kubernetes cluster.local in-addr.arpa ip6.arpa {{
             kubeconfig /etc/kubernetes/admin.conf kubernetes-admin@kubernetes
-            ttl 30
+            ttl {DNS_CACHE_S}
         }}
-        cache 30
+        cache {DNS_CACHE_S}
     }}""", "utf-8")
     start("coredns", "coredns")
     start("kube-proxy", "kube-proxy", "--kubeconfig=/etc/kubernetes/admin.conf", "--proxy-mode=nftables", "--conntrack-max-per-core=0",
@@ -295,9 +295,10 @@ def run_on_new_machine(command):
     return status
 
 
-def enter():
+def enter(dns_cache_s=DNS_CACHE_S):
     """Returns on the machine.  Anywhere else, runs the calling program on a new machine, and exits."""
     if WORK not in os.environ:
+        os.environ["HOLDFAST_MACHINE_DNS_CACHE_S"] = str(dns_cache_s)
         sys.exit(run_on_new_machine([sys.executable, *sys.argv]))
 
 

@@ -1,11 +1,16 @@
 #!/usr/bin/env python3
 """The chart on real pods: one, two and all volumes are lost; restores; and a reinstall."""
+import concurrent.futures
 import datetime
+import json
 import os
+import pathlib
+import signal
 import time
 
 import machine
-from chart import ChartTest, attempt, destroy, nodes, paste, pod_ids, pods, ready_pods, secrets, volume_of, wait_healthy
+from chart import (ChartTest, attempt, destroy, get, is_too_early, nodes, paste, pod_ids, pods, ready_pods, restore,
+                   secrets, signal_processes, volume_of, wait_healthy, wait_until_waiting)
 from machine import run
 from support.cluster import main, wait_for
 from support.guides import Page, assert_shows, blocks
@@ -13,15 +18,27 @@ from support.guides import Page, assert_shows, blocks
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
 
 
+def follower_has_failed():
+    pod, = get("pods", "--selector=app=holdfast-backup")["items"]
+    status, = (each for each in pod["status"]["containerStatuses"] if each["name"] == "follow")
+    return any(status[state].get("terminated", {}).get("exitCode") in (1, 2) for state in ("state", "lastState"))
+
+
+def files_and_restarts(name):
+    files = sorted(pathlib.Path(volume_of(f"data-{name}")).rglob("*"))
+    return files, pods()[name]["status"]["containerStatuses"][0]["restartCount"]
+
+
 class LostVolumes(ChartTest):
     def test_losses_and_restores(self):
         self.install()
         self.turn_on_backup()
         self.lose_some_volumes()
+        self.rotate_the_token()
         self.lose_all_volumes()
         self.restore_to_a_time()
         self.reinstall()
-        self.restore_into_a_new_installation()
+        self.restore_twice_into_a_new_installation()
         paste("\n".join(blocks(GUIDE, "Uninstall")))
         self.assertEqual(run("kubectl", "get", "secret", "--output=name").split(), ["secret/shop-holdfast"])
 
@@ -47,41 +64,60 @@ class LostVolumes(ChartTest):
             wait_healthy(nodes(3))
         self.assert_lost_at_most_a_second()
 
-    def lose_all_volumes(self):
-        read_log, restore = blocks(RESTORE, "All volumes are lost")
-        self.wait_for_backup()
-        with self.step("lose all volumes: the pods wait, and one command restores", may_lose=True):
-            destroy(nodes(3))
-            wait_for("the donor has seen the loss",
-                     lambda: "all nodes have lost" in paste("kubectl logs deploy/holdfast-backup"), seconds=180, every=1)
-            assert_shows(Page(RESTORE).outputs("All volumes are lost")[0], paste(read_log))
-            self.assertEqual(ready_pods(), [])
-            paste(restore)
-            wait_healthy(nodes(3))
-        self.assert_lost_at_most_a_second()
-        with self.step("turn on autoRestore", is_graceful=True):
-            paste(blocks(RESTORE, "Restore without an operator")[0])
+    def rotate_the_token(self):
+        def accepts_the_old_token(name):
+            return attempt(f"kubectl exec -i {name} -- holdfast whoami --only-endpoints --token-file=/dev/stdin"
+                           " < root.token")[0] == 0
+        self.assertTrue(accepts_the_old_token("holdfast-0"))
+        with self.step("rotate the backup's token", is_graceful=True):
+            change = {"stringData": {"root.token": os.urandom(24).hex()}}
+            run("kubectl", "patch", "secret/holdfast-root-token", "--patch", json.dumps(change))
+            # The kubelet updates the files of a changed pod at once, and those of others only after a minute.
+            run("kubectl", "annotate", "pods", "--selector=holdfast-release", "rotated=yes")
+            wait_for("all nodes refuse the old token", lambda: not any(map(accepts_the_old_token, nodes(3))), every=1)
             self.wait_for_backup()
-        with self.step("lose all volumes: autoRestore", may_lose=True):
+
+    def lose_all_volumes(self):
+        read_log, pipe = blocks(RESTORE, "All volumes are lost")
+        ask_why, restart = blocks(RESTORE, "If the backup stops")
+        obstacle = pathlib.Path(volume_of("holdfast-backups"), "continuous", "obstacle")
+        with self.step("lose all volumes, and restore while the backup is in a crash loop", may_lose=True):
             destroy(nodes(3))
-            wait_healthy(nodes(3))
+            obstacle.touch()
+            signal_processes(["--follow"], signal.SIGKILL)
+            wait_for("the follower refuses its folder", follower_has_failed, every=1)
+            wait_for("its log says why", lambda: obstacle.name in paste(ask_why), every=1)
+            wait_until_waiting(nodes(3))
+            assert_shows(Page(RESTORE).outputs("All volumes are lost")[0], paste(read_log))
+            self.cut_the_stream(pipe)
+            restore(pipe, nodes(3))
+            obstacle.unlink()
+            paste(restart)
+            self.wait_for_backup()
         self.assert_lost_at_most_a_second()
 
+    def cut_the_stream(self, pipe):
+        before = files_and_restarts("holdfast-0")
+        status, output = attempt(pipe.replace("|", "| head --bytes=-100 |"))
+        self.assertEqual(status, 65, output)
+        self.assertIn("not a complete", output)
+        self.assertEqual(files_and_restarts("holdfast-0"), before)
+        self.assertEqual(ready_pods(), [])
+
     def restore_to_a_time(self):
-        self.wait_for_backup()
         moment = int(time.time()) + 1
         wait_for("there are later writes", lambda: max(self.clients.acknowledged.copy().values()) > moment + 2)
-        restore, replace = blocks(RESTORE, "Restore to a chosen minute")
+        self.wait_for_backup()
+        save, replace = blocks(RESTORE, "Restore to a chosen minute")
         time_text = datetime.datetime.fromtimestamp(moment, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
-        with self.step("restore to a chosen time, which drops the later writes", may_lose=True):
-            paste(restore.replace("2026-12-25T09:30:00Z", time_text))
+        with self.step("restore to a chosen time, from a file outside the cluster", may_lose=True):
+            print(paste(save.replace("2026-12-25T09:30:00Z", time_text)))
             paste(replace)
-            wait_healthy(nodes(3))
+            restore(blocks(RESTORE, "Restore from a file")[0], nodes(3))
+            self.wait_for_backup()
         self.assertGreater(self.lost[0], moment, "an earlier write is lost")
         survivors = [key for key in self.clients.acknowledged.copy() if moment + 1 < int(key.split("/")[-1]) / 1e9 < self.lost[-1] - 1]
         self.assertEqual(survivors, [], "later writes have survived")
-        wait_for("the donor has deleted its copy", lambda: not os.listdir(volume_of("holdfast-backups") + "/restored"),
-                 every=1)
 
     def reinstall(self):
         old_secrets = secrets()
@@ -92,16 +128,38 @@ class LostVolumes(ChartTest):
             wait_healthy(nodes(3))
         self.assertEqual(secrets(), old_secrets)
 
-    def restore_into_a_new_installation(self):
+    def restore_twice_into_a_new_installation(self):
+        pipe = blocks(RESTORE, "All volumes are lost")[1]
+
+        def race():
+            """Both pods get the end of their streams at the same time."""
+            barrier = "| { cat; touch $POD.sent; until [ -e *0.sent -a -e *1.sent ]; do sleep 0.01; done; } |"
+            script = pipe.replace("holdfast-0", "$POD").replace("|", barrier)
+            paste("rm -f *.sent")
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                results = list(pool.map(attempt, [f"POD={name}; {script}" for name in nodes(2)]))
+            print(results, flush=True)
+            statuses = sorted(status for status, _ in results)
+            return statuses if 0 in statuses or not any(is_too_early(output) for _, output in results) else None
+
         self.wait_for_backup()
-        with self.step("restore into a new installation", may_lose=True):
+        with self.step("two restores at once into a new installation", may_lose=True):
             destroy(nodes(3))
-            paste(blocks(GUIDE, "Uninstall")[0] + "kubectl delete pvc -l app=holdfast; kubectl delete configmap holdfast-created")
-            paste(blocks(RESTORE, "Restore into a new installation")[0].replace("saved-backups", "holdfast-backups"))
+            paste(blocks(GUIDE, "Uninstall")[0])
+            paste("kubectl delete pvc -l app=holdfast; kubectl delete configmap holdfast-created")
+            install = blocks(RESTORE, "Restore into a new installation")[0].strip()
+            paste(f"{install} --set backup.storage.existingClaim=holdfast-backups")
+            paste("kubectl rollout status deploy/holdfast-backup")
+            wait_until_waiting(nodes(3))
+            statuses = wait_for("the pods find each other", race, every=2)
+            self.assertIn(statuses, ([0, 2], [2, 2]), "at least one restore is refused")
+            if 0 not in statuses:
+                restore(pipe, nodes(3))
             wait_healthy(nodes(3))
+            self.wait_for_backup()
         self.assert_lost_at_most_a_second()
 
 
 if __name__ == "__main__":
-    machine.enter()
+    machine.enter(dns_cache_s=2) # each new pod waits this long; test_variants.py restores with the usual time
     main(timeouts={})

@@ -55,7 +55,8 @@ class Rendering(unittest.TestCase):
     def test_wrong_values_are_refused(self):
         for setting, words in [("replicas=8", "replicas"), ("replicas=0", "replicas"), ("replica=5", "replica"), ("backup.mode=on", "mode"),
                                ("tls.enabled=false", "needs tls.enabled"), ("witness.enabled=true", "even number"),
-                               ("backup.autoRestore=true", "needs backup.mode=continuous"), ("standalone=true,createCluster=false", "no marker")]:
+                               ("backup.mode=nightly,backup.keep=36h", "not a time"), ("backup.keep=week", "keep"),
+                               ("standalone=true,createCluster=false", "no marker")]:
             with self.subTest(setting):
                 ran = template(SUPPLIED, setting)
                 self.assertNotEqual(ran.returncode, 0)
@@ -69,6 +70,15 @@ class Rendering(unittest.TestCase):
             words = objects["Job", "holdfast-shrink"]["spec"]["template"]["spec"]["containers"][0]["args"]
             self.assertEqual([word for word in words if word.startswith("holdfast-")],
                              ["holdfast-witness-0"] + [f"holdfast-{number}" for number in range(6, replicas - 1, -1)])
+
+    def test_the_minimum_of_voters_is_the_number_of_pods(self):
+        for setting, count in ("replicas=1", 1), ("replicas=7", 7), ("replicas=4,witness.enabled=true", 5):
+            self.assertIn(f"min-voters = {count}", render(setting)["ConfigMap", "holdfast"]["data"]["holdfast.conf"])
+
+    def test_the_backup_pod_keeps_a_time_and_gets_no_private_key(self):
+        pod = render("backup.mode=continuous,backup.keep=36h")["Deployment", "holdfast-backup"]["spec"]["template"]
+        self.assertIn("--keep=36h", pod["spec"]["containers"][1]["args"])
+        self.assertNotRegex(json.dumps(pod), r'tls\.key|"name": "key"')
 
     def test_a_node_has_a_writable_tmp_of_limited_size(self):
         pod = render()["StatefulSet", "holdfast"]["spec"]["template"]["spec"]
@@ -136,20 +146,24 @@ class Sentences(unittest.TestCase):
 
 class Ipv6(unittest.TestCase):
     def test_the_rendered_arguments_start_a_cluster_on_pods_that_have_only_ipv6(self):
-        container = render("tls.enabled=false,auth.enabled=false")["StatefulSet", "holdfast"]["spec"]["template"]["spec"]["containers"][0]
+        objects = render("tls.enabled=false,auth.enabled=false")
+        container = objects["StatefulSet", "holdfast"]["spec"]["template"]["spec"]["containers"][0]
         ip("link add name pods type bridge")
         ip("addr add fd00::100/64 dev pods nodad")
         ip("link set pods up")
         with Dns(("fd00::100", 53)) as dns, Cluster(0, environment=STABLE_LEADER) as cluster:
             folder = cluster.directory
             pathlib.Path(folder, "resolv.conf").write_text("nameserver fd00::100\n", "ascii")
+            options = objects["ConfigMap", "holdfast"]["data"]["holdfast.conf"]
+            pathlib.Path(folder, "holdfast.conf").write_text(options, "ascii")
             subprocess.run([PROGRAM, "keygen", f"{folder}/cluster.key"], check=True, capture_output=True)
             dns.addresses[DOMAIN] = [f"fd00::{number + 1}" for number in range(3)]
             for number, host in enumerate(dns.addresses[DOMAIN]):
                 pod = Node(cluster, f"holdfast-{number}", 8001, 9001)
                 pod.host, dns.addresses[f"{pod.name}.{DOMAIN}"] = host, [host]
-                words = [word.replace("$(POD_NAME)", pod.name).replace("$(POD_NAMESPACE)", "default").replace("=/etc/holdfast", f"={folder}")
-                         .replace("=/data", f"={folder}/data").replace("$(EXPECT)", "3") for word in container["args"]]
+                words = [re.sub("=/etc/holdfast[^/]*", f"={folder}", word).replace("=/data", f"={folder}/data")
+                         .replace("$(POD_NAME)", pod.name).replace("$(POD_NAMESPACE)", "default")
+                         for word in container["args"]]
                 cluster.nodes.append(pod.launch(["unshare", "--net", "--mount", "sh", "-ec", f"""
                     mount --bind {folder}/resolv.conf /etc/resolv.conf
                     ip link add eth0 type veth peer name pod{number} netns {os.getpid()}

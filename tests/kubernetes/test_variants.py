@@ -4,12 +4,12 @@ import pathlib
 import time
 
 import machine
-from chart import ChartTest, Clients, destroy, members, nodes, paste, wait_healthy
+from chart import ChartTest, Clients, destroy, members, nodes, paste, restore, wait_healthy
 from machine import report
 from support.cluster import main
 from support.guides import blocks
 
-GUIDE = "docs/operations/kubernetes.md"
+GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
 
 
 class Variants(ChartTest):
@@ -17,7 +17,7 @@ class Variants(ChartTest):
         install, restart_witness = blocks(GUIDE, "Two nodes and a witness")
         names, began = nodes(2) + ["holdfast-witness-0"], time.monotonic()
         paste(blocks(GUIDE, "Supply your own secrets")[0])
-        paste(install.replace("--wait", "--wait --set backup.mode=continuous,backup.autoRestore=true"))
+        paste(install.replace("--wait", "--wait --set backup.mode=continuous"))
         wait_healthy(names)
         report(f"install of two nodes and a witness, with supplied secrets: {time.monotonic() - began:.0f} s")
         paste("\n".join(blocks(GUIDE, "Connect an application")[0].splitlines()[:2]))
@@ -26,10 +26,13 @@ class Variants(ChartTest):
             paste(blocks(GUIDE, "Upgrade")[0] + restart_witness)
             wait_healthy(names)
         self.wait_for_backup()
-        with self.step("witness: lose all volumes, autoRestore", may_lose=True):
+        before_backup = time.time()
+        with self.step("witness: change to nightly backups, lose all volumes, and restore", may_lose=True):
+            paste(blocks(RESTORE, "Use nightly backups")[0])
             destroy(names)
-            wait_healthy(names)
-        self.assert_lost_at_most_a_second()
+            print(paste(blocks(RESTORE, "Turn on the backup")[1]))
+            restore(blocks(RESTORE, "All volumes are lost")[1], names)
+        self.assertEqual([at for at in self.lost if at < before_backup], [], "writes from before the backup are lost")
         self.assertEqual(members()["holdfast-witness-0"]["role"], "witness")
 
     def test_the_plain_manifest_bootstraps_and_backs_up(self):

@@ -83,15 +83,13 @@ backup:
   # none, continuous or nightly.  With continuous, each write is in the backup within a second.
   # With nightly, one backup is made on a schedule.
   mode: none
-  # How many full backups to keep.  A continuous backup makes at least one a day.
+  # For continuous, how far back a restore can go: a number of days, or a time such as 36h.
+  # For nightly, the number of backups.
   keep: 7
   # Only for nightly.
   schedule: "17 3 * * *"
-  # Only for continuous: when all nodes have lost their volumes, restore the newest moment without
-  # waiting for an operator.
-  autoRestore: false
   # Choose storage that does not fail together with that of the nodes.  It needs space for keep + 1
-  # backups with their writes, and for one more copy of the data during a restore.
+  # nightly backups, or as docs/operations/continuous-backup.md says.
   storage:
     size: 40Gi
     className: ""

@@ -115,48 +115,6 @@ securityContext:
       {{- end }}
 {{- end }}
 
-{{/* The flags that the members and the donor share.  [::] stands for IPv4 and IPv6. */}}
-{{- define "holdfast.serverArgs" -}}
-- "--raft-listen=[::]:9001"
-- "--http-listen=[::]:8001"
-- --discover=dns:{{ include "holdfast.peers" . }}:9001
-- --cluster-key-file=/etc/holdfast/cluster.key
-{{- if .Values.tls.enabled }}
-- --tls-cert=/etc/holdfast/tls.crt
-- --tls-key=/etc/holdfast/tls.key
-- "--http-plain=[::]:8002"
-{{- else }}
-- --allow-host={{ include "holdfast.name" . }}.$(POD_NAMESPACE)
-{{- end }}
-{{- if .Values.auth.enabled }}
-- --auth
-- --root-token-file=/etc/holdfast/root.token
-{{- end }}
-{{- range .Values.extraArgs }}
-- {{ . | quote }}
-{{- end }}
-{{- end }}
-
-{{- define "holdfast.serverPorts" -}}
-ports:
-  - { name: http, containerPort: 8001 }
-  - { name: raft, containerPort: 9001 }
-  {{- if .Values.tls.enabled }}
-  - { name: monitoring, containerPort: 8002 }
-  {{- end }}
-# A node verifies its files before it opens its port.  A restart would not shorten that, so
-# this probe never gives up.  Once the port is open, /livez passes however long the node waits
-# for the others.
-startupProbe:
-  httpGet: { path: /livez, port: {{ include "holdfast.monitoringPort" . }} }
-  periodSeconds: 2
-  failureThreshold: 2147483647
-livenessProbe:
-  httpGet: { path: /livez, port: {{ include "holdfast.monitoringPort" . }} }
-  periodSeconds: 10
-  failureThreshold: 6
-{{- end }}
-
 {{/* The spec of a PersistentVolumeClaim.  Takes a `storage` of the values. */}}
 {{- define "holdfast.claim" -}}
 accessModes: [ReadWriteOnce]
@@ -168,7 +126,7 @@ storageClassName: {{ . | quote }}
 
 {{/* The first line of the marker file, which a waiting node writes to its log. */}}
 {{- define "holdfast.lossAdvice" -}}
-restore the backup as in docs/operations/kubernetes-restore.md; or, to begin again without any data, run:
+restore the backup with holdfast restore --running, as in docs/operations/kubernetes-restore.md; or, to begin again without any data, run:
 {{- if .Values.createCluster }} kubectl -n {{ .Release.Namespace }} delete configmap {{ include "holdfast.name" . }}-created
 {{- else }} helm upgrade with --set createCluster=true
 {{- end }}

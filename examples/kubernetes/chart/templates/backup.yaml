@@ -1,5 +1,7 @@
 {{- $name := include "holdfast.name" . }}
 {{- $endpoint := printf "%s://%s:8001" (include "holdfast.scheme" .) $name }}
+{{- /* Each mode has a folder of its own on the volume, because a backup's folder holds nothing else. */}}
+{{- $folder := printf "name: backups, subPath: %s, mountPath: /backups" .Values.backup.mode }}
 {{- if and (ne .Values.backup.mode "none") (not .Values.backup.storage.existingClaim) }}
 ---
 apiVersion: v1
@@ -34,6 +36,14 @@ spec:
           restartPolicy: Never
           {{- include "holdfast.pod" . | nindent 10 }}
           {{- with include "holdfast.placement" .Values }}{{ trim . | nindent 10 }}{{ end }}
+          {{- if not .Values.standalone }}
+          affinity:
+            podAffinity: # the volume is attached to the machine of the backup pod
+              requiredDuringSchedulingIgnoredDuringExecution:
+                - topologyKey: kubernetes.io/hostname
+                  labelSelector:
+                    matchLabels: { app: {{ $name }}-backup }
+          {{- end }}
           containers:
             - name: backup
               {{- include "holdfast.container" . | nindent 14 }}
@@ -45,7 +55,7 @@ spec:
                 {{- include "holdfast.env" . | nindent 16 }}
               {{- end }}
               volumeMounts:
-                - { name: backups, mountPath: /backups }
+                - { {{ $folder }} }
                 {{- if .Values.tls.enabled }}
                 - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
                 {{- end }}
@@ -57,19 +67,7 @@ spec:
             {{- end }}
 {{- end }}
 
-{{- if eq .Values.backup.mode "continuous" }}
-{{- $donor := printf "%s-donor.%s" $name (include "holdfast.domain" .) }}
----
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $name }}-donor # where nodes without data look for a restored backup
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector: { app: {{ $name }}-backup }
-  ports:
-    - { name: raft, port: 9001 }
+{{- if and (ne .Values.backup.mode "none") (not .Values.standalone) }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -84,7 +82,7 @@ spec:
     metadata:
       labels: { app: {{ $name }}-backup, holdfast-release: {{ $name }} }
       annotations:
-        kubectl.kubernetes.io/default-container: donor
+        kubectl.kubernetes.io/default-container: reader
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
       {{- with include "holdfast.placement" .Values }}{{ trim . | nindent 6 }}{{ end }}
@@ -96,7 +94,19 @@ spec:
                 topologyKey: {{ .Values.topologyKey }}
                 labelSelector:
                   matchLabels: { app: {{ $name }} }
+      shareProcessNamespace: true # as process 1, the reader would ignore SIGTERM
       containers:
+        # This container is for `kubectl exec`, and only waits for input that never comes.  So the backup
+        # can be read between two nightly Jobs, and while an error keeps the follower from running.
+        - name: reader
+          {{- include "holdfast.container" . | nindent 10 }}
+          args: [shell]
+          stdin: true
+          resources: {{- toYaml .Values.backup.resources | nindent 12 }}
+          volumeMounts:
+            - { {{ $folder }}, readOnly: true }
+            - { name: scratch, mountPath: /var/tmp }
+        {{- if eq .Values.backup.mode "continuous" }}
         - name: follow
           {{- include "holdfast.container" . | nindent 10 }}
           args: [backup, /backups, --follow, --keep={{ .Values.backup.keep }}, "--endpoints={{ $endpoint }}"]
@@ -104,37 +114,15 @@ spec:
             {{- include "holdfast.env" . | nindent 12 }}
           resources: {{- toYaml .Values.backup.resources | nindent 12 }}
           volumeMounts:
-            - { name: backups, mountPath: /backups }
+            - { {{ $folder }} }
             - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
-        # The donor is idle until all nodes have lost their data.  See DONORS in holdfast-server(8).
-        - name: donor
-          {{- include "holdfast.container" . | nindent 10 }}
-          args:
-            - server
-            - --donor
-            - --expect={{ include "holdfast.members" . }}
-            {{- if .Values.backup.autoRestore }}
-            - --restore-from=/backups
-            {{- end }}
-            {{- include "holdfast.serverArgs" . | nindent 12 }}
-          env:
-            {{- include "holdfast.env" . | nindent 12 }}
-            # `kubectl exec ... -- holdfast restore /backups` reads these too.
-            - { name: HOLDFAST_ID, value: donor }
-            - { name: HOLDFAST_DATA_DIR, value: /backups/restored }
-            - { name: HOLDFAST_RAFT_ADDR, value: "{{ $donor }}:9001" }
-            - { name: HOLDFAST_HTTP_ADDR, value: "{{ $donor }}:8001" }
-            - { name: HOLDFAST_CLUSTER_KEY_FILE, value: /etc/holdfast/cluster.key }
-            - { name: HOLDFAST_AUTH, value: "{{ .Values.auth.enabled }}" }
-            - { name: HOLDFAST_ENDPOINTS, value: "{{ $endpoint }}" }
-            - { name: TMPDIR, value: /backups } # `doctor` and `export` replay on a copy of the data
-          {{- include "holdfast.serverPorts" . | nindent 10 }}
-          resources: {{- toYaml .Values.backup.resources | nindent 12 }}
-          volumeMounts:
-            - { name: backups, mountPath: /backups }
-            - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
+        {{- end }}
       volumes:
         - name: backups
           persistentVolumeClaim: { claimName: {{ include "holdfast.backupClaim" . }} }
-        {{- include "holdfast.secrets" (dict "root" . "isServer" true) | nindent 8 }}
+        - name: scratch # for one copy of the data; not on the backup's volume, which may be full
+          emptyDir: {}
+        {{- if eq .Values.backup.mode "continuous" }}
+        {{- include "holdfast.secrets" (dict "root" . "isServer" false) | nindent 8 }}
+        {{- end }}
 {{- end }}

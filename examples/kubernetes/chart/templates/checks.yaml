@@ -5,8 +5,8 @@
 {{- if and .Values.witness.enabled (ne (mod .Values.replicas 2) 0) }}
   {{- fail "a witness helps only an even number of nodes: set replicas to 2, 4 or 6" }}
 {{- end }}
-{{- if and .Values.backup.autoRestore (ne .Values.backup.mode "continuous") }}
-  {{- fail "backup.autoRestore needs backup.mode=continuous" }}
+{{- if and (eq .Values.backup.mode "nightly") (kindIs "string" .Values.backup.keep) }}
+  {{- fail "with backup.mode=nightly, backup.keep is a number of backups, not a time" }}
 {{- end }}
 {{- if and .Values.standalone (or (not .Values.createCluster) (eq .Values.backup.mode "continuous")) }}
   {{- fail "standalone has no marker, so it cannot restore: it needs createCluster=true, and backup.mode none or nightly" }}

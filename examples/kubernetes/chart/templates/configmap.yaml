@@ -4,8 +4,10 @@ kind: ConfigMap
 metadata:
   name: {{ include "holdfast.name" . }}
 data:
-  # Only a new cluster uses this number.  It is kept out of the pods, so that scaling restarts none.
-  expect: {{ include "holdfast.members" . | quote }}
+  # These options are not flags of the pods, so that scaling restarts none.
+  holdfast.conf: |
+    expect = {{ include "holdfast.members" . }}
+    min-voters = {{ include "holdfast.members" . }}
   {{- if not .Values.createCluster }}
   created: {{ include "holdfast.lossAdvice" . | quote }}
   {{- end }}

@@ -33,7 +33,7 @@ data:
   {{- else }}
   {{- $service := printf "%s.%s" $name $.Release.Namespace }}
   {{- $domain := printf "%s.svc.%s" $.Release.Namespace $.Values.clusterDomain }}
-  {{- $names := list $name $service (printf "%s.svc" $service) (printf "%s.%s" $name $domain) (printf "*.%s-peers.%s" $name $domain) (printf "%s-donor.%s" $name $domain) "localhost" }}
+  {{- $names := list $name $service (printf "%s.svc" $service) (printf "%s.%s" $name $domain) (printf "*.%s-peers.%s" $name $domain) "localhost" }}
   {{- /* The authority's key is not stored, so it can never sign another certificate. */}}
   {{- $authority := genCA (printf "%s authority" $name) 3650 }}
   {{- $certificate := genSignedCert $name (list "127.0.0.1" "::1") (concat $names $.Values.tls.extraNames) 3650 $authority }}

@@ -63,27 +63,56 @@ spec:
             {{- end }}
             {{- if .Values.standalone }}
             - --expect={{ include "holdfast.members" . }}
+            - --min-voters={{ include "holdfast.members" . }}
             {{- else }}
-            - --expect=$(EXPECT)
+            - --config=/etc/holdfast-size/holdfast.conf
             - --bootstrap-marker=/etc/holdfast-marker/created
-            {{- /* Even without a backup: after a disaster, no rolling update could add this flag. */}}
-            - --donor-addr={{ $name }}-donor.{{ include "holdfast.domain" . }}:9001
             {{- end }}
-            {{- include "holdfast.serverArgs" . | nindent 12 }}
+            {{- /* [::] stands for IPv4 and IPv6. */}}
+            - "--raft-listen=[::]:9001"
+            - "--http-listen=[::]:8001"
+            - --discover=dns:{{ include "holdfast.peers" . }}:9001
+            - --cluster-key-file=/etc/holdfast/cluster.key
+            {{- if .Values.tls.enabled }}
+            - --tls-cert=/etc/holdfast/tls.crt
+            - --tls-key=/etc/holdfast/tls.key
+            - "--http-plain=[::]:8002"
+            {{- else }}
+            - --allow-host={{ include "holdfast.name" . }}.$(POD_NAMESPACE)
+            {{- end }}
+            {{- if .Values.auth.enabled }}
+            - --auth
+            - --root-token-file=/etc/holdfast/root.token
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ . | quote }}
+            {{- end }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             {{- include "holdfast.env" . | nindent 12 }}
-            {{- if not .Values.standalone }}
-            - name: EXPECT
-              valueFrom: { configMapKeyRef: { name: {{ $name }}, key: expect } }
-            {{- end }}
             # These are for the commands of `kubectl exec`.
             - { name: HOLDFAST_ID, value: $(POD_NAME) }
             - { name: HOLDFAST_DATA_DIR, value: /data }
             - name: HOLDFAST_ENDPOINTS
               value: {{ include "holdfast.scheme" . }}://$(POD_NAME).{{ include "holdfast.peers" . }}:8001
-          {{- include "holdfast.serverPorts" . | nindent 10 }}
+          ports:
+            - { name: http, containerPort: 8001 }
+            - { name: raft, containerPort: 9001 }
+            {{- if .Values.tls.enabled }}
+            - { name: monitoring, containerPort: 8002 }
+            {{- end }}
+          # A node verifies its files before it opens its port.  A restart would not shorten that, so
+          # this probe never gives up.  Once the port is open, /livez passes however long the node waits
+          # for the others.
+          startupProbe:
+            httpGet: { path: /livez, port: {{ include "holdfast.monitoringPort" . }} }
+            periodSeconds: 2
+            failureThreshold: 2147483647
+          livenessProbe:
+            httpGet: { path: /livez, port: {{ include "holdfast.monitoringPort" . }} }
+            periodSeconds: 10
+            failureThreshold: 6
           readinessProbe:
             {{- /* A witness serves no clients, so it never passes /readyz. */}}
             httpGet: { path: {{ $isWitness | ternary "/health" "/readyz" }}, port: {{ include "holdfast.monitoringPort" . }} }
@@ -100,6 +129,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
             - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
             {{- if not .Values.standalone }}
+            - { name: size, mountPath: /etc/holdfast-size, readOnly: true }
             - { name: marker, mountPath: /etc/holdfast-marker, readOnly: true }
             {{- end }}
       volumes:
@@ -107,6 +137,8 @@ spec:
           emptyDir: { sizeLimit: 1Gi }
         {{- include "holdfast.secrets" (dict "root" . "isServer" true) | nindent 8 }}
         {{- if not .Values.standalone }}
+        - name: size
+          configMap: { name: {{ $name }} }
         - name: marker # see hooks.yaml
           configMap:
             {{- if .Values.createCluster }}
