@@ -81,7 +81,8 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
         entry->owner = blob_ref(blob);
         at += entry->record.size;
         record.index++;
-        record.elapsed_ms = record.stepped_from_ms = 0;
+        record.elapsed_ms = 0;
+        record.stepped_from_ms = 0;
         entry++;
     }
     ASSERT(entry == job->entries + job->n);
