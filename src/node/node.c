@@ -55,7 +55,6 @@
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_result.h>
-#include <holdfast/configuration.h>
 #include <holdfast/log.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>

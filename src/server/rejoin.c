@@ -23,7 +23,6 @@
 #include <holdfast/directory_identity.h>
 #include <holdfast/directory_remove.h>
 #include <holdfast/directory_scan.h>
-#include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/meta_table.h>
@@ -209,12 +208,12 @@ static bool on_state_row(void *arg, struct slice key, struct slice text)
 /* Returns true if a different cluster may have the same cluster id and member ids as `identity`.
  * That can happen if a backup was restored as a cluster of several nodes.  The nodes are restored
  * separately and must agree on the ids, so the ids cannot be random.  Restoring that backup again
- * can thus give the same ids. */
+ * can thus give the same ids.  A node that joins later has a random id. */
 static bool may_have_duplicate_ids(const struct identity *identity)
 {
     bool is_restored = identity->lineage.founded_ms != 0 && identity->recovered_at == 0;
     bool has_several_members = strchr(identity->members, ',') != NULL;
-    return is_restored && has_several_members;
+    return is_restored && has_several_members && !server_has_joined(identity);
 }
 
 /* Returns true if the old data directory `path` certainly holds no acknowledged write that the

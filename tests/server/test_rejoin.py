@@ -68,6 +68,10 @@ class Rejoin(unittest.TestCase):
     def test_a_node_behind_a_link_returns_each_time_until_a_person_removes_it(self):
         with Cluster(1, "--remove-dead-after=1s") as cluster:
             leader = cluster.wait_ready()
+            # In a recovered cluster, nodes are more cautious about deleting old data.
+            leader.stop()
+            output_of("recover", "--yes", *leader.flags())
+            wait_for("the leader runs", leader.start().status)
             node = Joiner(cluster, "node2", "--rejoin", "--learner")
             disk = f"{cluster.directory}/disk"
             os.mkdir(disk)

@@ -7,7 +7,6 @@
 #include "configs.h"
 
 #include <holdfast/checksum.h>
-#include <holdfast/configuration.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
