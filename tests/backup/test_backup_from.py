@@ -129,7 +129,7 @@ class BackupFrom(unittest.TestCase):
         self.cluster.environment = {**PATIENT, **faults.environment()}
         node = self.enterContext(self.cluster).wait_ready()
         node.stop()
-        faults.clear()
+        faults.set(disk.WALL_MS, 0)
         self.cluster.start().wait_leader()
         began = int(time.time())
         with Follower(self.folder, [node]) as follower:
