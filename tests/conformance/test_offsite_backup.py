@@ -19,14 +19,14 @@ from support.manual import PracticeCluster
 
 GUIDE = "docs/operations/offsite-backup.md"
 SECRET = "a value that the bucket must not show"
-SET_UP, COPY, FETCH, PRUNE = "Set up rclone", "Copy the backup", "Fetch and check the copy", "Delete old copies"
+(SET_UP,), (COPY,) = blocks(GUIDE, "Set up rclone"), blocks(GUIDE, "Copy the backup")
+(FETCH,), (PRUNE,) = blocks(GUIDE, "Fetch and check the copy"), blocks(GUIDE, "Delete old copies")
 MONTH_S = 31 * 24 * 3600
 
 
-def run_script(top, heading, environment):
+def run_script(top, script, environment):
     """Runs the guide's script as cron would, for the folder `backup` in `top`.  Returns whether it succeeded."""
-    (text,) = blocks(GUIDE, heading)
-    (top / "script").write_text(text.replace(" /backup", " ./backup"))
+    (top / "script").write_text(script.replace(" /backup", " ./backup"))
     path = os.path.dirname(os.path.abspath(PROGRAM)) + os.pathsep + os.environ["PATH"]
     return subprocess.call(["sh", "script"], cwd=top, timeout=HANG_S,
                            env={**os.environ, "PATH": path, "RCLONE_CONFIG": "rclone.conf", **environment}) == 0
@@ -63,8 +63,8 @@ class OffsiteBackup(unittest.TestCase):
         top, folder = pathlib.Path(cluster.directory), cluster.directory + "/backup"
         settings = {"S3_URL": self.start_s3(cluster), "S3_KEY": "key", "S3_SECRET": "secret", "BACKUP_PASSWORD": "word"}
 
-        def follow(heading):
-            self.assertTrue(run_script(top, heading, settings), heading)
+        def follow(script):
+            self.assertTrue(run_script(top, script, settings), script)
         db = self.enterContext(cluster.client())
         db.put("secret", SECRET)
         follow(SET_UP)
@@ -121,8 +121,8 @@ class Accidents(unittest.TestCase):
         self.assertTrue(self.passes(COPY))
         self.good = contents(self.bucket)
 
-    def passes(self, heading, **environment):
-        return run_script(self.top, heading, environment)
+    def passes(self, script, **environment):
+        return run_script(self.top, script, environment)
 
     def save(self, key):
         with Follower(self.folder, [self.node]) as follower:
