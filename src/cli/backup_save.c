@@ -379,7 +379,7 @@ static int end_download(struct target *target, uint64_t received_checksum)
 static int fetch(struct session *session, struct target *target)
 {
     const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, target };
-    if (session->call.consistency == HOLDFAST_LINEARIZABLE)
+    if (session->call.consistency != HOLDFAST_STALE)
         target->current_ms = clock_wall_ms();
     target->received_sum = checksum_stream_new();
     progress_line_show("downloading", 0, 0, PROGRESS_BYTES);
