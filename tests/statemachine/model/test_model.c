@@ -18,6 +18,7 @@
 #include <holdfast/permission_checks.h>
 #include <holdfast/statemachine_charges.h>
 #include <holdfast/statemachine_checks.h>
+#include <holdfast/statemachine_leases.h>
 
 #include <inttypes.h>
 
