@@ -346,7 +346,7 @@ class Moments(unittest.TestCase):
         with Cluster(1) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             revisions = self.write_history(db)
-            latest = revisions[-1]
+            latest = counted(node)["revision"]
             oldest = revisions[5]
             output_of("compact", f"--to={oldest}", "--yes", f"--endpoints={node.url}", "--timeout=60s")
             file = save(node, "backup")
