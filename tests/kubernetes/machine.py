@@ -98,7 +98,8 @@ def isolate(cgroup):
         for name in ("cpuset.cpus", "cpuset.mems") if parent.name == "cpuset" else ():
             (parent / cgroup / name).write_text((parent / name).read_text())
         if (parent / cgroup / "cpu.shares").exists(): # inside a cgroup, `nice` would have no effect on the rest of the computer
-            (parent / cgroup / "cpu.shares").write_text(str(round(1024 * 1.25 ** -os.nice(0))))
+            # The default of 1024 would give the whole machine the weight of one process.
+            (parent / cgroup / "cpu.shares").write_text(str(round(10 * 1024 * 1.25 ** -os.nice(0))))
         (parent / cgroup / "cgroup.procs").write_text(str(os.getpid()))
 
 
