@@ -34,23 +34,11 @@ struct old_members {
 
 /* ---- the decision */
 
-/* Returns true if `node` counts toward a majority that could elect a leader.
- *
- * A node does not count if `node->alarms` is set, because it may be damaged.
- *
- * Nor does it count if `node->waits_for` is set.  Such a node lacks a log entry that the witness (a
- * voter without data) has acknowledged, so the witness refuses to vote for it.  The node cannot
- * fetch the entry either, because the voters that may have it are unavailable. */
-static bool can_vote(const struct observed_node *node)
-{
-    bool has_data = node->witness || node->last.term != 0;
-    return has_data && node->alarms[0] == '\0' && node->waits_for[0] == '\0' && !node->is_fenced;
-}
-
 enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsigned n_refusing,
                                    char *names, size_t size)
 {
     unsigned n_voters = 0, n_able = 0;
+    bool has_candidate = false;
     names[0] = '\0';
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
@@ -62,14 +50,17 @@ enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsig
         if (!doctor_is_voter(member))
             continue;
         n_voters++;
-        if (node != NULL && can_vote(node)) {
+        if (node != NULL && node->can_vote) {
+            /* A node that the witness refuses cannot win, but can still vote for another. */
+            has_candidate |= !node->witness && node->waits_for[0] == '\0';
             n_able++;
             text_append(names, size, ", ", node->name);
         }
     }
-    if (n_able > n_voters / 2)
+    if (has_candidate && n_able > n_voters / 2)
         return OLD_CLUSTER_HAS_MAJORITY;
-    return n_able + n_refusing > n_voters / 2 ? OLD_CLUSTER_UNKNOWN : OLD_CLUSTER_LOST;
+    return n_refusing > 0 && n_able + n_refusing > n_voters / 2 ? OLD_CLUSTER_UNKNOWN
+                                                                : OLD_CLUSTER_LOST;
 }
 
 /* ---- asking the members */
@@ -88,8 +79,8 @@ static void ask_status(struct old_members *members, const struct observed_member
         cluster->n_nodes++;
     else
         printf("%s gives no status at %s: %s\n", member->name, node->url, result->message);
-    bool is_refusal = result->error == HOLDFAST_UNAUTHENTICATED ||
-                      result->error == HOLDFAST_FORBIDDEN || result->error == HOLDFAST_UNTRUSTED;
+    /* A node answers a wrong token with 429 once it has seen too many. */
+    bool is_refusal = connect_is_refusal(result) || result->http_status == 429;
     if (is_refusal && doctor_is_voter(member))
         members->n_refusing++;
     holdfast_result_free(result);

@@ -676,17 +676,20 @@ static enum old_cluster judge_recovery(void)
 TEST(a_recovery_is_needed_only_without_a_leader_and_without_a_majority_that_can_vote)
 {
     take_down(2);
-    cluster.nodes[0].last.term = cluster.nodes[1].last.term = 4;
+    cluster.nodes[0].can_vote = cluster.nodes[1].can_vote = true;
+    strcpy(cluster.nodes[1].alarms, "certificate_expires");
     cluster.nodes[0].leader[0] = '\0';
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_LEADER);
     cluster.nodes[1].leader[0] = '\0';
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
-    strcpy(cluster.nodes[0].waits_for, "n3");
+    strcpy(cluster.nodes[0].waits_for, "n2");
+    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
+    cluster.nodes[1].witness = true;
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
     cluster.nodes[0].waits_for[0] = '\0';
-    cluster.nodes[1].last.term = 0; /* It has come back with an empty disk. */
+    cluster.nodes[1].can_vote = false;
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
-    cluster.nodes[1].witness = true;
+    cluster.nodes[1].can_vote = true;
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
     take_down(1);
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
@@ -698,7 +701,7 @@ TEST(a_voter_that_refuses_the_credentials_of_recover_does_not_count_as_lost)
     take_down(1);
     take_down(2);
     cluster.nodes[0].leader[0] = '\0';
-    cluster.nodes[0].last.term = 4;
+    cluster.nodes[0].can_vote = true;
     ck_assert_int_eq(old_members_judge(&cluster, 0, names, sizeof names), OLD_CLUSTER_LOST);
     ck_assert_int_eq(old_members_judge(&cluster, 1, names, sizeof names), OLD_CLUSTER_UNKNOWN);
 }

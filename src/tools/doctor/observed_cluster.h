@@ -72,7 +72,7 @@ struct observed_node {
     bool responds;
     char why[HOLDFAST_MESSAGE_MAX]; /* The error message, if the node does not respond. */
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
-        version[32], alarms[128];
+        version[32], alarms[256];
 
     /* The Raft address of a node in a newer cluster, which `holdfast recover` or `holdfast restore`
      * has made from this cluster's data.  It is "" if the node has found no such cluster. */
@@ -83,6 +83,7 @@ struct observed_node {
     /* True if the node has stopped voting and serving, because a restored or recovered cluster (at
      * `newer_cluster_at`) has replaced the node's cluster. */
     bool is_fenced;
+    bool can_vote;
     /* True if the node is a *survivor*: it still has its cluster's data, while other nodes of that
      * cluster have started over as a new cluster, for example after losing their disks. */
     bool is_survivor;
