@@ -7,7 +7,6 @@
 #include "split_guard.h"
 
 #include "../peers.h"
-#include "../replication/cluster_clock.h"
 #include "../replication/log_writer.h"
 #include "../timeouts.h"
 #include "configs.h"
@@ -29,7 +28,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
+static const char LINEAGE_WORD[] = "; lineage ", ADDRESS_WORD[] = "; at ";
 
 struct split {
     /* The time at which this node last resumed serving after being fenced (split_guard.h), or else
@@ -39,10 +38,6 @@ struct split {
     /* The time since which our cluster has had a leader, ignoring gaps that are shorter than
      * node_election_ms().  0 before the first leader, and during a longer gap. */
     uint64_t serving_since_ms;
-    /* Identifies a *drill*: a copy of our cluster that an operator made only to practise a restore
-     * or recovery, while our cluster kept serving.  A drill has not replaced our cluster, so it
-     * does not make this node stop serving.  All zeros if no such copy is known. */
-    struct lineage drill;
     /* The related cluster that this node last had contact with.  `other.is_newer` is true if that
      * cluster was restored or recovered from ours, and false if ours was made from that one. */
     struct other_cluster other;
@@ -51,8 +46,6 @@ struct split {
      * from our cluster's data.  Such a cluster may force this node to stop serving.  The string is
      * empty if the node has found none, or has since concluded that it may keep serving. */
     char newer_addr[ADDRESS_MAX + 1];
-    struct lineage newer_lineage;
-    uint64_t newer_found_ms; /* When the cluster in `newer_lineage` first answered. */
     /* True if this node has logged that a newer (restored or recovered) copy of its cluster is
      * running, and has not yet logged that the copy is gone. */
     bool is_logged;
@@ -92,11 +85,7 @@ const struct other_cluster *split_other_cluster(const struct node *node)
 
 /* ---- on a member of the new cluster */
 
-/* Call when this node refuses a peer from another cluster.  `why` is the text of the refusal.  If
- * our cluster was made by a recovery or restore, the function appends our lineage to `why`: the id
- * of the cluster that the data first came from, and the time of the recovery or restore.  From the
- * lineage, a member of the old cluster learns that ours has replaced it, and that it may have to
- * stop serving.
+/* Appends "; at ADDRESS; lineage ORIGIN/FOUNDED" to the refusal.
  *
  * Nothing is appended while our cluster still waits for its initial members.  Our cluster cannot
  * serve yet, so the old cluster has no reason to stop. */
@@ -105,8 +94,11 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
     const struct lineage *lineage = &node->config.identity.lineage;
     if (lineage->founded_ms == 0 || configs_bootstrapping(node))
         return;
-    size_t size = min_u64(strlen(why), REFUSAL_MAX - sizeof LINEAGE_WORD - LINEAGE_TEXT_MAX);
-    lineage_text(*lineage, stpcpy(why + size, LINEAGE_WORD));
+    const char *own_addr = node->config.identity.raft_addr;
+    size_t added = sizeof ADDRESS_WORD + strlen(own_addr) + sizeof LINEAGE_WORD + LINEAGE_TEXT_MAX;
+    char *end = why + min_u64(strlen(why), REFUSAL_MAX - added);
+    end = stpcpy(stpcpy(end, ADDRESS_WORD), own_addr);
+    lineage_text(*lineage, stpcpy(end, LINEAGE_WORD));
     const struct other_cluster *known = split_other_cluster(node);
     if (envelope->raft_addr != NULL && (known == NULL || !known->is_newer))
         note_other(node, envelope->raft_addr, false);
@@ -137,6 +129,17 @@ static bool read_lineage(const char *why, struct lineage *out)
            lineage_parse(last + strlen(LINEAGE_WORD), out);
 }
 
+/* Returns true if the sender of the refusal `why`, which has a lineage, names `raft_addr` as its
+ * own address.  Anyone can relay a port to a copy elsewhere, but cannot change what the copy says.
+ */
+static bool is_sender_at(const char *why, const char *raft_addr)
+{
+    char expected[sizeof ADDRESS_WORD + ADDRESS_MAX];
+    size_t size = (size_t)snprintf(expected, sizeof expected, "%s%s", ADDRESS_WORD, raft_addr);
+    const char *end = strrchr(why, ';');
+    return (size_t)(end - why) >= size && memcmp(end - size, expected, size) == 0;
+}
+
 void split_on_refused(struct node *node, raft_id by, const char *why)
 {
     struct split *split = node->split;
@@ -153,44 +156,13 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
             "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
     split->is_logged = true;
     note_other(node, peer->raft_addr, true);
-    split->newer_last_heard_us = node_now_us(node);
-    if (node->modes.fenced || theirs.founded_ms == split->drill.founded_ms)
+    if (!is_sender_at(why, peer->raft_addr))
         return;
-    if (split->newer_addr[0] == '\0')
-        split->newer_found_ms = node_now(node);
-    split->newer_lineage = theirs;
+    split->newer_last_heard_us = node_now_us(node);
+    if (node->modes.fenced)
+        return;
     memcpy(split->newer_addr, peer->raft_addr, sizeof split->newer_addr);
     split_run(node);
-}
-
-/* Returns true if the copy of our cluster that this node has found is a drill: the operator ran
- * `holdfast recover` or `restore` only for practice.  A real recovery follows an outage.  So the
- * copy is a drill if our cluster has served without a break since before the copy was created.
- *
- * Call only while our cluster is serving. */
-static bool is_drill(const struct node *node)
-{
-    const struct split *split = node->split;
-    uint64_t served_for_ms = saturating_sub(node_now(node), split->serving_since_ms);
-    uint64_t serving_since_wall_ms = cluster_clock_now(node) - served_for_ms;
-    /* `founded_ms` is the time at which the newer cluster was created, by another machine's clock.
-     * If the clocks disagree, this node may mistake a real recovery for a drill, and keep serving.
-     * The node then still raises the alarm about a second cluster. */
-    return serving_since_wall_ms < split->newer_lineage.founded_ms;
-}
-
-static void keep_serving(struct node *node)
-{
-    struct split *split = node->split;
-    char text[LINEAGE_TEXT_MAX];
-    split->newer_addr[0] = '\0';
-    if (!is_drill(node))
-        return;
-    split->drill = split->newer_lineage;
-    lineage_text(split->drill, text);
-    log_writer_save_row(node, DRILL_ROW, text);
-    log_warn("this cluster had not lost its majority: the newer one will never fence this node",
-             "raft_addr=%s", split->other.raft_addr);
 }
 
 bool split_has_lasting_leader(const struct node *node)
@@ -304,24 +276,17 @@ void split_run(struct node *node)
     if (split->newer_addr[0] == '\0')
         return;
     /* A restored or recovered copy of our cluster is running.  Stop voting, so that our cluster
-     * does not come back into service alongside the copy.  But keep voting in two cases, in which
-     * clients may already depend on our cluster:
-     *   - We have had a leader for at least `election_ms`.  A more recent leader may have been
-     *     elected just before our members noticed the copy.
-     *   - We have served since before the copy was made.  There was no outage to recover from, so
-     *     the operator made the copy only for practice (is_drill). */
-    bool has_lasted = split->serving_since_ms != 0 &&
-                      (had_leader_ms >= split->serving_since_ms + election_ms || is_drill(node));
+     * does not come back into service alongside the copy.  But keep voting if we have had a
+     * leader for at least `election_ms`, because clients may already depend on our cluster.  A more
+     * recent leader may have been elected just before our members noticed the copy. */
+    bool has_lasted =
+        split->serving_since_ms != 0 && had_leader_ms >= split->serving_since_ms + election_ms;
     node->modes.abstains = !has_lasted;
-    /* `node->leader` can name a dead leader for up to `election_ms`.  So wait for `election_ms`
-     * after this node found the copy (`newer_found_ms`).  If `node->leader` is still set then, our
-     * cluster had a live leader when the copy was found. */
-    bool is_leader_confirmed = node->leader != 0 && now_ms >= split->newer_found_ms + election_ms;
     if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
         log_writer_save_row(node, SUPERSEDED_ROW, split->newer_addr);
         begin_fence(node);
-    } else if (has_lasted && is_leader_confirmed) {
-        keep_serving(node);
+    } else if (has_lasted && node->leader != 0) {
+        split->newer_addr[0] = '\0'; /* The copy's next refusal raises the question again. */
     }
 }
 
@@ -331,8 +296,6 @@ void split_start(struct node *node)
     char text[META_TEXT_MAX];
     split->counting_from_ms = node_now(node);
     split->newer_last_heard_us = node_now_us(node);
-    if (node->log->ops->meta_get(node->log, DRILL_ROW, text) == OK)
-        (void)lineage_parse(text, &split->drill);
     if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')
         return;
     snprintf(split->newer_addr, sizeof split->newer_addr, "%.*s", ADDRESS_MAX, text);

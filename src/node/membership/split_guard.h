@@ -11,9 +11,9 @@
  * That old member raises an alarm, and follows the first rule that applies.  T is the longest time
  * that an election may take.
  *
- *   1. If the old cluster has served without a break since before the new one was created, keep
- *      serving.  There was no outage, so the recovery was only practice (a *drill*).
- *   2. If the old cluster had an outage, but has now had a leader for at least T, keep serving.
+ *   1. If the node that answers names another address as its own, keep serving.  It is a copy
+ *      elsewhere, to which the voter's port is relayed.
+ *   2. If the old cluster has had a leader for at least T, keep serving.
  *      Clients may already depend on it.  Both clusters then serve until the operator stops one.
  *   3. If the old cluster has had no leader for at least T, fence.
  *   4. If this member has just been elected leader, fence.  Otherwise its leadership would bring
@@ -44,9 +44,9 @@ void split_run(struct node *node);
 /* Call when we refuse a peer because the peer belongs to another cluster.  `why` is the message for
  * the peer, in a buffer of REFUSAL_MAX bytes.
  *
- * If `holdfast recover` or `holdfast restore` created our cluster, appends two facts to `why`: when
- * our cluster was created, and the id of the cluster that our data first came from.  The peer can
- * then determine whether our cluster replaces the peer's. */
+ * If `holdfast recover` or `holdfast restore` created our cluster, appends to `why` our address,
+ * when our cluster was created, and the id of the cluster that our data first came from.  The peer
+ * can then determine whether our cluster replaces the peer's. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why);
 /* Call when the peer `by` has refused a message of this node.  `why` is the text of the refusal.
  *

@@ -76,7 +76,7 @@ class LyingPeer(unittest.TestCase):
     def test_a_false_successor_fences_nodes_without_a_leader_until_the_member_is_back(self):
         with Cluster(3) as cluster:
             faulty, *others = settle(cluster)
-            successor = f"no; lineage {faulty.status()['cluster_id']}/{int(time.time() * 1000)}"
+            successor = f"no; at {faulty.raft_addr}; lineage {faulty.status()['cluster_id']}/{int(time.time() * 1000)}"
             for node in cluster.nodes:
                 node.stop()
             with liar_at(faulty, [successor]):

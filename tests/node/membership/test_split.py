@@ -147,14 +147,6 @@ class Split(unittest.TestCase):
             cluster.nodes = nodes[:2]
             lead(cluster, other)
             self.assertEqual(ask(other, "PUT", "/kv/after", {"value": "an election"}).status, 200)
-            wait_for("both have recorded the drill", lambda: all("will never fence" in node.log() for node in cluster.nodes))
-            for node in cluster.nodes: # one is alone until its election is long overdue
-                node.stop()
-            other.start()
-            wait_for("it waits", lambda: (other.status() or {}).get("uptime_ms", 0) > OVERDUE_MS)
-            nodes[0].start()
-            cluster.wait_ready()
-            wait_for("the alarm is back", lambda: "split" in alarms(other))
             (remove,) = advice.quoted(next(line for line in doctor_problems(other).splitlines() if "alarm split" in line))
             cluster.nodes = nodes
             mistake.stop()

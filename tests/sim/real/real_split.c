@@ -19,6 +19,7 @@ enum scene {
     SCENE_PARTITION,
     SCENE_IN_PLACE,
     SCENE_ELSEWHERE,
+    SCENE_RELAYED,
     SCENE_OLDER,
     SCENE_UNRELATED,
     SCENES,
@@ -184,6 +185,8 @@ static void found_second(struct real_world *w, struct lineage lineage)
     identity.cluster = sim_draw(&w->random) | 1;
     identity.id = restores ? identity.id : sim_draw(&w->random) | 1;
     identity.lineage = lineage;
+    if (second.scene == SCENE_ELSEWHERE || second.scene == SCENE_RELAYED)
+        strcpy(identity.raft_addr, "drill.sim:9100");
     second.disk = memory_disk_new(&identity);
     if (restores)
         restore(m->disk, flushed);
@@ -458,8 +461,7 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
         (enum scene)sim_below(&w->random, sim_below(&w->random, 2) == 0 ? SCENE_ELSEWHERE : SCENES);
     if (configs_voters(configs_current(w->node[leader].node)) >= 5 && sim_below(&w->random, 2) == 0)
         second.scene = SCENE_LIE;
-    bool has_right_clock = second.scene != SCENE_PARTITION && second.scene != SCENE_LIE &&
-                           sim_below(&w->random, 2) == 0;
+    bool has_right_clock = sim_below(&w->random, 2) == 0;
     struct lineage old = identity_lineage(&w->node[leader].identity);
     bool is_ignored = second.scene > SCENE_IN_PLACE && second.scene != SCENE_LIE;
     bool restarts = second.scene == SCENE_LOST || is_ignored;
@@ -488,7 +490,7 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
         play_in_place(w, members, stop_us, must_write);
     else if (second.scene == SCENE_LIE)
         play_lie(w, members, stop_us);
-    if (is_ignored || (second.scene == SCENE_IN_PLACE && has_right_clock))
+    if (is_ignored)
         play_ignored(w, members, stop_us);
     w->coverage[second.scene <= SCENE_PARTITION ? REAL_SUPERSEDED : REAL_DRILLS]++;
     stop_second();
