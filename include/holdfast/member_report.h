@@ -101,6 +101,7 @@ struct member_report {
     /* The wall-clock time up to which a continuous backup has all writes, as far as the sender
      * knows, or 0 if the sender knows of no such backup. */
     uint64_t backed_up_ms;
+    struct raft_position backup_end; /* The last entry that the backup has confirmed, or zeros. */
 };
 
 #endif

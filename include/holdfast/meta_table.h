@@ -30,6 +30,9 @@ struct meta_put {
  * new cluster stops serving.  This row of the log's `meta` table then holds the raft address of a
  * member of the new cluster.  The row is emptied if the node resumes serving. */
 #define SUPERSEDED_ROW "superseded"
+/* This row of the log's `meta` table names an entry that the continuous backup had, and this node
+ * lacked while it had no leader: "CLUSTER TERM INDEX", with the cluster's id in hexadecimal. */
+#define BACKUP_END_ROW "backup_end"
 /* This row of the log's `meta` table holds the data directory's secret key, as DIRECTORY_KEY_SIZE
  * bytes in hexadecimal.  A follower uses the key to sign its acknowledgements of log entries
  * (lost_writes.h). */

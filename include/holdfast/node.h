@@ -243,9 +243,10 @@ struct node_status {
     uint64_t last_backup_ms; /* The wall-clock time of the last verified backup, or 0. */
     /* How far the continuous backup lags behind, or 0 if no such backup is running. */
     uint64_t backup_lag_ms;
-    uint64_t file_bytes;   /* The combined size of the log's and the state's files. */
-    uint64_t unused_bytes; /* The part of `file_bytes` that consists of free pages. */
-    bool importing;        /* True while an import from etcd is in progress. */
+    struct raft_position backup_end; /* The last entry that it has confirmed, or zeros. */
+    uint64_t file_bytes;             /* The combined size of the log's and the state's files. */
+    uint64_t unused_bytes;           /* The part of `file_bytes` that consists of free pages. */
+    bool importing;                  /* True while an import from etcd is in progress. */
     /* True if this node has detected a split into an old and a new cluster.  The new cluster comes
      * from a restore or a recovery, or from members that lost their disks and started empty.
      * struct node_cluster has the details. */

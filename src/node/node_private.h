@@ -163,6 +163,10 @@ struct node {
     /* The cluster's time up to which a continuous backup has all writes, or 0 if no such backup is
      * known.  Set by backup_lag.c. */
     uint64_t backed_up_ms;
+    /* The last entry that the backup has confirmed, and the index that was last saved in
+     * BACKUP_END_ROW.  Set by backup_end.c. */
+    struct raft_position backup_end;
+    raft_index saved_backup_end;
 
     /* ---- the other nodes (peers.h) */
 

@@ -142,6 +142,7 @@ void node_status(const struct node *node, struct node_status *out)
         .defragmenting = defrag_is_running(node),
         .last_backup_ms = statemachine_last_backup_ms(node->sm),
         .backup_lag_ms = backup_lag_ms(node),
+        .backup_end = node->backup_end,
     };
     space_status(node, out);
     fetch_status(node, out);

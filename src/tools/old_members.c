@@ -4,6 +4,7 @@
 
 #include "doctor/doctor_cluster.h"
 #include "doctor/doctor_identity.h"
+#include "doctor/doctor_recovery.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
@@ -13,6 +14,7 @@
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 
@@ -166,6 +168,11 @@ bool old_members_are_lost(struct old_members *members)
             ? "this node is only cut off: another member still has a leader"
             : "a majority of the voters is still running",
         names);
+}
+
+struct raft_position old_members_backup_end(const struct old_members *members)
+{
+    return doctor_backup_end(&members->cluster);
 }
 
 void old_members_free(struct old_members *members)

@@ -10,6 +10,8 @@
 
 #include "doctor/observed_cluster.h"
 
+#include <holdfast/raft.h>
+
 #include <stdbool.h>
 
 struct old_members;
@@ -23,6 +25,8 @@ struct old_members *old_members_list(const char *path, const char *http_addr);
  * leader and cannot elect one.  Prints an error and returns false if the cluster is not lost, or if
  * failed authentication with some voters leaves the answer unknown. */
 bool old_members_are_lost(struct old_members *members);
+/* Returns the last entry that the members that were asked know the continuous backup to have. */
+struct raft_position old_members_backup_end(const struct old_members *members);
 /* `members` may be NULL. */
 void old_members_free(struct old_members *members);
 

@@ -3,6 +3,7 @@
  *
  * data_directory_recover does the work on the files.  This file explains to the operator what will
  * be lost, and asks for confirmation before anything is changed. */
+#include "doctor/doctor_recovery.h"
 #include "new_cluster.h"
 #include "old_members.h"
 
@@ -13,8 +14,10 @@
 #include <holdfast/directory_scan.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
+#include <holdfast/raft.h>
 #include <holdfast/readonly.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_checks.h>
@@ -38,6 +41,7 @@ struct dialogue {
     const struct new_cluster_flags *flags;
     char members[PEER_LIST_MAX]; /* Lists the old cluster's other members, separated by commas. */
     bool has_witness, confirmed;
+    struct raft_position backup_end; /* The last entry that the backup is known to have. */
 };
 
 static void name_members_to_stop(const char *members)
@@ -87,7 +91,7 @@ static void explain(const struct recovery *r)
              "and passwords may work again.  Check that before clients can reach the node.");
     printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
            "If several nodes survive, recover the one whose data ends at the highest term, and of\n"
-           "those at the highest entry.  If a backup is newer, restore that instead.\n\n"
+           "those at the highest entry.\n\n"
            "This node will be the only member of a new cluster, which refuses the members of the\n"
            "old one.  Move their data directories aside, and keep them until you have checked the\n"
            "result.  An old member without a leader stops when it finds this node at its old\n"
@@ -105,6 +109,32 @@ static bool find_witness(void *arg, struct slice key, struct slice text)
     if (slice_equal(key, slice_text("configuration")))
         *(bool *)arg = memmem(text.data, text.size, ",witness", strlen(",witness")) != NULL;
     return true;
+}
+
+struct backup_rows {
+    char cluster[20], end[64];
+};
+
+static bool find_backup_rows(void *arg, struct slice key, struct slice text)
+{
+    struct backup_rows *rows = arg;
+    if (slice_equal(key, slice_text("cluster")) && text.size < sizeof rows->cluster)
+        slice_copy(rows->cluster, text);
+    if (slice_equal(key, slice_text(BACKUP_END_ROW)) && text.size < sizeof rows->end)
+        slice_copy(rows->end, text);
+    return true;
+}
+
+/* Raises *end to what the node has saved, unless that dates from before an earlier recovery. */
+static void read_backup_end(const char *path, struct raft_position *end)
+{
+    struct backup_rows rows = { "", "" };
+    struct raft_position saved;
+    char cluster[sizeof rows.cluster];
+    directory_scan_rows(path, READONLY_LOG, find_backup_rows, &rows);
+    if (sscanf(rows.end, "%16s %" SCNu64 " %" SCNu64, cluster, &saved.term, &saved.index) == 3 &&
+        strcmp(cluster, rows.cluster) == 0 && raft_is_before(*end, saved))
+        *end = saved;
 }
 
 static bool ask_confirmation(bool yes)
@@ -140,6 +170,10 @@ static bool confirm(void *arg, const struct recovery *found)
             "If the witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the\n"
             "node that it waits for has them.  Start that node instead, if its data is intact.\n");
     explain(found);
+    char backup[BACKUP_ADVICE_MAX];
+    const struct raft_position last = { .index = found->last, .term = found->last_term };
+    doctor_advise_on_backup(last, dialogue->backup_end, backup);
+    printf("\nBefore you give up any writes, note that %s\n", backup);
     dialogue->confirmed = ask_confirmation(dialogue->flags->yes);
     return dialogue->confirmed;
 }
@@ -197,7 +231,8 @@ static bool pause_node(const char *path)
 
 /* If a node runs in `path`, makes it close its files, and checks that its cluster has no leader and
  * cannot elect one.  Prints an error and returns false if either step fails. */
-static bool take_from_lost_cluster(const char *path, const struct options *options)
+static bool take_from_lost_cluster(const char *path, const struct options *options,
+                                   struct raft_position *backup_end)
 {
     char message[STORAGE_MESSAGE_MAX];
     struct directory_scan scan;
@@ -210,6 +245,8 @@ static bool take_from_lost_cluster(const char *path, const struct options *optio
      * leader for several election timeouts, or fails if that takes too long.  After that delay, a
      * leader without a majority has stepped down, so the other members no longer report it. */
     bool is_lost = members != NULL && pause_node(path) && old_members_are_lost(members);
+    if (is_lost)
+        *backup_end = old_members_backup_end(members);
     old_members_free(members);
     return is_lost;
 }
@@ -225,9 +262,10 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         !text_read_id(slice_text(flags->from_cluster), &from_cluster))
         return usage_error("--from-cluster must be 16 hexadecimal digits");
     server_data_path(options, path, sizeof path);
-    if (flags->running && !take_from_lost_cluster(path, options))
-        return EXIT_STATUS_USAGE;
     struct dialogue dialogue = { .path = path, .flags = flags };
+    if (flags->running && !take_from_lost_cluster(path, options, &dialogue.backup_end))
+        return EXIT_STATUS_USAGE;
+    read_backup_end(path, &dialogue.backup_end);
     directory_scan_rows(path, READONLY_STATE, find_witness, &dialogue.has_witness);
     server_stored_members(path, dialogue.members);
     const struct recovery_request request = { .name = options->id,

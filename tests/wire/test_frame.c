@@ -183,6 +183,7 @@ TEST(extreme_values_round_trip)
     expect_same_again(&frame);
 
     frame = (struct frame){ .type = FRAME_REPORT, .report.backed_up_ms = 1795488714000 };
+    frame.report.backup_end = (struct raft_position){ .index = 900, .term = 4 };
     expect_same_again(&frame);
 
     frame = (struct frame){ .type = FRAME_FORWARD, .request = 1 };

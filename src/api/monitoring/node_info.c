@@ -340,6 +340,8 @@ static void write_integrity(struct json *out, const struct node_status *status)
     json_bool(out, "repaired_since_start", status->repaired);
     json_u64_or_null(out, "last_backup_at_ms", status->last_backup_ms != 0, status->last_backup_ms);
     json_u64_or_null(out, "backup_lag_ms", status->backup_lag_ms != 0, status->backup_lag_ms);
+    json_u64(out, "backup_last_index", status->backup_end.index);
+    json_u64(out, "backup_last_term", status->backup_end.term);
     json_u64(out, "file_bytes", status->file_bytes);
     json_u64(out, "unused_bytes", status->unused_bytes);
     json_bool(out, "defragmenting", status->defragmenting);

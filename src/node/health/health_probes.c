@@ -16,6 +16,7 @@
 #include "../replication/log_writer.h"
 #include "../space/space.h"
 #include "../space/space_sample.h"
+#include "backup_end.h"
 #include "backup_lag.h"
 #include "diagnosis.h"
 #include "latency.h"
@@ -108,6 +109,7 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     peer->report_ms = node_now(node);
     if (frame->report.backed_up_ms != 0)
         backup_lag_note(node, frame->report.backed_up_ms);
+    backup_end_note(node, frame->report.backup_end);
     bool is_for_this_or_next_term = frame->report.chosen_leader_term == node->term ||
                                     frame->report.chosen_leader_term == node->term + 1;
     if (is_for_this_or_next_term)
@@ -204,6 +206,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.chosen_leader_term = peer->chosen_leader_term;
     frame.report.has_lasting_leader = split_has_lasting_leader(node);
     frame.report.backed_up_ms = node->backed_up_ms;
+    frame.report.backup_end = node->backup_end;
     frame.report.witness = node_is_witness(node);
     if (frame.report.witness) {
         frame.report.mark = raft_last_position(node->raft);

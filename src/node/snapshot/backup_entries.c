@@ -5,6 +5,7 @@
  * when the block is full, and the client then asks for the rest. */
 #include "backup_entries.h"
 
+#include "../health/backup_end.h"
 #include "../health/backup_lag.h"
 #include "../replication/cluster_clock.h"
 #include "../replication/log_writer.h"
@@ -98,8 +99,10 @@ enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t 
     raft_index from = max_u64(after, first);
     if (from <= applied)
         log_writer_read(node, from, take_entry, &reading);
-    if (op->is_stored)
+    if (op->is_stored) {
         backup_lag_note(node, reading.complete_ms);
+        backup_end_note(node, (struct raft_position){ after, raft_term_at(node->raft, after) });
+    }
     *work = saturating_sub(*work, WORK_SLICE - reading.work);
     return OK;
 }

@@ -204,6 +204,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->time_ms = cluster_ms != UINT64_MAX ? cluster_ms : wall_ms;
     out->last_backup_ms = number(json, "last_backup_at_ms");
     out->backup_lag_ms = number(json, "backup_lag_ms");
+    out->backup_end.index = tree_number(json, "backup_last_index", 0);
+    out->backup_end.term = tree_number(json, "backup_last_term", 0);
     out->file_bytes = number(json, "file_bytes");
     out->unused_bytes = number(json, "unused_bytes");
     out->clock_known = wall_ms != UINT64_MAX;

@@ -650,14 +650,16 @@ static void report_lost_majority(struct report *report, const struct observed_cl
                                  unsigned reachable, unsigned voters)
 {
     const struct observed_node *best = doctor_node_to_recover(cluster);
-    char advice[2 * HOLDFAST_URL_MAX + 200];
+    char advice[2 * HOLDFAST_URL_MAX + BACKUP_ADVICE_MAX + 200], backup[BACKUP_ADVICE_MAX];
     int used = snprintf(advice, sizeof advice,
                         "start more of them; if their disks are lost for good, see A LOST MAJORITY "
                         "in holdfast(1)");
-    if (best != NULL)
+    if (best != NULL) {
+        doctor_advise_on_backup(best->last, doctor_backup_end(cluster), backup);
         snprintf(advice + used, sizeof advice - (size_t)used,
-                 ": of the nodes that answer here, none has more data than %s at %s",
-                 node_label(best), best->url);
+                 ": of the nodes that answer here, none has more data than %s at %s, but %s",
+                 node_label(best), best->url, backup);
+    }
     problem(report, "quorum", advice,
             "%u of %s %s up, and a majority is %u: the cluster is unavailable", reachable,
             COUNTED(voters, "voter"), reachable == 1 ? "is" : "are", voters / 2 + 1);

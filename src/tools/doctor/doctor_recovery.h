@@ -17,4 +17,13 @@ bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, stru
  * nodes with damaged data are ignored.  Returns NULL if no node qualifies. */
 const struct observed_node *doctor_node_to_recover(const struct observed_cluster *cluster);
 
+/* Returns the last entry that any node knows the continuous backup to have, or zeros. */
+struct raft_position doctor_backup_end(const struct observed_cluster *cluster);
+
+enum { BACKUP_ADVICE_MAX = 400 };
+/* Writes the advice that must go with every recovery of a node whose log ends at `last`: to restore
+ * the backup if `backup_end` is later, and otherwise how to compare the two. */
+void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
+                             char out[BACKUP_ADVICE_MAX]);
+
 #endif

@@ -15,6 +15,7 @@
 #include <holdfast/directory_advice.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
+#include <holdfast/raft.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
@@ -144,6 +145,11 @@ static void report_displaced_data(struct report *report, const struct situation 
     add_join(advice, best->raft_addr);
     add_text(advice,
              "; if the new cluster is intended, join the survivors to it in that way instead");
+    /* The two clusters have the same id, so a node's `backup_end` could belong to either. */
+    char backup[BACKUP_ADVICE_MAX];
+    doctor_advise_on_backup(best->last, (struct raft_position){ 0 }, backup);
+    add_text(advice, "; before you recover, note that ");
+    add_text(advice, backup);
     problem(report, "cluster", advice,
             "alarm split: the earlier cluster's data is on %s, without a leader, and %s at %s has "
             "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "

@@ -70,14 +70,17 @@ static void advise_on_refusal(const struct observed_cluster *cluster,
      * new cluster, so advice that named two nodes would lead to two clusters. */
     const struct observed_node *best = doctor_node_to_recover(cluster);
     int used = snprintf(out, size, "bring %s back", refused->waits_for);
-    if (best != NULL)
-        snprintf(out + used, size - (size_t)used,
-                 "; only if that data is lost or stays damaged, keep the lost nodes from starting, "
-                 "stop the "
-                 "witness and all other members, and run holdfast recover with the flags of %s at "
-                 "%s, which gives those writes up; recover no other node: of those that answer "
-                 "here, none has more data",
-                 best->name, best->url);
+    if (best == NULL)
+        return;
+    char backup[BACKUP_ADVICE_MAX];
+    doctor_advise_on_backup(best->last, doctor_backup_end(cluster), backup);
+    snprintf(out + used, size - (size_t)used,
+             "; if that data is lost or stays damaged, %s; only without such a backup, "
+             "keep the lost nodes from starting, stop the witness and all other members, and run "
+             "holdfast recover with the flags of %s at "
+             "%s, which gives those writes up; recover no other node: of those that answer "
+             "here, none has more data",
+             backup, best->name, best->url);
 }
 
 bool doctor_check_witness_refusals(struct report *report, const struct observed_cluster *cluster)
@@ -88,7 +91,8 @@ bool doctor_check_witness_refusals(struct report *report, const struct observed_
         if (!node->responds || strcmp(node->cluster, cluster->id) != 0 ||
             node->waits_for[0] == '\0')
             continue;
-        char advice[sizeof node->waits_for + sizeof node->name + sizeof node->url + 300];
+        char advice[sizeof node->waits_for + sizeof node->name + sizeof node->url +
+                    BACKUP_ADVICE_MAX + 400];
         advise_on_refusal(cluster, node, advice, sizeof advice);
         problem(report, node->name, advice,
                 "waits for %s, which has writes that it lacks: the witness refuses it, so there is "

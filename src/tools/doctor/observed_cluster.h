@@ -116,6 +116,7 @@ struct observed_node {
     /* How far the continuous backup lags behind.  Both 0 and UINT64_MAX mean that the node knows of
      * no such backup. */
     uint64_t backup_lag_ms;
+    struct raft_position backup_end; /* The last entry that it has confirmed, or zeros. */
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;

@@ -231,12 +231,12 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
 
 /* ---- A member's status report: its free space, its health and its measurements */
 
-/* With the flag REPORT_BACKUP, the field `backed_up_ms` follows the report's header. */
+/* With the flag REPORT_BACKUP, `backed_up_ms` and `backup_end` follow the report's header. */
 enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2, REPORT_BACKUP = 4 };
 
 static size_t report_size(const struct frame *frame)
 {
-    size_t backup_size = frame->report.backed_up_ms != 0 ? sizeof(uint64_t) : 0;
+    size_t backup_size = frame->report.backed_up_ms != 0 ? 3 * sizeof(uint64_t) : 0;
     return REPORT_HEADER_SIZE + backup_size + (size_t)frame->report.measured.n * REPORT_PEER_SIZE;
 }
 
@@ -263,8 +263,11 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u64(writer, frame->report.mark.index);
     write_u64(writer, frame->report.mark.term);
     write_u64(writer, frame->report.roster_checksum);
-    if (frame->report.backed_up_ms != 0)
+    if (frame->report.backed_up_ms != 0) {
         write_u64(writer, frame->report.backed_up_ms);
+        write_u64(writer, frame->report.backup_end.index);
+        write_u64(writer, frame->report.backup_end.term);
+    }
     for (uint32_t i = 0; i < measured->n; i++) {
         write_u64(writer, measured->peer[i]);
         write_u32(writer, measured->round_trip_us[i]);
@@ -295,6 +298,8 @@ static bool read_report(struct reader *reader, struct frame *out)
     out->report.roster_checksum = read_u64(reader);
     bool has_backup = (flags & REPORT_BACKUP) != 0;
     out->report.backed_up_ms = has_backup ? read_u64(reader) : 0;
+    out->report.backup_end.index = has_backup ? read_u64(reader) : 0;
+    out->report.backup_end.term = has_backup ? read_u64(reader) : 0;
     if (has_backup && out->report.backed_up_ms == 0)
         return false;
     if (measured->n > MEMBERS_MAX || out->report.health >= HEALTH_COUNT)

@@ -10,6 +10,7 @@ import unittest
 from support import advice, disk_faults, ram_disk
 from support.cluster import Cluster, holdfast, main, metrics, series, wait_for
 from support.commands import doctor_problems, run
+from support.follower import Follower
 from support.load import Load
 from support.witness import wait_fewer_copies, wait_probe, wait_redundant
 
@@ -35,6 +36,25 @@ class Processes(unittest.TestCase):
                 victim.start()
                 wait_redundant(self.cluster)
         load.verify(self)
+
+    def test_a_backup_that_has_more_than_the_survivor_is_advised_before_a_recovery(self):
+        lost, survivor, witness = self.leader, self.follower, self.cluster.witness
+        survivor.stop()
+        self.db.put("key", "new")
+        commit = lost.status()["commit_index"]
+        with Follower(self.cluster.directory + "/backup", [lost]):
+            wait_for("the witness knows of the backup", lambda: witness.status()["backup_last_index"] >= commit)
+        lost.kill()
+        self.assertIn("a backup may have more", run("recover", *survivor.flags(), input="").stdout)
+        survivor.start()
+        known = "BACKUP HAS MORE.*holdfast restore"
+        wait_for("it is refused", lambda: (survivor.status() or {}).get("waits_for"))
+        self.assertRegex(doctor_problems(survivor), known + ".*holdfast recover")
+        self.assertRegex(run("recover", "--running", *survivor.flags(), input="").stdout, known)
+        wait_for("it runs again", lambda: (survivor.status() or {}).get("waits_for"))
+        witness.stop()
+        survivor.stop()
+        self.assertRegex(run("recover", *survivor.flags(), input="").stdout, known)
 
     def test_fewer_copies_are_reported_until_the_node_has_caught_up_by_snapshot(self):
         leader, follower = self.leader, self.follower

@@ -1,0 +1,16 @@
+/* backup_end.h - tracks the last log entry that the continuous backup has confirmed.
+ *
+ * After the loss of a majority, it shows whether a restore keeps more than a recovery.  The
+ * members, a witness too, pass it on in their reports.  It is a lower bound: the latest
+ * confirmations may have reached only nodes that are lost. */
+#ifndef NODE_HEALTH_BACKUP_END_H
+#define NODE_HEALTH_BACKUP_END_H
+
+#include "../node_private.h"
+
+#include <holdfast/raft.h>
+
+/* Records that the backup has the entries up to `end`. */
+void backup_end_note(struct node *node, struct raft_position end);
+
+#endif
