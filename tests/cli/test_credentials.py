@@ -51,8 +51,9 @@ class Tokens(unittest.TestCase):
         watch.prints(".*value of early.*")
         holder = self.start("lock", "lock", f"--ttl={lock_ttl}")
         holder.prints(r"\d+")
+        keys = self.node.status()["keys"]
         waiter = self.start("lock", "lock")
-        wait_for("it waits", lambda: self.node.status()["keys"] == 3)
+        wait_for("it waits", lambda: self.node.status()["keys"] == keys + 1)
         pop = self.start("batch", "--wait=5m", "pop", "jobs/")
         wait_for("it waits", lambda: series(metrics(self.node))["holdfast_waiting_requests"] == 1)
 
