@@ -201,7 +201,7 @@ struct holdfast_options {
     const char *cert, *key;
     bool insecure;  /* If true, the token may also be sent over plain HTTP to other machines. */
     uint64_t flags; /* Either 0 or HOLDFAST_NO_IDEMPOTENCY_KEYS. */
-    /* If not NULL, this is called when a node may have refused `token`, from any thread that uses
+    /* If not NULL, this is called when a node has refused `token`, from any thread that uses
      * the handle.  It writes the current token, with its NUL, to the `size` bytes at `out`, or
      * returns false.  If the token has changed, the request or watch continues with the new one. */
     bool (*read_token)(void *arg, char *out, size_t size);

@@ -192,6 +192,7 @@ struct call {
      * logged again. */
     bool is_audited;
     bool is_over_limit; /* True if a rate limit has refused the request. */
+    bool has_wrong_credential;
     /* A copy of the client's address for the audit log.  It is made when the response begins,
      * because the HTTP request is not available after that. */
     char address[HTTP_PEER_MAX];

@@ -198,7 +198,7 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
         add_header(h, "Allow", call->allow);
     if (call->location != NULL)
         add_header(h, "Location", call->location);
-    if (status == 401)
+    if (status == 401 || (status == 429 && call->has_wrong_credential))
         add_header(h, "WWW-Authenticate", "Bearer realm=\"holdfast\"");
     if (status == 429 || status == 503)
         add_header(h, "Retry-After",

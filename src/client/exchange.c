@@ -186,6 +186,8 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
         exchange->retry_after_ms = (uint32_t)seconds * 1000;
     } else if (header_value(line, bytes, "Location", text, sizeof(text))) {
         take_location(exchange, text);
+    } else if (header_value(line, bytes, "WWW-Authenticate", text, sizeof(text))) {
+        exchange->refuses_credential = true;
     }
     return bytes;
 }

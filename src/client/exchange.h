@@ -36,6 +36,7 @@ struct exchange {
     char location[HOLDFAST_URL_MAX];
     uint64_t revision;
     uint32_t retry_after_ms;
+    bool refuses_credential; /* True if the response has a WWW-Authenticate header. */
     /* How long it took to resolve the node's host name, or 0 if no lookup succeeded. */
     uint64_t lookup_ms;
     struct holdfast_snapshot snapshot;

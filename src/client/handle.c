@@ -148,10 +148,9 @@ unsigned handle_token_version(struct holdfast *db)
 
 bool handle_renew_token(struct holdfast *db, const struct holdfast_result *result, unsigned version)
 {
-    /* After many wrong tokens from one address, a node refuses further ones with 429. */
-    bool may_be_refused = result->error == HOLDFAST_UNAUTHENTICATED ||
-                          result->error == HOLDFAST_FORBIDDEN || result->http_status == 429;
-    if (!may_be_refused || db->read_token == NULL)
+    bool is_refused =
+        result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN;
+    if (!is_refused || db->read_token == NULL)
         return false;
     char token[TOKEN_MAX + 1] = "";
     if (db->read_token(db->read_token_arg, token, sizeof(token)))

@@ -50,7 +50,7 @@ struct holdfast {
 };
 
 unsigned handle_token_version(struct holdfast *db);
-/* If `result` may be a refusal of the token, asks the application for the current one.  Returns
+/* If `result` is a refusal of the token, asks the application for the current one.  Returns
  * true if the handle then has another token than at `version`, so that a retry may succeed. */
 bool handle_renew_token(struct holdfast *db, const struct holdfast_result *result,
                         unsigned version);

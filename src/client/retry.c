@@ -229,6 +229,12 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
          * error with the HTTP status. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
+    /* After many wrong tokens from one address, a node refuses further ones with 429.  It may only
+     * lag behind a new token, so give the other nodes one chance. */
+    if (r->error == HOLDFAST_OVERLOADED && exchange->refuses_credential) {
+        r->error = HOLDFAST_UNAUTHENTICATED;
+        retryable = call->rounds == 0;
+    }
     if (call->request->wants_raw_response && strcmp(r->code, "witness") != 0)
         return CALL_DONE;
     if (!call->request->is_write)

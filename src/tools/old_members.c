@@ -81,9 +81,7 @@ static void ask_status(struct old_members *members, const struct observed_member
         cluster->n_nodes++;
     else
         printf("%s gives no status at %s: %s\n", member->name, node->url, result->message);
-    /* A node answers a wrong token with 429 once it has seen too many. */
-    bool is_refusal = connect_is_refusal(result) || result->http_status == 429;
-    if (is_refusal && doctor_is_voter(member))
+    if (connect_is_refusal(result) && doctor_is_voter(member))
         members->n_refusing++;
     holdfast_result_free(result);
 }

@@ -67,6 +67,7 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
     uint64_t now_ms = call_now_ms(call);
     http_request_peer(call->http, address);
     uint64_t wait_ms = admission_lockout_ms(admission, address, now_ms);
+    call->has_wrong_credential = true;
     /* An etcd client never gets the 429.  It needs the "invalid token" error, because only that
      * error makes it log in again. */
     if (wait_ms > 0 && !is_etcd_call(call))
@@ -224,7 +225,7 @@ static bool admit_anonymous(struct call *call)
     call->is_anonymous = true;
     /* Anonymous access stays open to an address that is locked out for sending wrong tokens.  So
      * cancel the status 429 that refuse_credential may have prepared for such an address. */
-    call->is_over_limit = false;
+    call->is_over_limit = call->has_wrong_credential = false;
     call->retry_after_s = 0;
     return true;
 }
