@@ -287,6 +287,8 @@ class ThreeNodes(Copies):
         self.reset()
         self.start_others()
         other = self.cluster.nodes[1]
+        lasting_ms = wait_for("it answers", other.status)["uptime_ms"] + 4000 # a leader that is new would be fenced
+        wait_for("the leader has lasted", lambda: (other.status() or {}).get("uptime_ms", 0) > lasting_ms)
         before = len(other.log())
         self.assertEqual(run("recover", "--yes", *self.node.flags()).returncode, 0)
         self.assertEqual(values(self.node.start()), first(ALL))

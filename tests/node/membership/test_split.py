@@ -136,6 +136,8 @@ class Split(unittest.TestCase):
     def test_a_cluster_with_a_leader_survives_a_recovery_in_its_midst(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             _, other, mistake = nodes = settle(cluster)
+            lasting_ms = other.status()["uptime_ms"] + OVERDUE_MS
+            wait_for("the leader has lasted", lambda: (other.status() or {}).get("uptime_ms", 0) > lasting_ms)
             mistake.stop()
             recover(mistake)
             wait_for("all raise the alarm", lambda: all("split" in alarms(node) for node in nodes))
