@@ -40,6 +40,7 @@ static void describe_backup(struct report *report, const struct backup_file *bac
                 backup->path, backup->path);
     passed(report, "keys", "%s, %" PRIu64 " of them expiring; digest %016" PRIx64,
            COUNTED(backup->info.keys, "key"), expiring, backup->info.digest);
+    passed(report, "log", "the data ends at entry %" PRIu64, backup->info.index);
     passed(report, "history", "from revision %s to revision %s", MOMENT_TEXT(backup->oldest),
            MOMENT_TEXT(backup->latest));
 }
