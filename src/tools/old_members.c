@@ -14,7 +14,6 @@
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/raft.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 
