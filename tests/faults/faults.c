@@ -6,12 +6,14 @@
  * pages were written and not yet flushed.  A test that has killed the process can put any part
  * of it back: a power loss.  The folder must not be on a disk that this library makes fail.
  * HOLDFAST_FAULTS_ROUTES, as in "9001=40001,9002=40002": connections to the port 9001 go to
- * 40001 of this machine. */
+ * 40001 of this machine.
+ * HOLDFAST_FAULTS_DISK names a folder that acts as a disk of FAULT_DISK_BYTES. */
 #include "faults.h"
 
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <netinet/in.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -28,7 +30,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { UNDO_PAGE = 4096, ROUTES_MAX = 16, DIE_STATUS = 99 };
+enum { UNDO_PAGE = 4096, ROUTES_MAX = 16, PATH_BYTES = 1024, DIE_STATUS = 99 };
 
 static _Atomic int64_t none[FAULT_SLOTS];
 static _Atomic int64_t *slots = none;
@@ -101,17 +103,22 @@ static void count(enum fault_slot slot)
     atomic_fetch_add(&slots[slot], 1);
 }
 
+static bool path_of(int fd, char path[PATH_BYTES])
+{
+    char link[64];
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    ssize_t size = readlink(link, path, PATH_BYTES - 1);
+    if (size >= 0)
+        path[size] = '\0';
+    return size >= 0;
+}
+
 /* Which of the node's files it is: enum fault_file, or 0. */
 static int file_of(int fd)
 {
-    char link[64], path[1024];
-    if (slots == none || fd <= STDERR_FILENO)
+    char path[PATH_BYTES];
+    if (slots == none || fd <= STDERR_FILENO || !path_of(fd, path))
         return 0;
-    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    ssize_t size = readlink(link, path, sizeof path - 1);
-    if (size < 0)
-        return 0;
-    path[size] = '\0';
     const char *name = strrchr(path, '/');
     if (name == NULL || strcmp(name, "/data.mdb") != 0)
         return 0;
@@ -220,6 +227,40 @@ static void forget(int file)
     pthread_mutex_unlock(&undo_mutex);
 }
 
+/* ---- a folder as a small disk, which needs no mount */
+
+static _Thread_local int64_t used_bytes;
+
+static int add_size(const char *path, const struct stat *status, int kind)
+{
+    (void)path;
+    if (kind == FTW_F)
+        used_bytes += status->st_size;
+    return 0;
+}
+
+/* Shortens a write to the part that fits.  Returns false, with ENOSPC, if nothing fits.  An offset
+ * of -1 stands for the file's position. */
+static bool fit_on_disk(int fd, off_t offset, size_t *size)
+{
+    int64_t disk_bytes = setting(FAULT_DISK_BYTES);
+    const char *disk = disk_bytes != 0 ? getenv("HOLDFAST_FAULTS_DISK") : NULL;
+    char path[PATH_BYTES];
+    struct stat status;
+    if (disk == NULL || !path_of(fd, path) || strncmp(path, disk, strlen(disk)) != 0 ||
+        path[strlen(disk)] != '/' || fstat(fd, &status) != 0)
+        return true;
+    used_bytes = 0;
+    ftw(disk, add_size, 4);
+    int64_t free_bytes = disk_bytes > used_bytes ? disk_bytes - used_bytes : 0;
+    int64_t fitting = status.st_size + free_bytes - (offset < 0 ? lseek(fd, 0, SEEK_CUR) : offset);
+    if (fitting <= 0)
+        errno = ENOSPC;
+    else if ((size_t)fitting < *size)
+        *size = (size_t)fitting;
+    return fitting > 0;
+}
+
 /* ---- writes */
 
 /* Returns -2 if the write should proceed, and otherwise the result for the intercepted call. */
@@ -258,6 +299,8 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
 
 ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
 {
+    if (!fit_on_disk(fd, offset, &size))
+        return -1;
     struct iovec part = { .iov_len = size };
     memcpy(&part.iov_base, &bytes, sizeof bytes); /* struct iovec knows no const */
     int file = file_of(fd);
@@ -287,6 +330,8 @@ ssize_t writev(int fd, const struct iovec *parts, int n)
 
 ssize_t write(int fd, const void *bytes, size_t size)
 {
+    if (!fit_on_disk(fd, -1, &size))
+        return -1;
     struct iovec part = { .iov_len = size };
     memcpy(&part.iov_base, &bytes, sizeof bytes);
     int file = file_of(fd);

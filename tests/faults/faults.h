@@ -31,6 +31,7 @@ enum fault_slot {
     FAULT_HICCUPS,      /* per mille of the flushes take twice FAULT_FLUSH_US, and 100 ms more */
     FAULT_BYTES_PER_MS, /* not 0: a flush also waits for all that was written to either file */
     FAULT_STATE_HOLD,   /* enum fault_hold */
+    FAULT_DISK_BYTES,   /* not 0: write and pwrite keep HOLDFAST_FAULTS_DISK within this size */
     FAULT_SLOTS = 32,
 };
 
