@@ -42,6 +42,7 @@ struct segment {
      * unrelated cluster has taken the place of the real one. */
     uint64_t folder_timeline;
     uint64_t ends_run; /* 1 if another run follows this segment, and otherwise 0. */
+    uint64_t steps_ms; /* The sum of the clock's steps in the run up to begin_ms, modulo 2^64. */
 };
 
 static inline bool segment_has_entries(const struct segment *segment)

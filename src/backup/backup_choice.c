@@ -22,12 +22,26 @@ static struct backup_target target_in(const struct backup_run *run, const struct
                                    segment->first };
 }
 
+/* Returns true if the time may be in lost files between `a` and `b`.  If the clock was set there,
+ * their times follow those of `a`, or precede those of `b`. */
+static bool is_lost_between(const struct segment *a, const struct segment *b, uint64_t time_ms)
+{
+    const uint64_t lost_ms = saturating_sub(b->begin_ms - (b->steps_ms - a->steps_ms), a->end_ms);
+    return b->number > a->number + 1 &&
+           ((time_ms > a->end_ms && time_ms - a->end_ms < lost_ms) ||
+            (time_ms < b->begin_ms && b->begin_ms - time_ms < lost_ms));
+}
+
 static void find_time(struct backup_choice *choice, const struct backup_run *run, uint64_t time_ms)
 {
     for (size_t i = 0; i < run->n_segments; i++) {
         const struct segment *segment = &run->segments[i], *next = segment + 1;
         bool has_next = i + 1 < run->n_segments;
         bool adjoins = has_next && segment_adjoins(segment, next);
+        /* Another state of that time must not take the place of a lost one. */
+        if (has_next && is_lost_between(segment, next, time_ms))
+            add_target(choice, (struct backup_target){ run, segment->end.index, next->begin.index,
+                                                       segment->last });
         if (time_ms < segment->begin_ms || (adjoins && time_ms >= next->begin_ms))
             continue;
         /* An entry is stamped before it is committed, so it can be older than its segment. */
@@ -35,10 +49,6 @@ static void find_time(struct backup_choice *choice, const struct backup_run *run
             add_target(choice, target_in(run, next, time_ms));
         else if (time_ms <= segment->end_ms)
             add_target(choice, target_in(run, segment, time_ms));
-        else if (has_next && next->number > segment->number + 1 && time_ms < next->begin_ms)
-            /* The time is in a lost file.  Another state of that time must not take its place. */
-            add_target(choice, (struct backup_target){ run, segment->end.index, next->begin.index,
-                                                       segment->last });
     }
 }
 

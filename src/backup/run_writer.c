@@ -209,6 +209,7 @@ static int begin_after_step(struct run_writer *writer, const struct record *step
     writer->head.end_ms = step->stepped_from_ms;
     int code = archive_head(writer);
     writer->head.end_ms = step->time_ms;
+    writer->head.steps_ms += step->time_ms - step->stepped_from_ms;
     return code == 0 ? create_head(writer) : code;
 }
 

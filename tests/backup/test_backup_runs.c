@@ -271,6 +271,23 @@ TEST(overlapping_runs_need_a_number_even_if_one_has_lost_the_file)
     remove_folder();
 }
 
+TEST(a_lost_file_does_not_claim_the_times_that_its_step_has_skipped)
+{
+    create_folder();
+    save_with_checkpoints(1);
+    save_step(50000);
+    const uint64_t lost = writer.head.number;
+    save_with_checkpoints(2);
+    ck_assert_int_eq(unlink(segment_path(lost)), 0);
+    begin_run(REAL, 30, 20000);
+    save_with_checkpoints(1);
+    ck_assert_int_eq(choose(WHEN_TIME, 20050, 0).verdict, CHOICE_FOUND);
+    begin_run(REAL, 40, 50000);
+    save_with_checkpoints(1);
+    ck_assert_int_eq(choose(WHEN_TIME, 50050, 0).verdict, CHOICE_AMBIGUOUS);
+    remove_folder();
+}
+
 TEST(a_revision_at_which_two_runs_meet_is_one_state)
 {
     create_folder();
