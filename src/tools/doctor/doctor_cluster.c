@@ -503,8 +503,9 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
         problem(report, "cluster", cluster->hint, "%s", cluster->refused);
     else if (any_waits_without_data(cluster))
         problem(report, "cluster",
-                "its log says what it waits for; if all nodes have lost their data, run this "
-                "beside one of them: holdfast restore --running FILE",
+                "its log says what it waits for; if all nodes have lost their data, stop them and "
+                "restore a backup; nodes that wait because of --bootstrap-marker need no stop, "
+                "so run this beside one of those: holdfast restore --running FILE",
                 "a node waits without data, and no member of a cluster answers at %s",
                 connect->endpoints);
     else
