@@ -72,6 +72,7 @@ const char *client_command_suggest(const char *word, const char *next)
         { "user", "token create NAME --role=ROLE; to change a user, use the console or etcdctl" },
         { "auth", "token, and role; the nodes require tokens with --auth" },
         { "snapshot", "backup FILE, restore FILE, or doctor --backup=FILE" },
+        { "replicate", "backup DIRECTORY --follow" },
         { "dump", "export" },
         { "vacuum", "defrag" },
         { "du", "usage" },

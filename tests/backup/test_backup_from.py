@@ -34,6 +34,14 @@ def time_of(output):
     return datetime.datetime.fromisoformat(re.search(r"data as of (\S+),", output)[1]).timestamp()
 
 
+class Advice(unittest.TestCase):
+    def test_the_words_of_other_backup_tools_lead_to_ours(self):
+        for words, advice in (("restore x --target-time=1", "--at=WHEN"), ("restore --from=x", "restore PATH"),
+                              ("restore x --dry-run", "doctor --backup"), ("backup x --retention=7d", "--keep"),
+                              ("replicate", "--follow")):
+            self.assertIn(advice, run(*words.split()).stderr)
+
+
 class BackupFrom(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster(1, environment=PATIENT)

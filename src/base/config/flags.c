@@ -118,7 +118,7 @@ static const char *our_names_for(const char *name, size_t size)
     return NULL;
 }
 
-/* Some flags of etcdctl have no equivalent flag in our subcommand `command`.  For such a flag
+/* Some flags of other tools do not exist in our subcommand `command`.  For such a flag
  * `name`, returns advice on what to do instead.  Returns NULL for any other name. */
 static const char *advice_for(const char *command, const char *name)
 {
@@ -138,6 +138,10 @@ static const char *advice_for(const char *command, const char *name)
         { "compact", "physical", "to shrink the files afterwards, use: holdfast defrag" },
         { "list", "order", "keys are in ascending order, or descending with --reverse" },
         { "restore", "bump-revision mark-compacted", "leave it out: the revision always jumps" },
+        { "restore", "to rev revision timestamp target target-time", "use --at=WHEN" },
+        { "restore", "from backup", "use: holdfast restore PATH" },
+        { "restore", "dry-run", "to check a backup, use: holdfast doctor --backup=PATH" },
+        { "backup", "retention retain", "use --keep" },
         { NULL, "user password",
           "clients give a token with --token-file; to get one for a password, see "
           "/v3/auth/authenticate in holdfast(1)" },
