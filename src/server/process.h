@@ -29,8 +29,7 @@ enum after_stop {
     AFTER_STOP_EXIT,
     /* The node was removed, and has --rejoin (rejoin.h). */
     AFTER_STOP_REJOIN,
-    /* Wait until the tool that has asked for the data directory has ended, and restart (release.h).
-     */
+    /* Wait for the tool that has asked for the data directory, and restart (release.h). */
     AFTER_STOP_RELEASE,
 };
 
@@ -86,6 +85,9 @@ struct process {
     bool must_discover;
     /* True if the node started without a data directory, and no member has admitted it yet. */
     bool must_join;
+    /* The only cluster that the node may join at options.join.at[i].  0 means any, because that
+     * address is from --join or --discover, and not merely remembered (rejoin.h). */
+    uint64_t join_cluster[MEMBERS_MAX];
     /* True if the node started without a data directory, and is an initial member of a new
      * cluster. */
     bool is_founder;

@@ -106,25 +106,32 @@ enum err server_finish_moving_aside(const char *path, char *message)
 
 /* ---- joining again */
 
-static void add_contact(struct address_list *list, const char *address)
+static void add_contact(struct process *process, const char *address, uint64_t cluster)
 {
+    struct address_list *list = &process->options.join;
     char why[WHY_MAX];
     for (uint32_t i = 0; i < list->n; i++)
-        if (strcmp(list->at[i], address) == 0)
+        if (strcmp(list->at[i], address) == 0 &&
+            (process->join_cluster[i] == 0 || process->join_cluster[i] == cluster))
             return;
     if (list->n < MEMBERS_MAX && value_address(address, list->at[list->n], why))
-        list->n++;
+        process->join_cluster[list->n++] = cluster;
 }
 
-/* Adds --peers, and the members that the directory `path` knows: the flags may be outdated. */
-static void add_contacts(struct address_list *list, const struct options *options, const char *path)
+/* Adds --peers, and the members that the directory `path` knows: --join may be outdated.  Any of
+ * those addresses may belong to another cluster by now. */
+static void add_contacts(struct process *process, const char *path)
 {
-    char stored[PEER_LIST_MAX], *rest = stored;
+    const struct address_list *peers = &process->options.peers;
+    char stored[PEER_LIST_MAX], *rest = stored, message[STORAGE_MESSAGE_MAX];
+    struct identity old;
+    if (data_directory_identity(path, &old, message) != OK)
+        return;
     server_stored_members(path, stored);
     while (rest != NULL)
-        add_contact(list, strsep(&rest, ","));
-    for (uint32_t i = 0; i < options->peers.n; i++)
-        add_contact(list, options->peers.at[i]);
+        add_contact(process, strsep(&rest, ","), old.cluster);
+    for (uint32_t i = 0; i < peers->n; i++)
+        add_contact(process, peers->at[i], old.cluster);
 }
 
 void server_prepare_rejoin(struct process *process)
@@ -136,7 +143,7 @@ void server_prepare_rejoin(struct process *process)
             continue;
         options->replace[0] = '\0'; /* That flag was for the node's first membership. */
         if (options->discover.kind == DISCOVER_NONE)
-            add_contacts(&options->join, options, path);
+            add_contacts(process, path);
     }
 }
 

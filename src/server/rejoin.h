@@ -22,8 +22,7 @@ void server_prepare_rejoin(struct process *process);
 
 /* Deletes the old data directories that this node moved aside when it rejoined the cluster.  Does
  * nothing until the node has its role and has caught up.  Call about once a second while a node
- * with
- * --rejoin runs. */
+ * with --rejoin runs. */
 void server_sweep_old_directories(struct process *process, const struct node_status *status);
 
 #endif

@@ -3,6 +3,7 @@
 import glob
 import os
 import pathlib
+import re
 import unittest
 
 from support import advice, ram_disk
@@ -64,6 +65,20 @@ class Rejoin(unittest.TestCase):
                 wait_returned(cluster, node, old_id)
             wait_members(cluster, names)
             self.assertEqual(ask(first, "GET", "/kv/a?raw").body, b"1")
+
+    def test_a_node_joins_no_other_cluster_at_an_address_that_it_remembers(self):
+        with Cluster(2, "--rejoin") as cluster:
+            other, node = settle(cluster)
+            old_id = node.status()["id"]
+            self.assertEqual(ask(other, "DELETE", f"/cluster/members/{old_id}?until_restart").status, 200)
+            wait_for("it stays out", lambda: "waiting to be stopped" in node.log())
+            node.stop()
+            other.stop()
+            output_of("recover", "--yes", *other.flags())
+            wait_for("the other cluster runs", other.start().status)
+            node.start()
+            wait_for("it has asked", lambda: re.search("belongs to another cluster|joined the cluster", node.log()))
+            self.assertEqual(list(wait_for("the leader answers", lambda: members(cluster))), [other.name])
 
     def test_a_node_behind_a_link_returns_each_time_until_a_person_removes_it(self):
         with Cluster(1, "--remove-dead-after=1s") as cluster:

@@ -52,7 +52,7 @@ bool server_has_joined(const struct identity *identity)
 
 /* ---- the request */
 
-static void write_request(struct json *json, const struct process *process)
+static void write_request(struct json *json, const struct process *process, uint64_t cluster)
 {
     const struct options *options = &process->options;
     json_open(json, NULL, '{');
@@ -72,6 +72,8 @@ static void write_request(struct json *json, const struct process *process)
         json_bool(json, "rejoin", true);
     if (options->replace[0] != '\0')
         json_text(json, "replace", options->replace);
+    if (cluster != 0)
+        json_id(json, "cluster_id", cluster);
     json_close(json, '}');
 }
 
@@ -251,7 +253,8 @@ bool join_must_discover_again(const struct join_attempt *attempt)
     return has_tried_all && attempt->elapsed_ms >= DISCOVER_AGAIN_MS;
 }
 
-static enum joining ask_members(struct process *process, struct question *question, char *why)
+static enum joining ask_members(struct process *process, struct question *question,
+                                struct json *body, char *why)
 {
     const struct address_list *join = &process->options.join;
     uint64_t logged_ms = 0, began_ms = clock_monotonic_ms();
@@ -265,6 +268,10 @@ static enum joining ask_members(struct process *process, struct question *questi
          * switch to the next key after each pass over the --join addresses. */
         unsigned key = tries / join->n;
         tries++;
+        json_fini(body);
+        json_init(body);
+        write_request(body, process, process->join_cluster[i]);
+        question->join = json_slice(body);
         question_ask(question, key, join->at[i], &response);
         enum joining result =
             judge_response(process, join->at[i], &response, &refusal, &no_such_member_count, why);
@@ -300,11 +307,10 @@ bool server_join(struct process *process, char *why)
     }
     struct json body;
     json_init(&body);
-    write_request(&body, process);
     log_info("asking to join a cluster", "members=%u", process->options.join.n);
     struct question question;
-    question_init(&question, process, &process->options.join, json_slice(&body));
-    enum joining result = ask_members(process, &question, why);
+    question_init(&question, process, &process->options.join, slice_text(""));
+    enum joining result = ask_members(process, &question, &body, why);
     question_fini(&question);
     json_fini(&body);
     process->must_join = result == JOINING_GIVEN_UP;

@@ -164,6 +164,7 @@ enum {
     BODY_TO,
     BODY_FORMAT_VERSION,
     BODY_CLUSTER_VERSION,
+    BODY_CLUSTER_ID,
     BODY_REJOIN,
     BODY_WITNESS,
     BODY_FIELD_COUNT
@@ -180,6 +181,7 @@ static const struct json_member_spec body_specs[BODY_FIELD_COUNT] = {
     [BODY_TO] = { "to", JSON_STRING },
     [BODY_FORMAT_VERSION] = { "format_version", JSON_COUNT },
     [BODY_CLUSTER_VERSION] = { "cluster_version", JSON_COUNT },
+    [BODY_CLUSTER_ID] = { "cluster_id", JSON_STRING },
     [BODY_REJOIN] = { "rejoin", JSON_BOOL },
     [BODY_WITNESS] = { "witness", JSON_BOOL },
 };
@@ -377,6 +379,16 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
     return true;
 }
 
+/* The error is a temporary one, so that the joining node goes on to its next address. */
+static bool is_for_this_cluster(const struct call *call, const struct json_value *wanted,
+                                struct problem *problem)
+{
+    uint64_t id, own = call->worker->api->identity.cluster;
+    return !wanted->present || (parse_id(wanted->text, &id) && id == own) ||
+           problem_set(problem, ERR_NO_LEADER, "to join it anyway, name this address in --join",
+                       "this address belongs to another cluster, %016" PRIx64, own);
+}
+
 /* Returns the raft address of the node that sent this join request. */
 static const char *sender_raft_addr(const struct call *call, const struct member_change *change)
 {
@@ -420,7 +432,9 @@ static void add(struct call *call)
     struct json_value values[BODY_FIELD_COUNT];
     struct problem problem;
     struct cJSON *tree;
-    bool good = read_body(call, &tree, values, &problem) && is_compatible(call, values, &problem) &&
+    bool good = read_body(call, &tree, values, &problem) &&
+                is_for_this_cluster(call, &values[BODY_CLUSTER_ID], &problem) &&
+                is_compatible(call, values, &problem) &&
                 read_add(call->op.cluster, values, call_member_change(call), &problem) &&
                 certificate_matches(call, call_member_change(call), &problem);
     cJSON_Delete(tree);
