@@ -523,9 +523,9 @@ void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
  * this for each member that another node lists.  A member that joined while this node was down may
  * be the leader by now, so this node needs a connection to it. */
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
-/* Reports that the member `id` has answered at `contact`.  That address must come from the flags,
- * DNS or the configuration, and not from a peer: it gives the member a say in whether this node was
- * removed. */
+/* Reports that the member `id` has answered at `contact`.  That address must come from the flags
+ * or from DNS, and must be the only one for that member: each address gets a say in whether this
+ * node was removed. */
 void node_member_answered(struct node *node, raft_id id, const char *contact);
 
 const struct identity *node_identity(const struct node *node);

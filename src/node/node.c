@@ -502,13 +502,6 @@ void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr)
         peers_greet(node, id);
 }
 
-void node_member_answered(struct node *node, raft_id id, const char *contact)
-{
-    struct peer *peer = peers_find(node, id);
-    if (peer != NULL)
-        refusals_note_contact(peer, contact);
-}
-
 /* Returns the time at which this node should next contact the other members to look for a leader,
  * or UINT64_MAX if it need not.  Only a learner or a removed node has to look, because it never
  * starts an election and would otherwise stay silent forever.  From the replies, it learns which

@@ -10,6 +10,7 @@
 #include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/node.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
 #include <holdfast/slice.h>
@@ -95,38 +96,31 @@ static bool is_refused_by_known_majority(const struct node *node)
     return refusing > voters / 2;
 }
 
-void refusals_note_contact(struct peer *peer, const char *contact)
+/* A node finds peers by itself in two lists: its configuration, and its contacts from DNS or the
+ * flags.  One process may be in both under different addresses, so each list is counted alone. */
+enum found_in { IN_CONFIGURATION, IN_CONTACTS };
+
+/* If `peer` is a voter that reports this node's removal, returns the checksum of its address in
+ * `list`.  Otherwise, or if it is not in that list, returns 0. */
+static uint64_t confirms_at(const struct node *node, const struct peer *peer, enum found_in list)
 {
-    peer->contact_checksum = checksum(0, slice_text(contact));
+    if (!refuses(node, peer) || peer->refused_voters == 0)
+        return 0;
+    if (list == IN_CONTACTS)
+        return peer->contact_checksum;
+    return peer->member ? checksum(0, slice_text(peer->raft_addr)) : 0;
 }
 
-/* Returns the checksum of the address by which this node knows `peer`, or 0 if it has only the word
- * of a peer that `peer` exists. */
-static uint64_t source_of(const struct peer *peer)
-{
-    return peer->member ? checksum(0, slice_text(peer->raft_addr)) : peer->contact_checksum;
-}
-
-static bool confirms_removal(const struct node *node, const struct peer *peer)
-{
-    return refuses(node, peer) && peer->refused_voters != 0 && source_of(peer) != 0;
-}
-
-/* One process can be two peers: it also answers for the earlier member at its address. */
-static bool has_confirmed_as_earlier_peer(const struct node *node, const struct peer *peer)
-{
-    for (const struct peer *other = node->peers; other != peer; other++)
-        if (confirms_removal(node, other) &&
-            (source_of(other) == source_of(peer) || strcmp(other->raft_addr, peer->raft_addr) == 0))
-            return true;
-    return false;
-}
-
-static bool is_removed_by_present_majority(const struct node *node)
+static bool is_removed_by_present_majority(const struct node *node, enum found_in list)
 {
     uint32_t voters = 0, confirming = 0;
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
-        if (!confirms_removal(node, peer) || has_confirmed_as_earlier_peer(node, peer))
+        uint64_t address = confirms_at(node, peer, list);
+        /* One process can be two peers: it also answers for the earlier member at its address. */
+        const struct peer *first = node->peers;
+        while (first != peer && confirms_at(node, first, list) != address)
+            first++;
+        if (address == 0 || first != peer)
             continue;
         confirming++;
         if (peer->refused_voters > voters)
@@ -135,13 +129,21 @@ static bool is_removed_by_present_majority(const struct node *node)
     return confirming >= 2 && confirming > voters / 2;
 }
 
+void node_member_answered(struct node *node, raft_id id, const char *contact)
+{
+    struct peer *peer = peers_find(node, id);
+    if (peer != NULL)
+        peer->contact_checksum = checksum(0, slice_text(contact));
+}
+
 /* Returns false while this node has a leader that accepts it, because the leader has the newest
  * configuration. */
 static bool is_refused_by_majority(const struct node *node)
 {
     bool has_accepting_leader = node->leader != 0 && !refuses(node, peers_find(node, node->leader));
-    return !has_accepting_leader &&
-           (is_refused_by_known_majority(node) || is_removed_by_present_majority(node));
+    return !has_accepting_leader && (is_refused_by_known_majority(node) ||
+                                     is_removed_by_present_majority(node, IN_CONFIGURATION) ||
+                                     is_removed_by_present_majority(node, IN_CONTACTS));
 }
 
 enum removal refusals_removal(const struct node *node)

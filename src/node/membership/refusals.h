@@ -45,8 +45,6 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char
 enum removal refusals_removal(const struct node *node);
 /* Writes the refusal of a removed member to `why`, which has REFUSAL_MAX bytes. */
 void refusals_write_removal(const struct node *node, enum removal cause, char *why);
-/* See node_member_answered. */
-void refusals_note_contact(struct peer *peer, const char *contact);
 /* Ends `modes.disputed` when its cause has gone.  Call at least once a second.
  *
  * A disputed node serves no clients, because a peer has refused it (see the top of this file).

@@ -77,6 +77,7 @@ struct locator {
         /* The HTTP request in progress, or NULL if this slot is free. */
         struct http_client *client;
         char contact[ADDRESS_MAX + 1];
+        bool is_listed; /* True if DNS or the flags list `contact`.  They name each node once. */
         /* Peer TLS may be configured with several pre-shared keys ("cluster keys").  This is the
          * index of the key to try, modulo the number of keys. */
         unsigned key;
@@ -258,7 +259,10 @@ static void learn_addresses(const struct locate_request *request, struct buffere
     note_address(locator, connection, id, raft_addr);
     if (locator->seeks_leader)
         greet_unknown_members(locator->process->node, whois);
-    node_member_answered(locator->process->node, id, request->contact);
+    /* Another peer may have listed this member at a false address, to answer in its name. */
+    const char *known = node_address(locator->process->node, id);
+    if (request->is_listed && known != NULL && strcmp(known, raft_addr) == 0)
+        node_member_answered(locator->process->node, id, request->contact);
 }
 
 static void on_reply(void *arg, const struct http_client_response *response)
@@ -282,21 +286,24 @@ static void on_reply(void *arg, const struct http_client_response *response)
     cJSON_Delete(json);
 }
 
-static void send_whois(struct locator *locator, const char *contact)
+static void send_whois(struct locator *locator, const char *contact, bool is_listed)
 {
     struct process *process = locator->process;
     struct locate_request *slot = NULL;
     for (int i = 0; i < REQUESTS_MAX; i++) {
-        if (locator->requests[i].client == NULL)
+        if (locator->requests[i].client == NULL) {
             slot = &locator->requests[i];
-        else if (strcmp(locator->requests[i].contact, contact) == 0)
+        } else if (strcmp(locator->requests[i].contact, contact) == 0) {
+            locator->requests[i].is_listed |= is_listed;
             return;
+        }
     }
     if (slot == NULL || strcmp(node_identity(process->node)->raft_addr, contact) == 0 ||
         (!locator->seeks_leader && is_live_member_address(process->node, contact)))
         return;
     slot->locator = locator;
     slot->key = locator->round;
+    slot->is_listed = is_listed;
     snprintf(slot->contact, sizeof slot->contact, "%s", contact);
     send_question(slot, contact, slice_text(""), on_reply);
 }
@@ -307,7 +314,7 @@ static void on_resolved(void *arg, const void *query)
     const struct contacts *found = &((const struct discover_query *)query)->found;
     locator->lookup = NULL;
     for (uint32_t i = 0; i < found->n; i++)
-        send_whois(locator, found->at[i]);
+        send_whois(locator, found->at[i], true);
 }
 
 static void on_timer(int fd, short what, void *arg)
@@ -326,14 +333,16 @@ static void on_timer(int fd, short what, void *arg)
     locator->round++;
     struct node_member members[MEMBERS_MAX];
     for (uint32_t i = node_members(process->node, members); i > 0; i--)
-        send_whois(locator, members[i - 1].raft_addr);
+        send_whois(locator, members[i - 1].raft_addr, false);
     if (status.bootstrapping)
         return;
+    /* A discovery has filled these two lists with other names of the nodes in DNS. */
+    bool discovers = options->discover.kind != DISCOVER_NONE;
     for (uint32_t i = 0; i < options->join.n; i++)
-        send_whois(locator, options->join.at[i]);
+        send_whois(locator, options->join.at[i], !discovers && process->join_cluster[i] == 0);
     for (uint32_t i = 0; i < options->peers.n; i++)
-        send_whois(locator, options->peers.at[i]);
-    if (options->discover.kind != DISCOVER_NONE && locator->lookup == NULL)
+        send_whois(locator, options->peers.at[i], !discovers);
+    if (discovers && locator->lookup == NULL)
         locator->lookup = discover_lookup(process->loop.base, options, on_resolved, locator);
 }
 

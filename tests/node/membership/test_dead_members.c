@@ -481,6 +481,25 @@ TEST(new_voters_prove_a_removal_only_if_the_node_has_found_two_by_itself)
     cluster_free(cluster);
 }
 
+/* Node 0 cannot tell node 3 from an id that node 2 has invented at its own address in DNS. */
+TEST(a_member_and_a_contact_may_be_one_peer_and_prove_no_removal)
+{
+    start((struct cluster_options){ .n = 3, .log_keep = 1 });
+    for (uint32_t old = 0; old < 2; old++) {
+        kill_and_wait(old);
+        join();
+    }
+    expect_cause(0, NULL);
+    struct node *node = cluster_node(cluster, 0);
+    node_greet_if_unknown(node, cluster_id(cluster, 3), cluster_raft_addr(cluster, 3));
+    node_member_answered(node, cluster_id(cluster, 3), "10.0.0.1:1");
+    expect_cause(0, NULL);
+    node_greet_if_unknown(node, cluster_id(cluster, 3), cluster_raft_addr(cluster, 3));
+    node_member_answered(node, cluster_id(cluster, 2), "10.0.0.2:1");
+    expect_cause(0, "dead");
+    cluster_free(cluster);
+}
+
 TEST(a_node_learns_of_a_removal_that_is_no_longer_on_record)
 {
     uint32_t spare = start_with_spare_voter();
