@@ -130,7 +130,7 @@ static void check_removed(struct node *node)
 
 static void on_step(struct node *node, const struct raft_update *update, bool new_leader)
 {
-    probes_on_step(node, update);
+    probes_accompany_votes(node, update);
     node->vote = update->vote;
     if (update->what & RAFT_FETCH_SNAPSHOT)
         inbox_want_snapshot(node);

@@ -320,7 +320,7 @@ static int check_removed(struct process *process)
     char text[META_TEXT_MAX];
     if (process->log->ops->meta_get(process->log, "removed", text) != OK)
         return EXIT_STATUS_OK;
-    /* With --rejoin, the process restarts by itself, so the operator needs no advice. */
+    /* With --rejoin, server_after_removal either restarts the process or gives the advice. */
     if (process->options.rejoin) {
         process->after_stop = AFTER_STOP_REJOIN;
         return EXIT_STATUS_REFUSED;

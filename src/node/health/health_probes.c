@@ -221,7 +221,7 @@ void probes_notify_chosen_leader(struct node *node, raft_id successor)
     send_report(node, successor, false);
 }
 
-void probes_on_step(struct node *node, const struct raft_update *update)
+void probes_accompany_votes(struct node *node, const struct raft_update *update)
 {
     if (node->leader != 0 || cluster_clock_is_known(node))
         return;

@@ -42,6 +42,6 @@ void probes_status(const struct node *node, struct node_status *out);
 void probes_member(const struct node *node, struct node_member *member);
 /* A candidate that does not know the time probes each voter that it asks.  A vote waits for the
  * disk and a probe does not, so the voters' clocks are measured before the first entry. */
-void probes_on_step(struct node *node, const struct raft_update *update);
+void probes_accompany_votes(struct node *node, const struct raft_update *update);
 
 #endif

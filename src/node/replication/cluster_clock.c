@@ -236,7 +236,7 @@ void cluster_clock_on_received(struct node *node, const struct record *record)
     int64_t from_old_ms = llabs(offset_of(record->stepped_from_ms, time_ms));
     int64_t from_new_ms = llabs(offset_of(record->time_ms, time_ms));
     if (from_old_ms > CLOCK_STEP_MS && from_new_ms > CLOCK_STEP_MS)
-        clock->trust = GUESSED; /* The entry is old, and this node may have followed it or not. */
+        clock->trust = GUESSED; /* The step is old, and this node may already have followed it. */
     else if (from_old_ms < from_new_ms)
         move(node, clock->step.size_ms);
 }

@@ -232,10 +232,13 @@ static bool resolve(struct discoverer *discoverer, char *why)
 
 /* ---- rounds */
 
-static void run_round(struct discoverer *discoverer, const struct contacts *seen)
+/* Asks all nodes.  Returns NULL if the lookup fails. */
+static const struct round *run_round(struct discoverer *discoverer, char *why)
 {
     struct round *round = &discoverer->round;
-    const struct contacts *known = &discoverer->discovery.known;
+    const struct contacts *seen = &discoverer->query.found, *known = &discoverer->discovery.known;
+    if (!resolve(discoverer, why))
+        return NULL;
     memset(round, 0, sizeof *round);
     round->seen = *seen;
     for (uint32_t i = 0; i < seen->n; i++)
@@ -244,14 +247,7 @@ static void run_round(struct discoverer *discoverer, const struct contacts *seen
         send_whois(discoverer, known->at[i]);
     while (discoverer->n_pending > 0)
         run_loop_for(discoverer, POLL_MS);
-}
-
-static const struct round *discoverer_ask(struct discoverer *discoverer, char *why)
-{
-    if (!resolve(discoverer, why))
-        return NULL;
-    run_round(discoverer, &discoverer->query.found);
-    return &discoverer->round;
+    return round;
 }
 
 /* Locks the empty data directory.  If that fails, ends the discovery and returns false. */
@@ -286,7 +282,7 @@ static void answer_restore(struct discoverer *discoverer)
         return;
     }
     discovery->is_restoring = true;
-    const struct round *round = discoverer_ask(discoverer, why);
+    const struct round *round = run_round(discoverer, why);
     bool is_allowed =
         round != NULL &&
         discovery_allows_restore(discovery, round, (uint32_t)process->options.expect, why);
@@ -358,7 +354,7 @@ static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char
     discoverer->discovery.expect = has_marker ? 0 : (uint32_t)options->expect;
     if (has_marker && !hold_directory(discoverer))
         return DISCOVERY_WAIT;
-    const struct round *round = discoverer_ask(discoverer, why);
+    const struct round *round = run_round(discoverer, why);
     if (round == NULL)
         return DISCOVERY_WAIT;
     enum discovery_verdict verdict = discovery_decide(&discoverer->discovery, round, why);

@@ -108,7 +108,8 @@ static bool is_from_member(const struct question *question, struct http_request 
     const char *sender = http_request_header(request, RAFT_ADDR_HEADER);
     char host[256];
     for (uint32_t i = 0; sender != NULL && i < question->members->n; i++)
-        if (strcmp(sender, question->members->at[i]) == 0 && question->process->join_cluster[i] == 0)
+        if (strcmp(sender, question->members->at[i]) == 0 &&
+            question->process->join_cluster[i] == 0)
             return http_request_matches_host(request, server_host_of(sender, host));
     return false;
 }

@@ -184,8 +184,7 @@ static struct stored_lease *find(const struct statemachine *sm, uint64_t id)
     return RB_FIND(leases_by_id, &sm->leases->all, &probe);
 }
 
-/* A placeholder is the lease that an import makes up for a key whose real lease is
- * unknown. */
+/* A placeholder is the lease that an import makes up for a key whose real lease is unknown. */
 static bool is_empty_placeholder(const struct stored_lease *stored)
 {
     bool is_placeholder = stored->lease.info.single;

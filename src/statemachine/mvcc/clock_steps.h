@@ -24,7 +24,7 @@ struct clock_steps {
 
 void clock_steps_add(struct clock_steps *steps, struct clock_step step);
 void clock_steps_clear(struct clock_steps *steps);
-/* Call only when an entry is fully applied.  After a crash, its step would else be added twice. */
+/* Call only when an entry is fully applied, or its step would be added again after a crash. */
 void clock_steps_save(struct clock_steps *steps, struct tables *tables);
 MUST_CHECK enum err clock_steps_load(struct clock_steps *steps, struct tables *tables);
 
