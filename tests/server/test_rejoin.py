@@ -80,6 +80,21 @@ class Rejoin(unittest.TestCase):
             wait_for("it has asked", lambda: re.search("belongs to another cluster|joined the cluster", node.log()))
             self.assertEqual(list(wait_for("the leader answers", lambda: members(cluster))), [other.name])
 
+    def test_a_node_learns_of_its_removal_from_voters_that_only_its_flags_name(self):
+        with Cluster(1) as cluster:
+            first = cluster.wait_ready()
+            node = Joiner(cluster, "node2", "--rejoin", "--learner")
+            others = [Joiner(cluster, name) for name in "bc"]
+            cluster.nodes.append(node.start())
+            wait_returned(cluster, node, None)
+            old_id = node.status()["id"]
+            node.stop()
+            self.assertEqual(ask(first, "DELETE", f"/cluster/members/{old_id}?until_restart").status, 200)
+            cluster.nodes += [other.start() for other in others]
+            wait_members(cluster, [first.name, "b", "c"])
+            first.stop()
+            wait_returned(cluster, node.start("--join=" + ",".join(other.raft_addr for other in others)), old_id)
+
     def test_a_node_behind_a_link_returns_each_time_until_a_person_removes_it(self):
         with Cluster(1, "--remove-dead-after=1s") as cluster:
             leader = cluster.wait_ready()
