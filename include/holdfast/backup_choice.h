@@ -41,8 +41,9 @@ struct backup_choice {
 /* `when` is not an age.  `run` is the number of a run, or 0 for any. */
 struct backup_choice backup_choice_find(const struct backup_listing *listing, struct when when,
                                         uint64_t run);
-/* Converts a past time by the present clock to what the cluster's clock showed then.  An age needs
- * this, because a step of the clock is no time. */
-uint64_t backup_choice_undo_steps(const struct backup_listing *listing, uint64_t time_ms);
+/* Returns what the cluster's clock showed `age_ms` ago, if its steps took no time.  Counts from
+ * `now_ms`, or from the end of the folder if that is later. */
+uint64_t backup_choice_count_back(const struct backup_listing *listing, uint64_t now_ms,
+                                  uint64_t age_ms);
 
 #endif

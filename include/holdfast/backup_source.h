@@ -29,7 +29,7 @@ struct backup_source {
     /* The highest revision that is recorded anywhere in the source, and when it was written.  A
      * restored cluster must give its new writes higher revisions. */
     struct moment newest;
-    struct when when; /* What was asked for.  An age is stored as a time. */
+    struct when when; /* What was asked for.  An unambiguous age is stored as a time. */
 
     /* The remaining fields are private. */
     struct backup_listing listing;

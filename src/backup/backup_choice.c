@@ -52,15 +52,23 @@ static void find_time(struct backup_choice *choice, const struct backup_run *run
     }
 }
 
-uint64_t backup_choice_undo_steps(const struct backup_listing *listing, uint64_t time_ms)
+static uint64_t undo_step(uint64_t time_ms, uint64_t step_ms)
 {
+    return (int64_t)step_ms > 0 ? saturating_sub(time_ms, step_ms) : time_ms - step_ms;
+}
+
+uint64_t backup_choice_count_back(const struct backup_listing *listing, uint64_t now_ms,
+                                  uint64_t age_ms)
+{
+    const uint64_t end_ms = listing->head_error == 0 ? listing->head.end_ms : 0;
+    uint64_t time_ms = saturating_sub(max_u64(now_ms, end_ms), age_ms);
     for (size_t r = listing->n_runs; r-- > 0;) {
         const struct segment *segments = listing->runs[r].segments;
         for (size_t i = listing->runs[r].n_segments; i-- > 0;) {
             if (time_ms >= segments[i].begin_ms)
                 return time_ms;
-            if (i > 0 && segments[i - 1].number + 1 == segments[i].number)
-                time_ms = saturating_sub(time_ms + segments[i - 1].end_ms, segments[i].begin_ms);
+            if (i > 0)
+                time_ms = undo_step(time_ms, segments[i].steps_ms - segments[i - 1].steps_ms);
         }
     }
     return time_ms;

@@ -16,6 +16,7 @@
 #include <holdfast/log_record.h>
 #include <holdfast/run_reader.h>
 #include <holdfast/slice.h>
+#include <holdfast/text.h>
 #include <holdfast/values.h>
 
 #include <inttypes.h>
@@ -268,6 +269,27 @@ static enum err open_full_backups(struct backup_source *source, const char *at)
     return err;
 }
 
+/* ---- Any source */
+
+/* A step does not show since when the clock was wrong: perhaps always, perhaps only since a reboot.
+ * So an age that reaches back past a step has two meanings. */
+static enum err convert_age(struct backup_source *source, const char *at)
+{
+    enum { TOLERANCE_MS = 5000 };
+    const uint64_t now_ms = clock_wall_ms(), age_ms = source->when.value;
+    const uint64_t local_ms = saturating_sub(now_ms, age_ms);
+    const uint64_t cluster_ms = backup_choice_count_back(&source->listing, now_ms, age_ms);
+    if (max_u64(local_ms, cluster_ms) - min_u64(local_ms, cluster_ms) > TOLERANCE_MS)
+        return source_message_add(
+            source, ERR_BAD_REQUEST,
+            "--at=%s is ambiguous, because the cluster's clock has been set since then, or is "
+            "ahead of this machine's; give --at=%s if the two clocks agreed at that moment, "
+            "and otherwise --at=%s",
+            at, TIME_TEXT(local_ms), TIME_TEXT(cluster_ms));
+    source->when = (struct when){ WHEN_TIME, cluster_ms };
+    return OK;
+}
+
 enum err backup_source_open(const char *path, const char *at, uint64_t run,
                             struct backup_source *out)
 {
@@ -282,10 +304,8 @@ enum err backup_source_open(const char *path, const char *at, uint64_t run,
     int code = is_continuous ? backup_listing_read(path, &out->listing) : 0;
     if (code != 0)
         return refuse_folder(out, code);
-    if (out->when.kind == WHEN_AGE) {
-        uint64_t time_ms = saturating_sub(clock_wall_ms(), out->when.value);
-        out->when = (struct when){ WHEN_TIME, backup_choice_undo_steps(&out->listing, time_ms) };
-    }
+    if (out->when.kind == WHEN_AGE && convert_age(out, at) != OK)
+        return ERR_BAD_REQUEST;
     if (is_continuous)
         return open_continuous(out);
     if (run != 0)

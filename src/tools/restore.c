@@ -278,7 +278,7 @@ static int open_backup(const char *path, struct restore *restore)
         return EXIT_STATUS_USAGE;
     enum err err = backup_source_open(path, restore->at, restore->run, source);
     bool is_stream = restore_running_name_input(&source->file);
-    if (restore->config->n_members > 1 && is_age(restore->at))
+    if (restore->config->n_members > 1 && is_age(restore->at) && source->when.kind == WHEN_TIME)
         return usage_error(
             "--at=%s would mean another revision on each node; give all of them --at=%s",
             restore->at, TIME_TEXT(source->when.value));

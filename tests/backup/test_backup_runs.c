@@ -250,7 +250,8 @@ TEST(a_time_that_was_skipped_or_repeated_is_refused)
         ck_assert_int_eq(choice.verdict, CHOICE_FOUND);
         ck_assert_uint_eq(choice.targets[0].low, unique[i][1]);
     }
-    ck_assert_uint_eq(backup_choice_undo_steps(&listing, 1000), 9150);
+    ck_assert_uint_eq(backup_choice_count_back(&listing, 1200, 200), 9150);
+    ck_assert_uint_eq(backup_choice_count_back(&listing, 500, 50), 1100);
     remove_folder();
 }
 

@@ -12,7 +12,7 @@ import shutil
 import time
 import unittest
 
-from support import ram_disk
+from support import disk_faults as disk, ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 from support.commands import backup, restore, run
 from support.follower import Follower, covered, exported
@@ -290,6 +290,21 @@ class ContinuousBackup(unittest.TestCase):
             self.assertEqual([len(saved(self.folder, f"--at={at}")) for at in (between, idle, "now")], [1, 2, 2])
         self.folder = nightly
         self.assertIn("name one of its files", self.refusal(2, f"--at={between}"))
+
+    def test_an_age_is_refused_if_a_node_has_since_started_with_a_wrong_clock(self):
+        node = self.start(1)
+        follower = self.follow()
+        put(node, "recent")
+        faults = disk.Faults(self.cluster.directory + "/clock")
+        self.addCleanup(faults.close)
+        faults.set(disk.WALL_MS, 3600_000)
+        self.cluster.environment = {**STABLE_LEADER, **faults.environment()}
+        node.stop()
+        self.cluster.start().wait_ready()
+        for offset_ms in 3600_000, 0: # before and after the correction
+            faults.set(disk.WALL_MS, offset_ms)
+            follower.wait_saved(put(node, "recent"))
+            self.assertRegex(self.refusal(2, "--at=30m"), "is ambiguous.*give --at=.* otherwise --at=")
 
     def test_a_cluster_that_starts_empty_does_not_hide_the_lost_data(self):
         node = self.start(1)
