@@ -206,6 +206,9 @@ int run_writer_begin_run(struct run_writer *writer, const struct entry_block *st
 
 static int begin_after_step(struct run_writer *writer, const struct record *step)
 {
+    /* A crash may have come after the new head was created, and before its first commit. */
+    if (!segment_has_entries(&writer->head) && writer->head.begin_ms == step->time_ms)
+        return 0;
     writer->head.end_ms = step->stepped_from_ms;
     int code = archive_head(writer);
     writer->head.end_ms = step->time_ms;

@@ -255,6 +255,19 @@ TEST(a_time_that_was_skipped_or_repeated_is_refused)
     remove_folder();
 }
 
+TEST(a_step_that_is_fetched_again_after_a_crash_counts_once)
+{
+    const struct record step = { .time_ms = 500, .stepped_from_ms = 2000 };
+    create_folder();
+    append(&step, 1, 500);
+    crash();
+    append(&step, 1, 500);
+    ck_assert_int_eq(run_writer_commit(&writer), 0);
+    ck_assert_int_eq(choose(WHEN_TIME, 700, 0).verdict, CHOICE_NOT_COVERED);
+    ck_assert_int_eq(choose(WHEN_TIME, 1500, 0).verdict, CHOICE_FOUND);
+    remove_folder();
+}
+
 TEST(overlapping_runs_need_a_number_even_if_one_has_lost_the_file)
 {
     create_folder();
