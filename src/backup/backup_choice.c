@@ -122,7 +122,11 @@ static enum choice_verdict find_end(struct backup_choice *choice,
                                        : run == &listing->runs[listing->n_runs - 1]);
     bool is_known =
         last != NULL && last->number >= run->last_finished && (last->ends_run || has_head);
-    const raft_index end = is_known ? last->end.index : UINT64_MAX;
+    raft_index end = is_known ? last->end.index : UINT64_MAX;
+    /* A copy may also have a checkpoint that was made after its head was copied. */
+    for (size_t i = 0; i < run->n_checkpoints; i++)
+        if (run->checkpoints[i].latest.revision != 0)
+            end = max_u64(end, run->checkpoints[i].index);
     add_target(choice, (struct backup_target){ run, .low = end, .high = end });
     return is_known ? CHOICE_FOUND : CHOICE_END_UNKNOWN;
 }

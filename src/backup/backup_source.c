@@ -166,9 +166,10 @@ static enum err open_index(struct backup_source *source, const struct backup_cho
         return source_message_add(source, ERR_IO, "%s changed while it was read; try again",
                                   source->folder);
     source->end = target->high;
-    source->current_ms = source->when.kind == WHEN_TIME
-                             ? source->when.value
-                             : target->run->segments[target->run->n_segments - 1].end_ms;
+    const struct segment *last = &target->run->segments[target->run->n_segments - 1];
+    source->current_ms = source->when.kind == WHEN_TIME ? source->when.value : last->end_ms;
+    if (source->end > last->end.index)
+        source->current_ms = max_u64(last->end_ms, source->file.latest.time_ms);
     return OK;
 }
 

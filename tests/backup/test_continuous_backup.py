@@ -183,6 +183,16 @@ class ContinuousBackup(unittest.TestCase):
                 self.assertFalse(os.path.exists(node.data))
                 file.write_bytes(intact)
 
+    def test_an_old_head_does_not_hide_a_later_checkpoint(self):
+        node, copy = self.start(1), pathlib.Path(self.cluster.directory, "copy")
+        self.follow().stop()
+        shutil.copytree(self.folder, copy)
+        put(node, "later")
+        follower = self.follow("--checkpoint-every=1s")
+        follower.wait_until("there is another checkpoint", lambda: len(follower.checkpoints()) > 1).stop()
+        shutil.copy(follower.checkpoints()[-1], copy / follower.runs()[0].name)
+        self.assertEqual(set(saved(copy)), {b"later"})
+
     def test_entries_of_another_state_fail_the_digest(self):
         """Two restores of one file have the same id, so only the digest tells their logs apart."""
         node, file = self.start(2), self.cluster.directory + "/b.backup"
