@@ -1,5 +1,5 @@
 /* backup_choice.c - collects every state that a moment could name, and accepts exactly one. */
-#include <holdfast/backup_choice.h>
+#include "backup_choice.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/backup_segment.h>

@@ -4,10 +4,10 @@
  * the latest intact checkpoint before that target, and verifies the entries in between. */
 #include <holdfast/backup_source.h>
 
+#include "backup_choice.h"
 #include "source_message.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/backup_choice.h>
 #include <holdfast/backup_folder.h>
 #include <holdfast/backup_rotation.h>
 #include <holdfast/backup_segment.h>

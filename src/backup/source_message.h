@@ -2,7 +2,8 @@
 #ifndef BACKUP_SOURCE_MESSAGE_H
 #define BACKUP_SOURCE_MESSAGE_H
 
-#include <holdfast/backup_choice.h>
+#include "backup_choice.h"
+
 #include <holdfast/backup_source.h>
 #include <holdfast/err.h>
 #include <holdfast/when.h>

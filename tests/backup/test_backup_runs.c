@@ -1,9 +1,9 @@
 /* test_backup_runs.c - writes the folder of a continuous backup, and tests what can be read from
  * it, which state a moment names, and what expires. */
+#include "src/backup/backup_choice.h"
 #include "src/cli/backup_follow.h"
 #include "tests/support/test.h"
 
-#include <holdfast/backup_choice.h>
 #include <holdfast/backup_retention.h>
 #include <holdfast/checksum.h>
 #include <holdfast/directory_remove.h>

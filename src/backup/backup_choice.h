@@ -1,7 +1,7 @@
 /* backup_choice.h - finds the state that --at and --run name in a continuous backup.  It does no
  * I/O, and does not know whether the files for that state are intact. */
-#ifndef HOLDFAST_BACKUP_CHOICE_H
-#define HOLDFAST_BACKUP_CHOICE_H
+#ifndef BACKUP_BACKUP_CHOICE_H
+#define BACKUP_BACKUP_CHOICE_H
 
 #include <holdfast/backup_listing.h>
 #include <holdfast/raft.h>
