@@ -49,7 +49,7 @@ struct backup_listing {
     int head_error;        /* 0 if `head` is valid, and otherwise the error of segment_open. */
     struct moment highest; /* The highest revision that any file records. */
     bool is_mixed;         /* True if runs of different folders were copied together. */
-    char stranger[256];    /* A name in the folder that is not part of the backup, or "". */
+    char stray_name[256];  /* A name in the folder that is not part of the backup, or "". */
 };
 
 /* Reads the names and the headers of all files.  The follower may be running.  `folder` must stay

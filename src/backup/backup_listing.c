@@ -59,7 +59,7 @@ static bool parse_file(const char *name, const char *suffix, uint64_t *number)
     return strcmp(name, expected) == 0;
 }
 
-static bool is_stranger(const char *name)
+static bool is_stray(const char *name)
 {
     static const char *const known[] = { HEAD_NAME, HEAD_PART_NAME, CHECKPOINT_PART_NAME,
                                          "lost+found" };
@@ -224,8 +224,8 @@ int backup_listing_read(const char *folder, struct backup_listing *out)
         const char *name = names.at[i]->d_name;
         if (parse_run(name, &run))
             add_run(out, run);
-        else if (is_stranger(name))
-            snprintf(out->stranger, sizeof out->stranger, "%s", name);
+        else if (is_stray(name))
+            snprintf(out->stray_name, sizeof out->stray_name, "%s", name);
     }
     names_fini(&names);
     for (size_t i = 0; i < out->n_runs && code == 0; i++)

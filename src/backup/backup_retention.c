@@ -22,7 +22,7 @@ static bool is_related(const struct backup_listing *listing, size_t run)
 }
 
 /* Each measure alone can be too long.  The first entry's elapsed time may begin before the segment.
- * The wall clock includes outages, and what it was set forward while all nodes were down. */
+ * The wall clock includes outages, and any jump that it made while all nodes were down. */
 static uint64_t duration_ms(const struct segment *segment)
 {
     return min_u64(segment->elapsed_ms, saturating_sub(segment->end_ms, segment->begin_ms));

@@ -144,7 +144,7 @@ int run_writer_open(struct run_writer *writer, const struct backup_listing *list
         return 0;
     writer->head = run->segments[run->n_segments - 1];
     writer->committed_size = head->size;
-    if (run->last_finished == head->number) /* A crash came between the head's two renamings. */
+    if (run->last_finished == head->number) /* A crash came between link and rename. */
         return writer->head.ends_run ? 0 : create_head(writer);
     backup_listing_path(writer->folder, HEAD_NAME, path);
     writer->fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);

@@ -11,7 +11,7 @@
 
 struct fetcher {
     struct holdfast *db;
-    size_t n_endpoints;          /* The first so many nodes of `db` were given by the operator. */
+    size_t n_endpoints;          /* How many of the first nodes of `db` are from --endpoints. */
     char node[HOLDFAST_URL_MAX]; /* The node that supplied the last block, and is asked first. */
     bool has_continued;          /* True if the last outcome was FETCH_OK. */
     uint32_t timeout_ms;

@@ -5,7 +5,7 @@
  * folder (backup_job.h).
  *
  * The loop tells the cluster that entries are backed up only while the newest moment is known to be
- * restorable.  Whatever a check finds missing or damaged, a new checkpoint makes that true again.
+ * restorable.  If a check finds a file missing or damaged, the loop makes a new checkpoint.
  *
  * The loop waits for an unreachable cluster.  It exits if it cannot write to the folder.  Functions
  * that return an int return 0 or the errno value of such a failure. */
@@ -43,8 +43,8 @@ enum {
     POLL_MS = 200, /* The time between two commits, and between two requests once caught up. */
     LEARN_MEMBERS_MS = 30 * 1000,
     CHECKPOINT_EVERY_DEFAULT_MS = 24 * 3600 * 1000,
-    /* A download puts load on the cluster, so the pause after it doubles until one has passed its
-       check. */
+    /* A download puts load on the cluster, so the pause between downloads doubles until a
+     * checkpoint passes its check. */
     DOWNLOAD_PAUSE_MIN_MS = 500,
     DOWNLOAD_PAUSE_MAX_MS = 10 * 60 * 1000,
     /* The pause after a check is so long that checking takes at most 2% of a processor. */
@@ -77,7 +77,7 @@ struct backup_loop {
     struct run_writer writer;
     struct base base;
     uint64_t next_commit_ms;
-    bool has_proved_space; /* See may_claim. */
+    bool has_proved_space; /* See may_report_stored. */
 
     struct backup_job job;
     /* A finished download waits here until the run reaches its index.  Otherwise the index is 0. */
@@ -363,8 +363,8 @@ static int on_fetched(struct backup_loop *loop, const struct fetched *fetched)
 }
 
 /* A follower whose disk has no space for the next checkpoint exits, and is started again.  It must
- * not end the alarm each time, so its first claim waits for a checkpoint that is due. */
-static bool may_claim(struct backup_loop *loop)
+ * not end the alarm each time, so its first report waits for a checkpoint that is due. */
+static bool may_report_stored(struct backup_loop *loop)
 {
     if (loop->base.state != BASE_VERIFIED || loop->writer.committed_size < loop->writer.head.size)
         return false;
@@ -372,14 +372,14 @@ static bool may_claim(struct backup_loop *loop)
     return loop->has_proved_space;
 }
 
-static int step(struct backup_loop *loop)
+static int poll_once(struct backup_loop *loop)
 {
     loop->has_more = false;
     int code = poll_job(loop);
     if (code != 0)
         return code;
     const struct log_place *place = has_run(loop) ? &loop->writer.head.end : NULL;
-    struct fetched fetched = backup_fetch(&loop->fetcher, place, may_claim(loop));
+    struct fetched fetched = backup_fetch(&loop->fetcher, place, may_report_stored(loop));
     if (!connect_should_retry(&loop->retry, fetched.result)) {
         loop->status = client_fail(loop->session, fetched.result);
         return 0;
@@ -411,11 +411,11 @@ static int open_folder(struct backup_loop *loop)
     struct backup_listing listing;
     int code = backup_listing_read(loop->folder, &listing);
     loop->base.state = BASE_NONE;
-    if (listing.stranger[0] != '\0' || listing.is_mixed)
+    if (listing.stray_name[0] != '\0' || listing.is_mixed)
         loop->status =
             usage_error("%s holds %s, and a continuous backup needs a directory of its "
-                        "own; name another directory",
-                        loop->folder, listing.is_mixed ? "different backups" : listing.stranger);
+                        "own; move that away, or name another directory",
+                        loop->folder, listing.is_mixed ? "different backups" : listing.stray_name);
     else if (code == 0)
         code = run_writer_open(&loop->writer, &listing);
     drop_job(loop);
@@ -432,7 +432,7 @@ static int follow(struct backup_loop *loop)
         /* One fetch begins after the signal, to save the writes that were acknowledged before. */
         const bool is_last = is_stopping;
         const uint64_t due_ms = clock_monotonic_ms() + POLL_MS;
-        code = step(loop);
+        code = poll_once(loop);
         if (is_last && !loop->has_more)
             break;
         if (code == 0 && !loop->has_more && !is_stopping)
@@ -451,7 +451,7 @@ static bool is_disk_full(int code)
 }
 
 /* Returns true if the loop can start over after the error `code`. */
-static bool recover(struct backup_loop *loop, int code)
+static bool try_to_clear_error(struct backup_loop *loop, int code)
 {
     uint64_t removed = 0;
     if (is_disk_full(code))
@@ -481,7 +481,7 @@ int backup_follow(struct session *session, const char *folder, uint64_t keep_ms)
         interrupt_catch(on_interrupt);
         do {
             code = follow(&loop);
-        } while (recover(&loop, code));
+        } while (try_to_clear_error(&loop, code));
         interrupt_restore();
         alarm(0);
     }
