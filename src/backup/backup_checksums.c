@@ -4,6 +4,7 @@
 #include <holdfast/backup_checksums.h>
 
 #include <holdfast/blob.h>
+#include <holdfast/descriptors.h>
 #include <holdfast/hex.h>
 #include <holdfast/panic.h>
 #include <holdfast/secret_file.h>
@@ -101,12 +102,12 @@ int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX])
 {
     char name[SUMS_PATH_MAX], line[SHA256_TEXT_MAX] = "";
     int code = sum_name(name, file);
-    FILE *in = code == 0 ? fopen(name, "re") : NULL;
-    if (in == NULL)
+    int fd = code == 0 ? open(name, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+    if (fd < 0)
         return code != 0 ? code : errno;
-    size_t got = fread(line, 1, sizeof line - 1, in);
-    code = ferror(in) ? EIO : 0;
-    fclose(in);
+    size_t got;
+    code = descriptors_read_at(fd, line, sizeof line - 1, 0, &got);
+    close(fd);
     if (code == 0 && (got != sizeof line - 1 || strspn(line, "0123456789abcdef") != got))
         code = EINVAL;
     memcpy(sha256, line, sizeof line);
