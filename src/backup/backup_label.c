@@ -39,7 +39,8 @@ static enum err read_number(struct state_store *store, const char *name, uint64_
     enum err err = store->ops->get(store, TABLE_META, slice_text(name), &text);
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
-    return text_read_number(text, out) && *out <= INT64_MAX ? OK : ERR_CORRUPT;
+    /* A restored cluster counts on from the highest revision. */
+    return text_read_number(text, out) && *out <= INT64_MAX / 2 ? OK : ERR_CORRUPT;
 }
 
 enum err backup_label_read(struct state_store *store, struct backup_label *out)

@@ -54,7 +54,7 @@ static int read_header(int fd, struct segment *out)
         fields[i] = little_endian_get(bytes + FIELDS_AT + 8 * i, 8);
     memcpy(out, fields, sizeof fields);
     bool is_valid = out->size >= SEGMENT_HEADER_SIZE && out->size <= SEGMENT_BYTES_MAX &&
-                    out->run.number > 0 && out->highest.revision <= INT64_MAX;
+                    out->run.number > 0 && out->highest.revision <= INT64_MAX / 2;
     return is_valid ? 0 : EBADMSG;
 }
 
