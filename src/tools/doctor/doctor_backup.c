@@ -17,6 +17,7 @@
 #include <holdfast/run_reader.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_restore.h>
 #include <holdfast/text.h>
 #include <holdfast/when.h>
 
@@ -152,9 +153,9 @@ static void check_run(struct report *report, const struct backup_listing *listin
         noted(report, check.about, "", "has no checkpoint, so it cannot be restored");
     else if (run != newest && (last == NULL || !last->ends_run))
         warning(report, check.about, DAMAGE_ADVICE, "its last file is missing or damaged");
-    if (run->timeline != newest->timeline)
+    if (run->timeline != newest->timeline && newest->timeline != 0)
         noted(report, check.about, "",
-              "is unrelated to the newest run, so it stays until you remove %s",
+              "may have data that the newest run lacks, so %s never expires",
               backup_listing_run_path(listing->folder, run->name, path));
 }
 
@@ -205,6 +206,19 @@ static void check_age(struct report *report, uint64_t current_ms, uint64_t max_a
                 "the newest moment, %s, is in the future", TIME_TEXT(current_ms));
 }
 
+/* This is only a warning, because the machine that restores has its own clock. */
+static void check_jump(struct report *report, struct moment highest)
+{
+    enum { CLOCK_TOLERANCE_MS = 60 * 1000 };
+    const struct jump jump = { highest, .now_ms = clock_wall_ms() + CLOCK_TOLERANCE_MS };
+    enum jump_fault fault;
+    jump_target(&jump, &fault);
+    if (fault != JUMP_SAFE)
+        warning(report, "restore", "check the clocks of the nodes and of this machine",
+                "needs --min-revision, because revision %s is %s", MOMENT_TEXT(highest),
+                fault == JUMP_CLOCK_BEHIND ? "in the future" : "too high for this machine's clock");
+}
+
 int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_t max_age_ms)
 {
     struct backup_source source;
@@ -217,6 +231,8 @@ int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_
         err = backup_source_read(&source, describe_newest, report);
     else if (err == OK)
         describe_backup(report, &source.file);
+    if (err == OK)
+        check_jump(report, source.newest);
     if (err == OK)
         check_age(report, source.current_ms, max_age_ms);
     else
