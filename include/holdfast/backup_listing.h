@@ -21,6 +21,7 @@
 #define CHECKPOINT_PART_NAME "checkpoint.part"
 #define SEGMENT_SUFFIX ".entries"
 #define CHECKPOINT_SUFFIX ".backup"
+#define OLD_HEAD_SUFFIX ".head"
 
 enum { EMPTY_STORE_REVISION = 1 };
 

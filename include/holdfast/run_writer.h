@@ -19,7 +19,8 @@ struct run_writer {
     uint64_t finish_ms; /* When the head is due to be finished, if it has entries. */
 };
 
-/* Continues the newest run, if the head is intact and is the end of that run. */
+/* Continues the newest run, if the head is intact and is the end of that run.  Returns EBUSY if
+ * another writer has the head. */
 int run_writer_open(struct run_writer *writer, const struct backup_listing *listing);
 void run_writer_close(struct run_writer *writer);
 

@@ -106,6 +106,8 @@ static int trim_run(const char *folder, const struct backup_run *run, raft_index
                     uint64_t segment, uint64_t *removed)
 {
     int code = backup_listing_remove(folder, run->name, CHECKPOINT_SUFFIX, index, removed);
+    if (code == 0)
+        code = backup_listing_remove(folder, run->name, OLD_HEAD_SUFFIX, segment, removed);
     return code == 0 ? backup_listing_remove(folder, run->name, SEGMENT_SUFFIX, segment, removed)
                      : code;
 }

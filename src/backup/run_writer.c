@@ -14,6 +14,7 @@
 #include <holdfast/descriptors.h>
 #include <holdfast/log_record.h>
 #include <holdfast/random.h>
+#include <holdfast/run_reader.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/slice.h>
 
@@ -30,6 +31,20 @@ static int write_at(int fd, struct slice bytes, uint64_t offset)
     bool is_written = lseek(fd, (off_t)offset, SEEK_SET) >= 0 &&
                       descriptors_write_all(fd, bytes.data, bytes.size) == bytes.size;
     return is_written ? 0 : errno;
+}
+
+/* On a network file system, the lock on the folder does not reach other machines, but a lock on a
+ * file does.  The locked byte lies beyond the data, because SMB would keep readers from it. */
+static int open_locked(struct run_writer *writer, const char *path, int flags)
+{
+    struct flock lock = { .l_type = F_WRLCK, .l_start = INT32_MAX, .l_len = 1 };
+    writer->fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | flags, 0600);
+    if (writer->fd < 0)
+        return errno;
+    if (fcntl(writer->fd, F_OFD_SETLK, &lock) == 0 || (errno != EAGAIN && errno != EACCES))
+        return 0;
+    run_writer_close(writer);
+    return EBUSY;
 }
 
 static int write_header(struct run_writer *writer, bool must_flush)
@@ -103,8 +118,9 @@ static int create_head(struct run_writer *writer)
     head->first_entry_ms = head->elapsed_ms = 0;
     (void)unlink(backup_listing_path(writer->folder, HEAD_PART_NAME, part));
     backup_listing_path(writer->folder, HEAD_NAME, path);
-    writer->fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    int code = writer->fd >= 0 ? write_header(writer, true) : errno;
+    int code = open_locked(writer, part, O_CREAT | O_EXCL);
+    if (code == 0)
+        code = write_header(writer, true);
     if (code == 0 && rename(part, path) != 0)
         code = errno;
     return code == 0 ? file_sync_directory(path) : code;
@@ -130,6 +146,36 @@ int run_writer_add_checkpoint(struct run_writer *writer, raft_index index)
 
 /* ---- Runs */
 
+static bool is_head_of(const struct segment *head, const struct backup_run *run)
+{
+    return head->run.number == run->name.number && head->run.id == run->name.id;
+}
+
+static bool is_head_dispensable(const struct backup_listing *listing)
+{
+    char fault[BACKUP_MESSAGE_MAX];
+    const struct segment *head = &listing->head;
+    if (listing->head_error != 0 || !segment_has_entries(head))
+        return true;
+    const struct backup_run *run = listing->runs;
+    while (!is_head_of(head, run))
+        run++;
+    return run->last_finished >= head->number &&
+           run_reader_entries(listing->folder, run, head->begin.index, head->end.index, NULL, NULL,
+                              fault);
+}
+
+/* In an incomplete copy of a folder, only the listed head may have the last entries.  It is then
+ * kept, but not under its segment's name, because the finished segment may be longer. */
+static int replace_listed_head(struct run_writer *writer, const struct backup_listing *listing)
+{
+    struct run_writer old = { .folder = writer->folder, .head = listing->head };
+    int code = is_head_dispensable(listing)
+                   ? 0
+                   : link_into_run(&old, HEAD_NAME, old.head.number, OLD_HEAD_SUFFIX);
+    return code == 0 || code == EEXIST ? create_head(writer) : code;
+}
+
 int run_writer_open(struct run_writer *writer, const struct backup_listing *listing)
 {
     char path[SUMS_PATH_MAX];
@@ -140,15 +186,16 @@ int run_writer_open(struct run_writer *writer, const struct backup_listing *list
                    ? 0
                    : listing->head_error;
     const struct backup_run *run = &listing->runs[listing->n_runs - 1];
-    if (run->name.id != head->run.id || run->last_finished > head->number)
+    if (!is_head_of(head, run) || run->last_finished > head->number)
         return 0;
     writer->head = run->segments[run->n_segments - 1];
     writer->committed_size = head->size;
     if (run->last_finished == head->number) /* A crash came between link and rename. */
-        return writer->head.ends_run ? 0 : create_head(writer);
-    backup_listing_path(writer->folder, HEAD_NAME, path);
-    writer->fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
-    if (writer->fd < 0 || ftruncate(writer->fd, (off_t)head->size) != 0)
+        return writer->head.ends_run ? 0 : replace_listed_head(writer, listing);
+    int code = open_locked(writer, backup_listing_path(writer->folder, HEAD_NAME, path), 0);
+    if (code != 0)
+        return code;
+    if (ftruncate(writer->fd, (off_t)head->size) != 0)
         return errno;
     return head->ends_run ? archive_head(writer) : 0;
 }
@@ -198,8 +245,10 @@ int run_writer_begin_run(struct run_writer *writer, const struct entry_block *st
         .cluster_version = start->cluster_version,
         .folder_timeline = folder_timeline(&listing, start->end.timeline),
     };
+    if (code == 0)
+        code = writer->head.run.number > 0 ? replace_listed_head(writer, &listing) : EOVERFLOW;
     backup_listing_fini(&listing);
-    return code == 0 ? create_head(writer) : code;
+    return code;
 }
 
 /* ---- Entries, and steps of the clock */

@@ -411,14 +411,13 @@ static int open_folder(struct backup_loop *loop)
     struct backup_listing listing;
     int code = backup_listing_read(loop->folder, &listing);
     loop->base.state = BASE_NONE;
-    if (listing.stray_name[0] != '\0' || listing.is_mixed)
+    if ((listing.n_runs == 0 && listing.stray_name[0] != '\0') || listing.is_mixed)
         loop->status =
             usage_error("%s holds %s, and a continuous backup needs a directory of its "
                         "own; move that away, or name another directory",
                         loop->folder, listing.is_mixed ? "different backups" : listing.stray_name);
     else if (code == 0)
         code = run_writer_open(&loop->writer, &listing);
-    drop_job(loop);
     if (code == 0 && has_run(loop))
         resume(loop, &listing.runs[listing.n_runs - 1]);
     backup_listing_fini(&listing);
@@ -428,6 +427,14 @@ static int open_folder(struct backup_loop *loop)
 static int follow(struct backup_loop *loop)
 {
     int code = open_folder(loop);
+    if (code == EBUSY)
+        loop->status = command_fail(COMMAND_NOT_FOUND,
+                                    "another backup writes to %s, perhaps from another machine; "
+                                    "stop it, or name another directory",
+                                    loop->folder);
+    if (loop->status != COMMAND_CONTINUE)
+        return 0;
+    drop_job(loop);
     while (code == 0 && loop->status == COMMAND_CONTINUE) {
         /* One fetch begins after the signal, to save the writes that were acknowledged before. */
         const bool is_last = is_stopping;

@@ -64,7 +64,7 @@ class Folder:
         self.runs, self.head = {}, None
 
     def files(self):
-        return sorted(self.path.glob("run-*/*"))
+        return sorted(file for file in self.path.glob("run-*/*") if file.suffix != ".head")
 
     def size(self):
         return sum(file.stat().st_size for file in self.path.rglob("*") if file.is_file())

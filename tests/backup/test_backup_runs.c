@@ -327,6 +327,48 @@ TEST(an_unrelated_cluster_never_becomes_the_default)
     remove_folder();
 }
 
+/* ---- Folders that others have touched */
+
+TEST(a_second_writer_is_refused_without_a_lock_on_the_folder)
+{
+    struct run_writer second;
+    create_folder();
+    ck_assert_int_eq(run_writer_open(&second, list()), EBUSY);
+    crash();
+    ck_assert_int_eq(run_writer_open(&second, list()), EBUSY);
+    remove_folder();
+}
+
+TEST(a_head_with_the_only_copy_of_its_entries_is_kept)
+{
+    for (uint64_t cut = 1; cut <= 2; cut++) {
+        char path[SUMS_PATH_MAX], kept[SUMS_PATH_MAX], fault[BACKUP_MESSAGE_MAX];
+        create_folder();
+        save();
+        const struct run_name run = writer.head.run;
+        close(creat(backup_listing_file_path(folder, run, cut, SEGMENT_SUFFIX, path), 0600));
+        crash();
+        begin_run(REAL, 20, 2000);
+        backup_listing_file_path(folder, run, 1, OLD_HEAD_SUFFIX, kept);
+        backup_listing_file_path(folder, run, 1, SEGMENT_SUFFIX, path);
+        ck_assert_int_eq(rename(kept, path), 0);
+        ck_assert(run_reader_entries(folder, list()->runs, 10, 11, NULL, NULL, fault));
+        remove_folder();
+    }
+}
+
+TEST(a_renumbered_run_is_not_continued_and_numbers_do_not_wrap)
+{
+    char from[SUMS_PATH_MAX], to[SUMS_PATH_MAX];
+    create_folder();
+    backup_listing_run_path(folder, (struct run_name){ UINT64_MAX, writer.head.run.id }, to);
+    ck_assert_int_eq(rename(backup_listing_run_path(folder, writer.head.run, from), to), 0);
+    crash();
+    ck_assert_int_eq(writer.fd, -1);
+    ck_assert_int_eq(run_writer_begin_run(&writer, &(struct entry_block){ 0 }), EOVERFLOW);
+    remove_folder();
+}
+
 /* ---- Retention */
 
 static raft_index damaged;

@@ -376,6 +376,16 @@ class ContinuousBackup(unittest.TestCase):
             follower.wait_following(n + 1)
             self.assertEqual(len(saved(self.folder)), n)
 
+    def test_other_files_neither_stop_the_backup_nor_hang_a_reader(self):
+        self.start(1)
+        self.follow().stop()
+        file = self.folder / "newest.backup"
+        self.assertEqual(run("backup", file, f"--from={self.folder}").returncode, 0)
+        self.follow().stop()
+        os.unlink(f"{file}.sha256")
+        os.mkfifo(f"{file}.sha256")
+        self.assertIn("cannot read", run("doctor", f"--backup={file}").stdout)
+
     def test_wrong_usage_is_explained(self):
         for words, message in [(("-", "--follow"), "needs a directory"),
                                (("b", "--checkpoint-every=1h"), "needs --follow"),
