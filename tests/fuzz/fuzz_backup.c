@@ -2,8 +2,9 @@
  * Each input is tried as it is, and with its checksums corrected. */
 #include "src/storage/snapshot/stream_view.h"
 #include "tests/fuzz/fuzz.h"
-#include <holdfast/state_stream.h>
 
+#include <holdfast/backup_label.h>
+#include <holdfast/state_stream.h>
 #include <holdfast/statemachine_checks.h>
 
 #include <sys/param.h>
@@ -42,6 +43,9 @@ static void check(struct slice bytes)
     FUZZ_MUST(state_stream_scan(view, NULL, find_row, view) == OK);
     if (err == OK && verifier_load(&whole, view) == OK)
         FUZZ_MUST(whole.info.size == bytes.size && whole.info.checksum == checksum(0, bytes));
+    struct backup_label label;
+    if (backup_label_read(view, &label) == OK)
+        FUZZ_MUST(label.highest.revision <= INT64_MAX / 2);
     view->ops->close(view);
 }
 
