@@ -86,6 +86,12 @@ class Revisions(unittest.TestCase):
             self.assertEqual(tokens, sorted(set(tokens)))
             self.assertLess(tokens[-1], revision_clock() + 100_000, "it stays with the clock")
 
+    def test_doctor_warns_of_a_backup_that_restore_refuses_for_its_time(self):
+        with Cluster(1) as cluster:
+            file = save(cluster.wait_ready(), "backup")
+            done = run("doctor", f"--backup={file}", env=os.environ | self.clock(cluster, -DAY_MS))
+            self.assertIn("warning  restore: needs --min-revision", done.stdout)
+
     def test_watchers_get_an_error_or_the_right_data(self):
         with Cluster(1) as cluster, cluster.client() as db:
             node, environment = cluster.wait_ready(), cluster.client_environment()
