@@ -10,6 +10,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/backup_checksums.h>
+#include <holdfast/backup_file.h>
 #include <holdfast/blob.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/log_record.h>
