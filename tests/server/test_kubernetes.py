@@ -158,10 +158,23 @@ class Kubernetes(PodTest):
         other_key = self.cluster.directory + "/other.key"
         command("keygen", other_key)
         pods[0].kill()
-        wait_for("the pod runs", pods[0].start(f"--cluster-key-file={other_key}").status)
+        pods[0].start(f"--cluster-key-file={other_key}", "--election-timeout=600-1200ms") # so it pauses sooner
+        wait_for("the pod runs", pods[0].status)
         wait_for("the others have a leader", lambda: voters(pods[1]))
         answers = (command(*recover, "--yes").stderr for _ in range(10))
         self.assertIn("only cut off", next((answer for answer in answers if "only just lost it" not in answer), "it never pauses"))
+        # Now no two pods reach each other.  A voter still counts while its certificate is about to expire.
+        top = self.cluster.directory
+        command("cert", "init", top).check_returncode()
+        command("cert", "issue", "pod", pods[1].host, "--ttl=5d", f"--dir={top}").check_returncode()
+        for pod in pods[1:]:
+            pod.kill()
+        pods[1].start(f"--tls-cert={top}/pod.crt", f"--tls-key={top}/pod.key", "--optional=client-tls")
+        self.assertIn("certificate_expires", wait_for("the pod runs", pods[1].status)["alarms"])
+        wait_for("the node runs again", pods[0].status)
+        answers = (command(*recover, "--yes") for _ in range(10))
+        refused = next(answer for answer in answers if "only just lost it" not in answer.stderr)
+        self.assertIn("a majority of the voters is still running", refused.stderr, refused.stdout)
         pods[0].kill()
         wait_for("the pod runs", pods[0].start().status)
         self.lose_volumes(pods[1:])
