@@ -110,6 +110,19 @@ class Discover(unittest.TestCase):
             wait_members(cluster, ["node1", "node2", "node3", "node4"])
             self.assertEqual(ask(fourth, "GET", "/kv/key?raw").body, b"value")
 
+            # A founder that was removed as dead returns as a new member, and founds nothing.
+            dead, old_id = first[0], wait_for("it runs", first[0].status)["id"]
+            dns.silent = False
+            for node in cluster.nodes:
+                node.kill()
+            for node in cluster.nodes[1:]:
+                node.start("--rejoin", "--remove-dead-after=1s")
+            wait_members(cluster, ["node2", "node3", "node4"])
+            dead.start("--rejoin")
+            wait_for("it has a new id", lambda: (dead.status() or {}).get("id", old_id) != old_id, every=0.1)
+            wait_members(cluster, ["node1", "node2", "node3", "node4"])
+            self.assertEqual(ask(dead, "GET", "/kv/key?raw").body, b"value")
+
     def test_aliases_in_an_answer_are_not_taken_for_nodes(self):
         with AliasDns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME], dns.services[NAME] = hosts(1), [(NAME, cluster.raft_port)]
