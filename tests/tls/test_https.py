@@ -11,7 +11,7 @@ import time
 import unittest
 
 from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
-from support.commands import failed_start
+from support.commands import Program, failed_start
 from support.secure_cluster import RELOADED, SecureCluster
 
 PROBE_EVICT_AFTER_S = 0.05 # as in src/api/http_worker.c
@@ -103,6 +103,22 @@ class Https(unittest.TestCase):
         self.issue("server", "127.0.0.1")
         self.reload()
         wait_for("the warning ends", lambda: "a certificate has been renewed" in self.node.log())
+
+    def test_a_running_command_uses_a_replaced_client_certificate(self):
+        path = self.cluster.path
+        self.assertEqual(self.ask(self.connect(), "PUT", "/kv/early?raw", b"1")[0], 200)
+        watch = Program(None, PROGRAM, "watch", "--initial", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
+                        f"--cacert={path('ca.crt')}", f"--cert={path('alice.crt')}", f"--key={path('alice.key')}",
+                        f"--timeout={HANG_S}s")
+        self.addCleanup(watch.end)
+        watch.prints(".*early.*")
+        self.cluster.make("cert", "revoke", "alice")
+        self.issue("alice")
+        self.node.kill()
+        self.node.start("--tls-client-required", f"--tls-client-crl={path('ca.crl')}")
+        wait_for("it is ready", lambda: getattr(self.plain("/readyz"), "status", 0) == 200)
+        self.assertEqual(self.ask(self.connect("alice"), "PUT", "/kv/replaced?raw", b"1")[0], 200)
+        watch.prints(".*replaced.*")
 
     def test_reload_reports_an_invalid_file(self):
         command = [PROGRAM, "reload", "--timeout=60s", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
