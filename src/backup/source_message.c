@@ -45,8 +45,8 @@ static void offer_runs(struct backup_source *source)
         const struct backup_run *run = &source->listing.runs[i];
         if (run->n_checkpoints == 0)
             continue;
-        SAY(source, "--run=%" PRIu64 " ends at revision %s", run->name.number,
-            MOMENT_TEXT(run->last));
+        SAY(source, "--run=%" PRIu64 " begins at revision %s and ends at revision %s",
+            run->name.number, MOMENT_TEXT(run->first), MOMENT_TEXT(run->last));
         n_offered++;
     }
 }

@@ -122,6 +122,8 @@ class BackupFrom(unittest.TestCase):
                 done = run("backup", target, "--force", *flags, env=environment)
                 self.assertEqual((done.returncode, done.stdout), (status, ""), done)
 
+        self.assertRegex(run("backup", "-", source, "--at=1d").stderr,
+                         f"--run=1 begins at revision .* and ends at revision {revision}")
         expect_refusal(2, source, f"--at={revision + 1}", "--output=json")
         for flags in (source, "--run=2"), (source, "--follow"), (source, "--keep=1"), ("--at=2",), ("--run=1",):
             expect_refusal(2, *flags)

@@ -350,7 +350,7 @@ class ContinuousBackup(unittest.TestCase):
         flags = offered(self.refusal(2, f"--at={revision}"))
         self.assertEqual(set(saved(self.folder, *flags)), {b"abandoned"})
         shutil.rmtree(follower.runs()[-1])
-        self.assertIn("--run=1 ends", self.refusal(2))
+        self.assertIn("--run=1 begins", self.refusal(2))
 
     def test_another_cluster_at_the_address_of_a_member_is_not_followed(self):
         self.start(2)
