@@ -337,6 +337,8 @@ static void print_summary(const struct target *target, const struct client_flags
 {
     const struct holdfast_snapshot *snapshot = &target->snapshot;
     FILE *out = target->file != NULL ? stdout : stderr;
+    const uint64_t current_ms = target->writer.label.current_ms;
+    const bool has_time = flags->backup != NULL && current_ms != 0;
     if (flags->json) {
         struct json json;
         json_init_object(&json);
@@ -350,12 +352,16 @@ static void print_summary(const struct target *target, const struct client_flags
         json_id(&json, "digest", snapshot->digest);
         json_id(&json, "checksum", snapshot->checksum);
         json_text(&json, "sha256", sha256);
+        if (has_time)
+            json_text(&json, "time", TIME_TEXT(current_ms));
         json_print_object(&json, out);
         return;
     }
     fprintf(out, "%s: %s, %s at revision %" PRIu64 ", digest %016" PRIx64 ", from %s\n",
             target->file != NULL ? target->file : "written", SIZE_TEXT(snapshot->size),
             COUNTED(snapshot->keys, "key"), snapshot->revision, snapshot->digest, snapshot->node);
+    if (has_time)
+        fprintf(out, "  data as of %s\n", TIME_TEXT(current_ms));
 }
 
 /* ---- saving one backup */

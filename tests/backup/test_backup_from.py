@@ -31,7 +31,7 @@ def restore_anew(cluster, *words):
 
 
 def time_of(output):
-    return datetime.datetime.fromisoformat(re.search(r"data as of (\S+),", output)[1]).timestamp()
+    return datetime.datetime.fromisoformat(re.search(r"data as of (\S+Z)", output)[1]).timestamp()
 
 
 class Advice(unittest.TestCase):
@@ -82,8 +82,7 @@ class BackupFrom(unittest.TestCase):
         follower.stop()
         node.kill()
 
-        output_of("backup", self.file, f"--from={self.folder}", at)
-        times = set()
+        times = {time_of(output_of("backup", self.file, f"--from={self.folder}", at))}
         for source in (self.folder, at), (self.file,):
             cluster.extra = ()
             output = restore_anew(cluster, *source)
