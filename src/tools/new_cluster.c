@@ -81,12 +81,15 @@ int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
 {
     if (!take_extra_flags(usage->groups, argc, argv, flags))
         return COMMAND_USAGE;
-    int status = options_read(usage, argc, argv, options);
+    struct usage first_part = *usage;
+    first_part.exit_status = NULL;
+    int status = options_read(&first_part, argc, argv, options);
     /* COMMAND_OK means that options_read has printed the --help text.  That text lacks the flags in
-     * `extra_flags`, so print them too. */
+     * `extra_flags`, so print them too, before the exit statuses. */
     if (status == COMMAND_OK) {
         putchar('\n');
         flags_print(stdout, extra_flags, usage->groups, true);
+        printf("\nexit status: %s\n", usage->exit_status);
     }
     return status;
 }

@@ -41,6 +41,10 @@ class Advice(unittest.TestCase):
                               ("replicate", "--follow")):
             self.assertIn(advice, run(*words.split()).stderr)
 
+    def test_the_help_lists_all_flags_before_the_exit_statuses(self):
+        for command in "restore", "recover":
+            self.assertNotIn("  --", output_of(command, "--help").split("exit status:")[1])
+
 
 class BackupFrom(unittest.TestCase):
     def setUp(self):
