@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define RUN_FORMAT "run-%06" PRIu64 "-%016" PRIx64
@@ -49,6 +50,15 @@ static bool parse_run(const char *name, struct run_name *out)
     out->id = *rest == '-' ? strtoull(rest + 1, NULL, 16) : 0;
     snprintf(expected, sizeof expected, RUN_FORMAT, out->number, out->id);
     return out->number > 0 && strcmp(name, expected) == 0;
+}
+
+/* Only a directory can be a run.  An entry that cannot be examined may be one. */
+static bool find_run(const char *folder, const char *name, struct run_name *out)
+{
+    char path[SUMS_PATH_MAX];
+    struct stat status;
+    return parse_run(name, out) &&
+           (stat(backup_listing_path(folder, name, path), &status) != 0 || S_ISDIR(status.st_mode));
 }
 
 static bool parse_file(const char *name, const char *suffix, uint64_t *number)
@@ -222,7 +232,7 @@ int backup_listing_read(const char *folder, struct backup_listing *out)
     }
     for (size_t i = 0; i < names.n; i++) {
         const char *name = names.at[i]->d_name;
-        if (parse_run(name, &run))
+        if (find_run(folder, name, &run))
             add_run(out, run);
         else if (is_stray(name))
             snprintf(out->stray_name, sizeof out->stray_name, "%s", name);
@@ -250,8 +260,8 @@ bool backup_listing_is_continuous(const char *folder)
     bool is_found = false;
     names_read(folder, &names);
     for (size_t i = 0; i < names.n && !is_found; i++)
-        is_found =
-            strcmp(names.at[i]->d_name, HEAD_NAME) == 0 || parse_run(names.at[i]->d_name, &run);
+        is_found = strcmp(names.at[i]->d_name, HEAD_NAME) == 0 ||
+                   find_run(folder, names.at[i]->d_name, &run);
     names_fini(&names);
     return is_found;
 }

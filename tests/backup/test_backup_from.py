@@ -108,6 +108,7 @@ class BackupFrom(unittest.TestCase):
         revision = put(node, "key")
         follower.wait_saved(revision)
         follower.stop()
+        pathlib.Path(self.folder, "run-000002-0123456789abcdef").touch() # a file is not a run
         source = f"--from={self.folder}"
         report = json.loads(output_of("backup", self.file, source, "--output=json"))
         self.assertEqual((report["revision"], report["bytes"]), (revision, os.path.getsize(self.file)))
@@ -131,7 +132,7 @@ class BackupFrom(unittest.TestCase):
         for flags in (source, "--run=2"), (source, "--follow"), (source, "--keep=1"), ("--at=2",), ("--run=1",):
             expect_refusal(2, *flags)
         expect_refusal(2, f"--from={self.file}", "--at=2")
-        os.truncate(follower.checkpoints()[0], 1000)
+        os.truncate(follower.checkpoints(0)[0], 1000)
         expect_refusal(65, source)
         self.assertEqual((pathlib.Path(self.file).read_bytes(), sorted(self.top.iterdir())), (whole, before))
 
