@@ -44,6 +44,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 struct restore {
@@ -292,9 +294,34 @@ static int open_backup(const char *path, struct restore *restore)
                                                                          : EXIT_STATUS_USAGE;
 }
 
+/* The node's protections are checked against the backup before anything is written.  A folder's
+ * state is known only after its replay. */
+static int refuse_folder(const struct options *options, const char *folder,
+                         const struct restore *restore)
+{
+    fputs("holdfast: --running needs a file or -, not a directory; nothing was changed; run: "
+          "holdfast backup -",
+          stderr);
+    text_shell_word(stderr, " --from=", slice_text(folder), false);
+    if (restore->run != 0)
+        fprintf(stderr, " --run=%" PRIu64, restore->run);
+    if (restore->at != NULL)
+        text_shell_word(stderr, " --at=", slice_text(restore->at), false);
+    fputs(" | holdfast restore --running -", stderr);
+    text_shell_word(stderr, " --data-dir=", slice_text(options->data_dir), false);
+    text_shell_word(stderr, " --id=", slice_text(options->id), false);
+    if (restore->min_revision != 0)
+        fprintf(stderr, " --min-revision=%" PRIu64, restore->min_revision);
+    fputc('\n', stderr);
+    return EXIT_STATUS_USAGE;
+}
+
 static int run_beside_node(struct options *options, const char *backup, struct restore *restore)
 {
     char path[DATA_PATH_MAX], why[WHY_MAX];
+    struct stat found;
+    if (strcmp(backup, "-") != 0 && stat(backup, &found) == 0 && S_ISDIR(found.st_mode))
+        return refuse_folder(options, backup, restore);
     restore->is_beside_node = true;
     server_data_path(options, path, sizeof path);
     int status = restore_running_receive(path, &backup);

@@ -41,6 +41,12 @@ class Advice(unittest.TestCase):
                               ("replicate", "--follow")):
             self.assertIn(advice, run(*words.split()).stderr)
 
+    def test_a_running_node_takes_a_folder_only_through_a_pipe(self):
+        done = run("restore", "--running", "/", "--run=2", "--at=7", "--data-dir=/data", "--id=a", "--min-revision=9")
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("holdfast backup - --from=/ --run=2 --at=7 | "
+                      "holdfast restore --running - --data-dir=/data --id=a --min-revision=9\n", done.stderr)
+
     def test_the_help_lists_all_flags_before_the_exit_statuses(self):
         for command in "restore", "recover":
             self.assertNotIn("  --", output_of(command, "--help").split("exit status:")[1])
