@@ -158,10 +158,6 @@ void node_free(struct node *node);
 /* Returns the callbacks through which the network reaches this node, for transport_start. */
 struct network_events node_network_events(struct node *node);
 
-/* Call when reading the state has returned `err`.  If `err` is ERR_CORRUPT or ERR_IO, the node
- * calls the callback `damaged` of its node_host.  Any other value is ignored. */
-void node_damaged(struct node *node, enum err err);
-
 /* Takes new values for the settings that may change while the node runs: degraded_after_ms,
  * linger_ms, flush_ms, log_keep, quota, snapshot_rate, write_buffer_bytes, scrub_ms,
  * leader_priority, remove_dead_after_ms, min_voters, history_bytes and history_age_ms.  Ignores the

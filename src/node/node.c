@@ -1049,12 +1049,6 @@ enum err node_new(const struct node_config *config, const struct node_host *host
 
 /* ---- shutdown */
 
-void node_damaged(struct node *node, enum err err)
-{
-    if (node->host.damaged != NULL && (err == ERR_CORRUPT || err == ERR_IO))
-        node->host.damaged(node->host.arg, err);
-}
-
 void node_stop(struct node *node, uint32_t timeout_ms)
 {
     node->modes.stopping = true;

@@ -277,6 +277,13 @@ static inline void node_complete(struct node *node, struct op *op, enum err err)
     node->complete(node, op);
 }
 
+/* Call with the result of reading the state.  Reports ERR_CORRUPT and ERR_IO to the host. */
+static inline void node_damaged(const struct node *node, enum err err)
+{
+    if (node->host.damaged != NULL && (err == ERR_CORRUPT || err == ERR_IO))
+        node->host.damaged(node->host.arg, err);
+}
+
 /* Subtracts `work` (processor time, in units of about 50 ns) from `node->work`, the caller's budget
  * for this iteration of the event loop.  Returns false if no time is left.  The caller must then
  * stop, and this function schedules another iteration in which the caller can continue. */
