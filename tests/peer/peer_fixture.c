@@ -128,7 +128,7 @@ void node_open(struct node *node, uint16_t port)
         .cluster = 7, .self = node->id, .connect_timeout_ms = 300, .response_timeout_ms = 1500
     };
     char address[64], message[HTTP_MESSAGE_MAX];
-    snprintf(address, sizeof address, "127.0.0.1:%u", port);
+    snprintf(address, sizeof address, "127.0.0.1:%u", port != 0 ? port : tool_reserve_port());
     config.listen = address;
     ck_assert_msg(transport_new(base, &config,
                                 node->advertised != NULL ? node->advertised : address,

@@ -17,6 +17,8 @@ void tool_turn(struct event_base *base, uint64_t ms); /* runs the loop for this 
 
 int tool_connect(uint16_t port); /* to 127.0.0.1, non-blocking */
 int tool_listen(uint16_t *port); /* a socket that never accepts a connection */
+/* Returns a port to listen on.  While this process lives, the kernel gives it to no other. */
+uint16_t tool_reserve_port(void);
 /* Sends all of it, turning the loop while the socket is full; false if it hung up. */
 bool tool_send(struct event_base *base, int fd, const void *data, size_t size);
 bool tool_send_text(struct event_base *base, int fd, const char *text);
