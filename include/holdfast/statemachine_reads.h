@@ -273,14 +273,15 @@ size_t program_run_bytes(const struct program_run *run);
 struct moment statemachine_oldest(const struct statemachine *sm);
 /* Finds the revision that `when` refers to, and stores it in *out together with its time.  If
  * `when` is a time, the result is the last revision at or before that time.  If it is an age, such
- * as 15m, it counts back from `now_ms`, and steps of the clock take no time.
+ * as 15m, it counts back from `now_ms`.
  *
  * Returns ERR_COMPACTED if `when` lies before the oldest readable revision, and puts that revision
  * in *out.  Returns ERR_OUT_OF_RANGE if `when` is a future revision, and puts the latest revision
- * in *out.  Returns ERR_BAD_REQUEST if a step has made the time ambiguous, which
+ * in *out.  Returns ERR_BAD_REQUEST if a step has made the time or the age ambiguous, which
  * statemachine_time_choices then explains. */
 MUST_CHECK enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
                                          struct moment *out);
-struct when_choices statemachine_time_choices(struct statemachine *sm, struct when when);
+struct when_choices statemachine_time_choices(struct statemachine *sm, struct when when,
+                                              uint64_t now_ms);
 
 #endif

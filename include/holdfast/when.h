@@ -31,12 +31,15 @@ const char *moment_text(struct moment moment, char out[MOMENT_TEXT_MAX]);
 /* Calls moment_text with a buffer that is valid until the end of the enclosing block. */
 #define MOMENT_TEXT(moment) moment_text(moment, (char[MOMENT_TEXT_MAX]){ 0 })
 
+/* An age is not meant to the second.  Returns true if two readings of it are close enough. */
+bool when_times_agree(uint64_t a_ms, uint64_t b_ms);
+
 /* Says why a time names no single revision after a step of the cluster's clock. */
 enum { WHEN_CHOICES_MAX = 4, WHEN_CHOICES_TEXT_MAX = 192 };
 struct when_choices {
-    enum { TIME_UNIQUE, TIME_REPEATED, TIME_SKIPPED, TIME_UNKNOWN } kind;
+    enum { TIME_UNIQUE, TIME_REPEATED, TIME_SKIPPED, TIME_UNKNOWN, AGE_UNCERTAIN } kind;
     uint32_t n;
-    uint64_t revisions[WHEN_CHOICES_MAX]; /* The latest revisions that may be meant, in order. */
+    uint64_t revisions[WHEN_CHOICES_MAX]; /* Revisions that may be meant. */
 };
 const char *when_choices_text(const struct when_choices *choices, char out[WHEN_CHOICES_TEXT_MAX]);
 

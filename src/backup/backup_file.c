@@ -298,13 +298,14 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     struct moment found;
     if (at != NULL && !when_parse(slice_text(at), &when, why))
         return fail(backup, ERR_BAD_REQUEST, "--at: %s", why);
-    enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
+    const uint64_t now_ms = clock_wall_ms();
+    enum err err = statemachine_resolve(backup->sm, when, now_ms, &found);
     *revision = found.revision;
     const char *latest = MOMENT_TEXT(backup->latest);
     if (err == OK)
         return OK;
     if (err == ERR_BAD_REQUEST) {
-        const struct when_choices choices = statemachine_time_choices(backup->sm, when);
+        const struct when_choices choices = statemachine_time_choices(backup->sm, when, now_ms);
         char text[WHEN_CHOICES_TEXT_MAX];
         return fail(backup, err, "--at=%s: %s; give a revision instead", at,
                     when_choices_text(&choices, text));

@@ -272,15 +272,13 @@ static enum err open_full_backups(struct backup_source *source, const char *at)
 
 /* ---- Any source */
 
-/* A step does not show since when the clock was wrong: perhaps always, perhaps only since a reboot.
- * So an age that reaches back past a step has two meanings. */
+/* An age that reaches back past a step has two meanings, as in mvcc/times.c. */
 static enum err convert_age(struct backup_source *source, const char *at)
 {
-    enum { TOLERANCE_MS = 5000 };
     const uint64_t now_ms = clock_wall_ms(), age_ms = source->when.value;
     const uint64_t local_ms = saturating_sub(now_ms, age_ms);
     const uint64_t cluster_ms = backup_choice_count_back(&source->listing, now_ms, age_ms);
-    if (max_u64(local_ms, cluster_ms) - min_u64(local_ms, cluster_ms) > TOLERANCE_MS)
+    if (!when_times_agree(local_ms, cluster_ms))
         return source_message_add(
             source, ERR_BAD_REQUEST,
             "--at=%s is ambiguous, because the cluster's clock has been set since then, or is "

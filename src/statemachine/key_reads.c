@@ -216,15 +216,15 @@ struct moment statemachine_oldest(const struct statemachine *sm)
 enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
                               struct moment *out)
 {
-    return end_read(sm, mvcc_resolve(&sm->mvcc, when, now_ms, out));
+    return end_read(sm, mvcc_resolve(&sm->mvcc, when, now_ms, out, &(struct when_choices){ 0 }));
 }
 
-struct when_choices statemachine_time_choices(struct statemachine *sm, struct when when)
+struct when_choices statemachine_time_choices(struct statemachine *sm, struct when when,
+                                              uint64_t now_ms)
 {
     struct when_choices choices;
     struct moment found;
-    if (when.kind == WHEN_TIME &&
-        end_read(sm, mvcc_find_time(&sm->mvcc, when.value, &found, &choices)) == ERR_BAD_REQUEST)
+    if (end_read(sm, mvcc_resolve(&sm->mvcc, when, now_ms, &found, &choices)) == ERR_BAD_REQUEST)
         return choices;
     return (struct when_choices){ .kind = TIME_UNKNOWN };
 }

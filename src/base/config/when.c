@@ -154,6 +154,12 @@ const char *moment_text(struct moment moment, char out[MOMENT_TEXT_MAX])
     return out;
 }
 
+bool when_times_agree(uint64_t a_ms, uint64_t b_ms)
+{
+    enum { TOLERANCE_MS = 5000 };
+    return (a_ms > b_ms ? a_ms - b_ms : b_ms - a_ms) <= TOLERANCE_MS;
+}
+
 const char *when_choices_text(const struct when_choices *choices, char out[WHEN_CHOICES_TEXT_MAX])
 {
     const char *what = "since, and no revision is known for that time";
@@ -161,6 +167,8 @@ const char *when_choices_text(const struct when_choices *choices, char out[WHEN_
         what = "back, and has shown that time more than once: at revision";
     else if (choices->kind == TIME_SKIPPED)
         what = "forward, and has skipped that time at revision";
+    else if (choices->kind == AGE_UNCERTAIN)
+        what = "since then, so that age is uncertain; look at revision";
     int used = snprintf(out, WHEN_CHOICES_TEXT_MAX, "the cluster's clock was set %s", what);
     for (uint32_t i = 0; i < choices->n && used < WHEN_CHOICES_TEXT_MAX; i++)
         used += snprintf(out + used, (size_t)(WHEN_CHOICES_TEXT_MAX - used), "%s %" PRIu64,

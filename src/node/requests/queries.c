@@ -101,9 +101,10 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
     uint64_t work_before = statemachine_rows_work(node->sm);
     if (!may_look_up_past(node, work))
         return false;
-    *err = statemachine_resolve(node->sm, read->at, cluster_clock_applied(node), &moment);
+    const uint64_t now_ms = cluster_clock_applied(node);
+    *err = statemachine_resolve(node->sm, read->at, now_ms, &moment);
     if (*err == ERR_BAD_REQUEST)
-        read->choices = statemachine_time_choices(node->sm, read->at);
+        read->choices = statemachine_time_choices(node->sm, read->at, now_ms);
     account_past_lookup(node, work, work_before);
     set_seen(read, moment);
     return true;

@@ -85,8 +85,9 @@ static enum err find_in_span(struct mvcc *mvcc, uint32_t span, uint64_t time_ms,
 static void add_choice(struct when_choices *choices, uint64_t revision)
 {
     uint64_t *all = choices->revisions;
-    if (choices->n > 0 && all[choices->n - 1] == revision)
-        return;
+    for (uint32_t i = 0; i < choices->n; i++)
+        if (all[i] == revision)
+            return;
     if (choices->n == WHEN_CHOICES_MAX)
         memmove(all, all + 1, --choices->n * sizeof *all);
     all[choices->n++] = revision;
@@ -105,11 +106,10 @@ static enum err refuse_unseen(struct mvcc *mvcc, uint64_t time_ms, struct moment
     return choices->n == 0 && time_ms < found->time_ms ? ERR_COMPACTED : ERR_BAD_REQUEST;
 }
 
-enum err mvcc_find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found,
-                        struct when_choices *choices)
+static enum err find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found,
+                          struct when_choices *choices)
 {
     const struct clock_steps *steps = &mvcc->steps;
-    *choices = (struct when_choices){ 0 };
     *found = mvcc_oldest(mvcc);
     for (uint32_t span = oldest_span(mvcc); span <= steps->n; span++) {
         bool has_begun = span == 0 || steps->at[span - 1].to_ms <= time_ms;
@@ -130,16 +130,37 @@ enum err mvcc_find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *foun
     return choices->n == 1 ? OK : ERR_BAD_REQUEST;
 }
 
-enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms, struct moment *out)
+/* A step does not show since when the clock was wrong: perhaps always, perhaps only since a reboot.
+ * So an age that reaches back past a step must name one revision with the step and without it. */
+static enum err find_age(struct mvcc *mvcc, uint64_t age_ms, uint64_t now_ms, struct moment *found,
+                         struct when_choices *choices)
+{
+    const uint64_t plain_ms = saturating_sub(now_ms, age_ms);
+    uint64_t stepless_ms = now_ms;
+    uint32_t span = clock_steps_go_back(&mvcc->steps, age_ms, &stepless_ms);
+    enum err err = find_in_span(mvcc, span, stepless_ms, found);
+    choices->kind = TIME_UNKNOWN;
+    if (err != OK || when_times_agree(plain_ms, stepless_ms))
+        return err;
+    err = find_time(mvcc, plain_ms, &(struct moment){ 0 }, choices);
+    if (err != OK && err != ERR_BAD_REQUEST && err != ERR_COMPACTED)
+        return err;
+    if (choices->n == 1 && choices->revisions[0] == found->revision)
+        return OK;
+    add_choice(choices, found->revision);
+    choices->kind = AGE_UNCERTAIN;
+    return ERR_BAD_REQUEST;
+}
+
+enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms, struct moment *out,
+                      struct when_choices *choices)
 {
     uint64_t latest = mvcc_readable_revision(mvcc);
+    *choices = (struct when_choices){ 0 };
     if (when.kind == WHEN_TIME)
-        return mvcc_find_time(mvcc, when.value, out, &(struct when_choices){ 0 });
-    if (when.kind == WHEN_AGE) {
-        uint64_t time_ms = now_ms;
-        uint32_t span = clock_steps_go_back(&mvcc->steps, when.value, &time_ms);
-        return find_in_span(mvcc, span, time_ms, out);
-    }
+        return find_time(mvcc, when.value, out, choices);
+    if (when.kind == WHEN_AGE)
+        return find_age(mvcc, when.value, now_ms, out, choices);
     *out = mvcc_oldest(mvcc);
     uint64_t revision = when.kind == WHEN_REVISION ? when.value : latest;
     if (revision < out->revision)

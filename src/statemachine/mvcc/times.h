@@ -15,10 +15,7 @@ MUST_CHECK enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uin
 /* Finds the revision that a time, an age or a revision number refers to.  See statemachine_resolve
  * for the details and the errors. */
 MUST_CHECK enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms,
-                                 struct moment *out);
-/* Like mvcc_resolve for a time, but also says why it returns ERR_BAD_REQUEST. */
-MUST_CHECK enum err mvcc_find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found,
-                                   struct when_choices *choices);
+                                 struct moment *out, struct when_choices *choices);
 /* Sets the time of the next revision from the time stamp of its log entry.  Must be called before
  * the entry changes any key. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms);

@@ -192,7 +192,13 @@ LOOP_TEST(clocks_that_are_wrong_for_a_moment_spoil_no_other_time, 0, 4)
     ck_assert_uint_eq(revision_at(WHEN_TIME, during_ms), 0);
     ck_assert_uint_eq(revision_at(WHEN_TIME, after_ms), after);
     ck_assert_uint_eq(revision_at(WHEN_AGE, true_ms() - before_ms), before);
-    ck_assert_uint_eq(revision_at(WHEN_AGE, true_ms() - during_ms), during);
+    ck_assert_uint_eq(revision_at(WHEN_AGE, true_ms() - during_ms),
+                      WRONG_MS[_i % 2] > 0 ? 0 : during);
+    struct when_choices choices = statemachine_time_choices(
+        state(), (struct when){ WHEN_AGE, true_ms() - during_ms }, true_ms());
+    if (WRONG_MS[_i % 2] > 0)
+        ck_assert(choices.n == 2 && choices.revisions[0] == before &&
+                  choices.revisions[1] == during);
     ck_assert_int_eq(statemachine_verify(state()), OK);
     cluster_run(cluster, 2 * MINUTE_MS);
     ck_assert_uint_eq(statemachine_compacted(state()), last);
@@ -209,8 +215,26 @@ TEST(a_repeated_time_is_refused_if_it_names_two_states)
     uint64_t second = put(-MINUTE_MS);
     ck_assert_uint_eq(revision_at(WHEN_TIME, time_ms), 0);
     struct when_choices choices =
-        statemachine_time_choices(state(), (struct when){ WHEN_TIME, time_ms });
+        statemachine_time_choices(state(), (struct when){ WHEN_TIME, time_ms }, 0);
     ck_assert(choices.n == 2 && choices.revisions[0] == first && choices.revisions[1] == second);
+    cluster_free(cluster);
+}
+
+TEST(an_age_is_refused_after_a_reboot_with_a_fast_clock)
+{
+    start((struct cluster_options){ .n = 1 });
+    put(0);
+    uint64_t good_ms = true_ms();
+    cluster_run(cluster, MINUTE_MS);
+    put(0);
+    cluster_crash(cluster, 0, 0);
+    set_all(YEAR_MS);
+    cluster_restart(cluster, 0);
+    put(YEAR_MS);
+    set_all(0);
+    uint64_t last = put(0);
+    ck_assert_uint_eq(revision_at(WHEN_AGE, true_ms() - good_ms), 0);
+    ck_assert_uint_eq(revision_at(WHEN_AGE, 10), last);
     cluster_free(cluster);
 }
 
