@@ -11,9 +11,9 @@
  * steps:
  *
  *   1. It announces the restore: its replies to GET /raft/whois say "restoring".
- *   2. Only then does it ask all nodes, in a new round of discovery.  Each must reply that it has
- * no data, is not restoring, and may not create a cluster (discovery_allows_restore).  Otherwise
- *      the node refuses, and ends its announcement.
+ *   2. Only then does it ask all nodes, in a new round of discovery.  Each must reply that it
+ *      has no data, is not restoring, and may not create a cluster (discovery_allows_restore).
+ *      Otherwise the node refuses, and ends its announcement.
  *   3. It closes its raft port, and keeps it closed while the tool lives.  So does a new process
  *      after a crash, which looks for the tool before it looks for data.  When the tool has ended,
  *      the directory either has the data for good, or this restore will never happen.
