@@ -10,7 +10,7 @@ slow=no seeds=1500
 if nm "$sim" | grep -q -e '__asan_init' -e '__tsan_init' -e '__gcov_'; then
     slow=yes seeds=150
 fi
-seeds=${HOLDFAST_SEEDS:-$seeds} jobs=${HOLDFAST_JOBS:-1}
+seeds=${HOLDFAST_SEEDS:-$seeds} jobs=${HOLDFAST_JOBS:-2}
 for tier in 1 2; do
     "$sim" --tier $tier --seeds "$seeds" --jobs "$jobs"
     "$sim" --tier $tier --from 1000000000 --seeds $((seeds / 3)) --jobs "$jobs" # with witnesses
