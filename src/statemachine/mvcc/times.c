@@ -56,14 +56,14 @@ static uint32_t oldest_span(const struct mvcc *mvcc)
 }
 
 /* Sets *found to the revision that was current at `time_ms` of `span`.  Returns ERR_COMPACTED if
- * even the oldest readable revision is later. */
+ * all readable revisions are later. */
 static enum err find_in_span(struct mvcc *mvcc, uint32_t span, uint64_t time_ms,
                              struct moment *found)
 {
     const struct clock_steps *steps = &mvcc->steps;
     uint32_t first = oldest_span(mvcc);
     *found = mvcc_oldest(mvcc);
-    if (span < first || (span == first && time_ms < found->time_ms))
+    if (span < first)
         return ERR_COMPACTED;
     if (!clock_steps_is_ordered(steps, span))
         return ERR_BAD_REQUEST;
@@ -79,7 +79,7 @@ static enum err find_in_span(struct mvcc *mvcc, uint32_t span, uint64_t time_ms,
         else
             high = middle.revision - 1;
     }
-    return err;
+    return err == OK && span == first && time_ms < found->time_ms ? ERR_COMPACTED : err;
 }
 
 static void add_choice(struct when_choices *choices, uint64_t revision)
