@@ -117,7 +117,7 @@ const struct flag client_flags[] = {
       .groups = FLAG_BACKUP },
     { "learner", NULL, "with add: keep the new member a learner, which has no vote", flag_true,
       AT(learner), .groups = FLAG_MEMBER },
-    { "until-restart", NULL, "with remove: a node with --rejoin joins again at its next start",
+    { "until-restart", NULL, "with remove: let a rejoining node return at its next start",
       flag_true, AT(until_restart), .groups = FLAG_MEMBER },
     { "if-present", NULL, "with remove: skip the names that no member has", flag_true,
       AT(if_present), .groups = FLAG_MEMBER },
