@@ -127,7 +127,7 @@ FIELDS = {
     "name": NAME, "role": NAME, "user": NAME, "token": NAME, "roles[]": NAME,
     "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "check": ANY_NAME, "exclude": ANY_NAME, "cursor": ANY_KEY, "step": ANY_KEY,
     "addMember.name": ANY_NAME, "http_addr": ANY_KEY, "raft_addr": address(), "id": choice(refused=["", "0" * 16, "f" * 17], others=["f" * 16]),
-    "format_version": VERSION, "cluster_version": VERSION,
+    "format_version": VERSION, "cluster_version": VERSION, "cluster_id": choice(refused=["", "f" * 17]),
     "path.lease": ID, "query.lease": ID, "Operation.lease": ID,
     "timeout": choice(["60s", "60001ms"], ["", "0s"]), "max_stale": ANY_DURATION,
     "ttl": TTL, "idempotency_window": TTL, "NewToken.ttl": ANY_DURATION, "wait": WAIT, "heartbeat": WAIT,
