@@ -1,15 +1,17 @@
 """A node creates a new, empty cluster only where nothing suggests that it was meant to have data."""
+import fcntl
 import os
 import pathlib
 import re
 import resource
 import shutil
 import signal
+import subprocess
 import unittest
 
 from support import advice, ram_disk
 from support.cluster import PROGRAM, Cluster, Node, ask, main, wait_for
-from support.commands import Program, backup, failed_start, restore, run
+from support.commands import backup, failed_start, restore, run
 from support.dns import Dns
 
 setUpModule = ram_disk.use_in_module
@@ -107,14 +109,24 @@ class EmptyStart(unittest.TestCase):
         third.start("--peers=")
         wait_for("a stranger starts next to a running node and an unused directory", third.status)
 
+    def full_pipe(self):
+        reader, writer = os.pipe()
+        self.addCleanup(os.close, reader)
+        self.addCleanup(os.close, writer)
+        os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+        return writer
+
     def test_a_restore_that_is_killed_while_it_verifies_must_be_repeated(self):
         os.rename(self.file + ".sha256", self.top / "sum")
-        os.mkfifo(self.file + ".sha256") # the restore blocks on it
-        restoring = Program(None, PROGRAM, "restore", self.file, *self.node.flags())
-        self.addCleanup(restoring.end)
+        pathlib.Path(self.file + ".sha256").write_text("0" * 64, "ascii")
+        # The restore blocks when it reports that checksum.
+        restoring = self.enterContext(subprocess.Popen([PROGRAM, "restore", self.file, *self.node.flags()],
+                                                       stderr=self.full_pipe()))
+        self.addCleanup(restoring.kill)
         wait_for("the restore has begun", (self.own / "RESTORING").exists)
         self.refused("has not finished", status=75)
-        restoring.end()
+        restoring.kill()
+        restoring.wait()
         os.rename(self.top / "sum", self.file + ".sha256")
 
         self.assertEqual(run("restore", str(self.top / "missing"), *self.node.flags()).returncode, 2)
