@@ -384,7 +384,12 @@ static bool is_for_this_cluster(const struct call *call, const struct json_value
                                 struct problem *problem)
 {
     uint64_t id, own = call->worker->api->identity.cluster;
-    return !wanted->present || (parse_id(wanted->text, &id) && id == own) ||
+    if (!wanted->present)
+        return true;
+    if (!parse_id(wanted->text, &id))
+        return problem_set(problem, ERR_BAD_REQUEST, "GET /status shows the cluster's id",
+                           "\"cluster_id\" must be 16 hexadecimal digits");
+    return id == own ||
            problem_set(problem, ERR_NO_LEADER, "to join it anyway, name this address in --join",
                        "this address belongs to another cluster, %016" PRIx64, own);
 }
