@@ -25,7 +25,6 @@
 #include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
-#include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>

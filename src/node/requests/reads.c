@@ -33,7 +33,6 @@
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
-#include <holdfast/node.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_compaction.h>

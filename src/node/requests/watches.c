@@ -25,7 +25,6 @@
 #include <holdfast/change_page.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
-#include <holdfast/node.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
