@@ -43,6 +43,9 @@ struct segment {
     uint64_t folder_timeline;
     uint64_t ends_run; /* 1 if another run follows this segment, and otherwise 0. */
     uint64_t steps_ms; /* The sum of the clock's steps in the run up to begin_ms, modulo 2^64. */
+    /* The revision of the node that sent the last entries.  It is above `last` if the segment ends
+     * before that node's log did, and only a replay then shows which revision is reached. */
+    struct moment reported;
 };
 
 static inline bool segment_has_entries(const struct segment *segment)

@@ -76,16 +76,26 @@ uint64_t backup_choice_count_back(const struct backup_listing *listing, uint64_t
 
 /* ---- A revision */
 
+/* Returns the highest revision that the entries of `run` may lead to. */
+static struct moment last_possible(const struct backup_run *run)
+{
+    if (run->n_segments == 0)
+        return run->last;
+    const struct moment reported = run->segments[run->n_segments - 1].reported;
+    return reported.revision > run->last.revision ? reported : run->last;
+}
+
 static bool begins_at_end_of(const struct backup_run *run, const struct backup_run *earlier)
 {
-    return run->timeline == earlier->timeline && run->first.revision == earlier->last.revision &&
-           run->first.time_ms == earlier->last.time_ms;
+    const struct moment end = last_possible(earlier);
+    return run->timeline == earlier->timeline && run->first.revision == end.revision &&
+           run->first.time_ms == end.time_ms;
 }
 
 static void find_revision(struct backup_choice *choice, const struct backup_run *run,
                           uint64_t revision)
 {
-    if (revision < run->first.revision || revision > run->last.revision)
+    if (revision < run->first.revision || revision > last_possible(run).revision)
         return;
     if (choice->n == 1 && begins_at_end_of(run, choice->targets[0].run)) {
         const struct backup_run *earlier = choice->targets[--choice->n].run;

@@ -296,6 +296,7 @@ static int append_part(struct run_writer *writer, struct entry_block *rest, uint
     code = write_at(writer->fd, blob_slice(bytes), head->size);
     head->size += bytes->size;
     head->end = rest->begin;
+    head->reported = rest->latest;
     blob_unref(bytes);
     return code;
 }

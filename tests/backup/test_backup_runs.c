@@ -302,6 +302,16 @@ TEST(a_lost_file_does_not_claim_the_times_that_its_step_has_skipped)
     remove_folder();
 }
 
+TEST(a_revision_just_before_a_step_does_not_need_the_next_file)
+{
+    create_folder();
+    save_step(9000);
+    ck_assert_int_eq(unlink(head), 0);
+    ck_assert_int_eq(choose(WHEN_REVISION, 11, 0).verdict, CHOICE_FOUND);
+    ck_assert_int_eq(choose(WHEN_REVISION, 14, 0).verdict, CHOICE_NOT_COVERED);
+    remove_folder();
+}
+
 TEST(a_revision_at_which_two_runs_meet_is_one_state)
 {
     create_folder();
