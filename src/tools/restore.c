@@ -222,6 +222,11 @@ static int refuse_directory(enum err err, const char *message)
                         message);
 }
 
+static bool has_replay_refused(const struct backup_source *source)
+{
+    return source->file.message[0] != '\0';
+}
+
 static int create_directory(const char *path, const struct options *options,
                             struct restore *restore)
 {
@@ -242,9 +247,9 @@ static int create_directory(const char *path, const struct options *options,
      * the database. */
     statemachine_free(restore->replay_sm);
     statemachine_free(restore->sm);
-    bool has_replay_failed = source->file.message[0] != '\0';
-    return err == OK ? EXIT_STATUS_OK
-                     : refuse_directory(err, has_replay_failed ? source->file.message : message);
+    return err == OK
+               ? EXIT_STATUS_OK
+               : refuse_directory(err, has_replay_refused(source) ? source->file.message : message);
 }
 
 /* ---- Checking the flags, and running the command */
@@ -367,9 +372,11 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
     file_user_suspend();
     status = open_backup(backup, &restore);
     file_user_resume();
-    if (status == EXIT_STATUS_OK)
-        return create_directory(path, options, &restore);
-    data_directory_withdraw_restore(path, &announcement);
+    const bool is_open = status == EXIT_STATUS_OK;
+    if (is_open)
+        status = create_directory(path, options, &restore);
+    if (!is_open || (status != EXIT_STATUS_OK && has_replay_refused(source)))
+        data_directory_withdraw_restore(path, &announcement);
     return status;
 }
 

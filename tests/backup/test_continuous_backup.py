@@ -215,6 +215,9 @@ class ContinuousBackup(unittest.TestCase):
         shutil.copy(late, early.parent)
         self.folder = early.parent.parent
         self.assertIn("do not lead to the state that the cluster had", self.refusal(65))
+        data = pathlib.Path(self.cluster.directory, "refused")
+        self.assertEqual(run("restore", str(self.folder), f"--data-dir={data}").returncode, 65)
+        self.assertFalse(data.exists())
 
     def test_old_moments_expire_and_a_damaged_checkpoint_loses_nothing(self):
         node = self.start(1)

@@ -403,10 +403,24 @@ enum err data_directory_announce_restore(const char *path, struct restore_announ
     return err;
 }
 
+/* Leaves the file alone if another process has begun to use the directory. */
+static void remove_unused_lock(const char *path)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    int fd = -1, code = 0;
+    if (files_exist(path, "LOCK") && directory_lock(path, &fd, message) == OK &&
+        !files_exist(path, "log"))
+        files_remove(&code, path, "LOCK");
+    if (fd >= 0)
+        close(fd);
+}
+
 void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made)
 {
     char copy[ENV_PATH_MAX], *at = copy;
     int code = 0;
+    if (made->directories_made > 0)
+        remove_unused_lock(path);
     if (made->has_made_marker)
         files_remove(&code, path, RESTORING_FILE);
     snprintf(copy, sizeof copy, "%s", path);
