@@ -227,13 +227,14 @@ class OneNode(unittest.TestCase):
                 cluster.nodes[0].start()
                 db.put("k", str(offset))
                 change, = db.history("k", limit=1)
-                two_hours_ago = db.get("k", at="2h")
-                return change, two_hours_ago and two_hours_ago.revision
+                return change
 
-            true, _ = put_with_clock(0 * HOUR)
-            ahead, two_hours_ago = put_with_clock(24 * HOUR)
-            self.assertEqual(two_hours_ago, true.revision)
-            self.assertLess(put_with_clock(0 * HOUR)[0].time, ahead.time - HOUR)
+            true = put_with_clock(0 * HOUR)
+            ahead = put_with_clock(24 * HOUR)
+            self.assertEqual(db.get("k", at="2h").revision, true.revision)
+            self.assertLess(put_with_clock(0 * HOUR).time, ahead.time - HOUR)
+            with self.assertRaisesRegex(holdfast.Error, "that age is uncertain"):
+                db.get("k", at="2h")
 
     def test_a_long_history_comes_in_bounded_pages(self):
         with Cluster(1, environment=PATIENT) as cluster, cluster.client() as db:
