@@ -2,6 +2,8 @@
 
 It verifies no checksum: the test does all damage through this module, which remembers where."""
 import collections
+import contextlib
+import glob
 import os
 import shutil
 import struct
@@ -64,10 +66,15 @@ class Folder:
         self.runs, self.head = {}, None
 
     def files(self):
-        return sorted(file for file in self.path.glob("run-*/*") if file.suffix != ".head")
+        names = glob.glob("run-*/*", root_dir=self.path) # Path.glob fails if a run expires meanwhile.
+        return sorted(self.path / name for name in names if not name.endswith(".head"))
 
     def size(self):
-        return sum(file.stat().st_size for file in self.path.rglob("*") if file.is_file())
+        total = 0
+        for file in self.path.rglob("*"):
+            with contextlib.suppress(FileNotFoundError): # The follower has renamed a temporary file.
+                total += file.stat().st_size if file.is_file() else 0
+        return total
 
     def read(self):
         """Updates `runs` and `head`.  Fails if a finished file has changed, or has gone without a reason."""
