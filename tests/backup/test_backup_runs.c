@@ -166,6 +166,19 @@ TEST(an_idle_cluster_is_covered_without_new_files)
     remove_folder();
 }
 
+TEST(a_segment_is_finished_at_its_size)
+{
+    create_folder();
+    save();
+    writer.head.size = SEGMENT_BYTES - 1;
+    save();
+    ck_assert_uint_eq(writer.head.number, 1);
+    writer.head.size = SEGMENT_BYTES;
+    save();
+    ck_assert_uint_eq(writer.head.number, 2);
+    remove_folder();
+}
+
 TEST(damage_anywhere_in_the_head_is_noticed)
 {
     create_folder();

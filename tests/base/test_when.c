@@ -89,3 +89,9 @@ TEST(anything_else_is_refused_with_examples)
     }
     ck_assert(!when_parse(slice_of("now\0", 4), &when, why));
 }
+
+TEST(two_readings_of_an_age_agree_within_five_seconds)
+{
+    ck_assert(when_times_agree(1000, 6000) && when_times_agree(6000, 1000));
+    ck_assert(!when_times_agree(1000, 6001) && !when_times_agree(6001, 1000));
+}
