@@ -18,7 +18,8 @@
 enum {
     RECORD_HEADER_SIZE = 32,
     RECORD_STEP_SIZE = 8, /* The header of a record with `stepped_from_ms` is this much longer. */
-    RECORD_SIZE_MAX = RECORD_HEADER_SIZE + RECORD_STEP_SIZE + COMMAND_SIZE_MAX,
+    RECORD_ORIGIN_SIZE = 16, /* The same for a record with an `origin`. */
+    RECORD_SIZE_MAX = RECORD_HEADER_SIZE + RECORD_STEP_SIZE + RECORD_ORIGIN_SIZE + COMMAND_SIZE_MAX,
     /* A correction of the cluster's clock by more than this is a *step*. */
     CLOCK_STEP_MS = 1000,
 };
@@ -41,6 +42,13 @@ enum write_cost {
     NOT_EXPENSIVE,
 };
 
+/* Names a write that a follower has forwarded, so that the follower recognizes the write's entry
+ * when it applies the log.  The state machine ignores it. */
+struct origin {
+    raft_id follower; /* 0 if the write was not forwarded. */
+    uint64_t request; /* The id of the FRAME_FORWARD, which also identifies the sending process. */
+};
+
 struct record {
     /* The entry's log index.  It is not part of the encoded record, but the record's checksum
      * covers it. */
@@ -59,6 +67,7 @@ struct record {
     /* If not 0, the cluster's clock was set from this time to `time_ms` just before the entry.
      * Between such steps, time stamps do not go back, and a gap is time that has really passed. */
     uint64_t stepped_from_ms;
+    struct origin origin;
 };
 
 static inline bool record_is_step(const struct record *record)
@@ -72,9 +81,15 @@ static inline int64_t record_step_ms(const struct record *record)
     return record_is_step(record) ? (int64_t)(record->time_ms - record->stepped_from_ms) : 0;
 }
 
+static inline size_t origin_size(struct origin origin)
+{
+    return origin.follower != 0 ? RECORD_ORIGIN_SIZE : 0;
+}
+
 static inline size_t record_header_size(const struct record *record)
 {
-    return RECORD_HEADER_SIZE + (record_is_step(record) ? RECORD_STEP_SIZE : 0);
+    size_t step_size = record_is_step(record) ? RECORD_STEP_SIZE : 0;
+    return RECORD_HEADER_SIZE + step_size + origin_size(record->origin);
 }
 
 /* Writes only the record_header_size bytes that precede the payload.  They include a checksum of

@@ -213,6 +213,9 @@ struct node_status {
     raft_index commit, applied, first, last;
     raft_index durable; /* The last applied entry whose changes are in the state's file. */
     uint64_t revision, keys;
+    /* The highest revision that this node has passed on from the leader in the result of a write.
+     * It is above `revision` while the node has not applied that write yet. */
+    uint64_t confirmed_revision;
     /* Identifies this cluster's sequence of revisions.  A cluster that is rebuilt from scratch
      * reuses the same revision numbers, but has a different `timeline`. */
     uint64_t timeline;

@@ -108,10 +108,10 @@ struct write_op {
     /* The tracing context that a follower passes to the leader with the command. It is empty, or
      * has FORWARD_TRACE_SIZE bytes. */
     struct slice trace;
-    raft_term only_term; /* If not 0, the write fails unless it can be proposed in this term. */
-    /* If true, a follower does not forward the write to the leader, but fails it with
-     * ERR_NO_LEADER. */
-    bool local_only;
+    /* If not 0, this node proposes the write as the leader of this term, or fails it with
+     * ERR_NO_LEADER.  It neither forwards the write, nor keeps it for a later term. */
+    raft_term only_term;
+    struct origin origin; /* Set if a follower has forwarded the write to this node. */
     /* True if the write cleans up after a request that failed halfway, for example by releasing a
      * lock that the request had already taken.  A node accepts such a write even while it is
      * shutting down. */
@@ -148,12 +148,10 @@ struct write_op {
 
     /* The time of the submission. Once the write is proposed, the time of the proposal. */
     uint64_t since_us;
-    struct {
-        raft_index index;
-        raft_term term;
-    } proposed;
+    struct raft_position proposed;
     struct forwarded {
         raft_id leader;
+        raft_term term;
         uint64_t request;
     } forwarded;
     /* Before the leader answers a lease renewal, it asks a majority whether it still leads.  This
@@ -181,9 +179,6 @@ struct write_op {
      * Such a transaction is submitted as an OP_WRITE, but bypasses the log.  NULL for any other
      * OP_WRITE. */
     struct program_run *run;
-    /* True if the write was forwarded again after a change of leader. The old leader may have
-     * applied the first copy. */
-    bool resent;
     struct command_result stored;
     /* Inline storage for `stored.results`, which saves an allocation in the common case: a single
      * result, without a value.  Otherwise the results and the bytes of their values share one heap
@@ -215,9 +210,9 @@ enum consistency {
     /* Reads this node's state without asking the leader.  After a restart, the result may even be
      * older than results that this node returned before the restart. */
     CONSISTENCY_STALE,
-    /* Like CONSISTENCY_STALE, but the result is never older than an earlier result from this node.
-     * A restart can set the node's state back.  So after a restart, the read is done as a
-     * linearizable read until the node has caught up with the cluster. */
+    /* Like CONSISTENCY_STALE, but the result is never older than an earlier result from this node,
+     * including that of a write.  A restart can set the node's state back.  So after a restart, the
+     * read is done as a linearizable read until the node has caught up with the cluster. */
     CONSISTENCY_SERIALIZABLE,
     /* The read is linearizable while a leader is known. Without a leader, it is treated as
      * CONSISTENCY_SERIALIZABLE instead of failing. */

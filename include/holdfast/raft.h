@@ -362,6 +362,9 @@ enum raft_event_type {
     /* Reports newly measured latencies.  The core lengthens its timeouts to fit them, including
      * timeouts that are already running. */
     RAFT_LATENCY,
+    /* Reports that the entry `committed` is committed, which a leader has said outside of Raft's
+     * own messages.  A follower uses that as it uses the commit index of a heartbeat. */
+    RAFT_LEARN_COMMIT,
     RAFT_EVENT_TYPES
 };
 
@@ -438,6 +441,7 @@ struct raft_event {
             /* The configuration that was in use at the entry `last`. */
             const struct raft_members *members;
         } installed;
+        struct raft_position committed;
         struct raft_latency latency;
     };
 };

@@ -98,9 +98,6 @@ struct worker {
     /* This timer runs while all clients together exceed the limit on memory or on watches.  When it
      * fires, it ends requests of the client that uses the most (evict_calls.c). */
     struct event *eviction_timer;
-    /* The highest revision that this worker has returned for a write in etcd's API.  A serializable
-     * read waits until the node has applied this revision, so that a client sees its own writes. */
-    uint64_t written_revision;
     /* The length of `calls`.  It is atomic because api_idle reads it on the node's thread. */
     atomic_uint_fast64_t n_calls;
 

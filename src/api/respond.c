@@ -718,17 +718,17 @@ void call_fail_op(struct call *call)
         problem_set(&problem, op->err,
                     "ask another node; holdfast doctor and this node's log say what to do", "%s",
                     fault->why);
-    /* A write ends with ERR_TIMEOUT either when its timeout has passed, or earlier if the leader
-     * changes.  The time waited shows which of the two has happened.  Allow a margin, because the
-     * clocks are rounded to milliseconds. */
+    /* A write ends with ERR_TIMEOUT either when its timeout has passed, or earlier if a snapshot
+     * hides its outcome.  The time waited shows which of the two has happened.  Allow a margin,
+     * because the clocks are rounded to milliseconds. */
     enum { CLOCK_ROUNDING_MS = 2 };
     uint64_t waited_ms = (call_now_us(call) - call->started_us) / 1000;
     bool ended_early = waited_ms + CLOCK_ROUNDING_MS < call->parameters.timeout_ms;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",
                     ended_early
-                        ? "the leader changed before the write was confirmed; it may still be "
-                          "applied"
+                        ? "this node has caught up from a snapshot, and cannot tell whether the "
+                          "write was applied"
                         : "the write was not confirmed in %ums; it may still be applied",
                     call->parameters.timeout_ms);
     else if (op->err == ERR_TIMEOUT)

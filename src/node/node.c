@@ -176,7 +176,7 @@ static void on_installed(void *arg)
     apply_start(node);
     space_start(node);
     compact_start(node, raft_first_index(node->raft) - 1);
-    writes_on_snapshot(node, statemachine_applied(node->sm));
+    writes_on_snapshot(node);
     reads_applied(node);
     watches_on_snapshot(node);
     waiters_on_snapshot(node);
@@ -379,6 +379,8 @@ void node_submit(struct node *node, struct op *op)
     op->elsewhere = false;
     if (op->type == OP_KEEPALIVE)
         leases_encode_keepalive(op);
+    if (op->read.consistency == CONSISTENCY_SERIALIZABLE)
+        op->read.min_revision = max_u64(op->read.min_revision, node->confirmed_revision);
     op->read.consistency = choose_consistency(node, op->read.consistency, catching_up);
     if (refusal != OK)
         node_complete(node, op, refusal);

@@ -112,6 +112,9 @@ struct node {
     /* This node has applied every write that the cluster committed before this time.  0 if no such
      * time is known.  Set by reads.c. */
     uint64_t fresh_ms;
+    /* The highest revision in a leader's reply to a forwarded write.  A client of this node has
+     * seen that revision, although the node may not have applied it yet. */
+    uint64_t confirmed_revision;
     /* The leader's commit index when this node last asked for a snapshot, but at least the applied
      * index at that time plus 1.  If the node applies the log up to here by ordinary replication,
      * it no longer needs the snapshot. */

@@ -122,6 +122,7 @@ void node_status(const struct node *node, struct node_status *out)
         .last = raft_last_position(node->raft).index,
         .durable = statemachine_durable_index(node->sm),
         .revision = statemachine_revision(node->sm),
+        .confirmed_revision = node->confirmed_revision,
         .keys = statemachine_keys(node->sm),
         .timeline = statemachine_timeline(node->sm),
         .catching_up = node_is_catching_up(node),

@@ -145,14 +145,23 @@ static void store(struct raft *r, const struct raft_msg *msg, const struct raft_
     }
 }
 
-/* Commits up to the entry that a heartbeat reported as committed, if the local entry at that index
+/* Commits up to the entry that a leader has reported as committed, if the local entry at that index
  * has the same term.  That is safe by Log Matching: "if two entries in different logs have the same
  * index and term, then the logs are identical in all preceding entries" (paper §5.3). */
-static void commit_from_heartbeat(struct raft *r)
+static void commit_reported_entry(struct raft *r)
 {
     if (r->leader_commit > r->commit && r->leader_commit <= r->log.last &&
         terms_at(&r->log, r->leader_commit) == r->leader_commit_term)
         raft_commit_to(r, r->leader_commit);
+}
+
+void learn_commit(struct raft *r, struct raft_position committed)
+{
+    if (committed.index > r->commit) {
+        r->leader_commit = committed.index;
+        r->leader_commit_term = committed.term;
+    }
+    commit_reported_entry(r);
 }
 
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries)
@@ -168,15 +177,14 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
      * of last new entry)".  Local entries after `last_new` may be left over from another leader, so
      * they must not be committed. */
     raft_commit_to(r, msg->append.commit < last_new ? msg->append.commit : last_new);
-    commit_from_heartbeat(r);
+    commit_reported_entry(r);
     struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, msg->from);
     reply->append_reply.ok = true;
     reply->append_reply.match = last_new;
 }
 
 /* Handles a heartbeat.  The heartbeat carries the index and term of the leader's last committed
- * entry, so a follower learns of a commit even if no further append arrives.  If the follower still
- * lacks that entry, it remembers the index and term, and commits the entry when it arrives. */
+ * entry, so a follower learns of a commit even if no further append arrives. */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     follow_leader(r, msg->from);
@@ -184,11 +192,7 @@ void on_heartbeat(struct raft *r, const struct raft_msg *msg)
     r->bypassed = msg->heartbeat.bypassed;
     if (r->config.witness)
         witness_on_heartbeat(r, msg);
-    if (msg->heartbeat.commit > r->commit) {
-        r->leader_commit = msg->heartbeat.commit;
-        r->leader_commit_term = msg->heartbeat.commit_term;
-    }
-    commit_from_heartbeat(r);
+    learn_commit(r, (struct raft_position){ msg->heartbeat.commit, msg->heartbeat.commit_term });
     struct raft_msg *reply = raft_message(r, RAFT_HEARTBEAT_REPLY, msg->from);
     reply->heartbeat_reply.round = msg->heartbeat.round;
     lease_promise(r, msg, reply);

@@ -18,6 +18,10 @@ void follow_leader(struct raft *r, raft_id leader);
  * retry. */
 void append_refuse(struct raft *r, const struct raft_msg *msg);
 
+/* Commits the log up to the entry `committed`.  If this server still lacks that entry, it does so
+ * when the entry arrives. */
+void learn_commit(struct raft *r, struct raft_position committed);
+
 /* Stores the new entries and acknowledges them.  Refuses the append if this server's log lacks
  * the entry that precedes them. */
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries);

@@ -8,6 +8,7 @@
 #include <holdfast/raft.h>
 
 #include "election.h"
+#include "follower.h"
 #include "heartbeat.h"
 #include "joint_consensus.h"
 #include "leader_transfer.h"
@@ -146,6 +147,10 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
                             event->installed.members);
     case RAFT_LATENCY:
         r->latency = event->latency;
+        return RAFT_OK;
+    case RAFT_LEARN_COMMIT:
+        if (r->role != RAFT_LEADER)
+            learn_commit(r, event->committed);
         return RAFT_OK;
     case RAFT_EVENT_TYPES:
         break;

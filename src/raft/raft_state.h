@@ -114,8 +114,8 @@ struct raft {
     enum raft_role role;
     raft_id leader;    /* Equals this server's id if and only if `role` is RAFT_LEADER. */
     raft_index commit; /* Never decreases, and never exceeds `log.last`. */
-    /* The index and term of the last entry that a heartbeat reported as committed.  A follower that
-     * still lacks the entry remembers it here, and commits it when it arrives. */
+    /* The index and term of the last entry that a leader has reported as committed.  A follower
+     * that still lacks the entry remembers it here, and commits it when it arrives. */
     raft_index leader_commit;
     raft_term leader_commit_term;
     bool stateless; /* True while the server has lost its applied state and waits for a snapshot. */

@@ -166,6 +166,10 @@ static void advance_commit(struct raft *r)
     raft_index reached = members_quorum_value(r, match);
     bool own_term = terms_at(&r->log, reached) == r->term;
     if (reached > r->commit && own_term) {
+        /* The first commit of a term decides the fate of all entries of earlier terms.  Followers
+         * have writes that wait for that, so announce it without delay. */
+        if (!has_committed_in_term(r))
+            r->heartbeat_deadline = r->now;
         raft_commit_to(r, reached);
         read_on_commit(r);
         change_advance(r);

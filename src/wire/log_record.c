@@ -5,8 +5,8 @@
  * second step hashes the payload, with the first hash as the seed.  The checksum thus depends on
  * the index, so a record that is read under the wrong index fails the check.
  *
- * Steps of the clock are rare, so `stepped_from_ms` takes space only if HAS_STEP is set.  It then
- * follows the checksum, and is added to the seed of the second hash. */
+ * Two fields follow the checksum only if their flag is set: `stepped_from_ms`, which is added to
+ * the seed of the second hash, and `origin`, which is hashed before the payload. */
 #include <holdfast/log_record.h>
 
 #include "cursor.h"
@@ -18,12 +18,17 @@
 #include <holdfast/panic.h>
 
 enum { CHECKSUM_SIZE = 8, CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - CHECKSUM_SIZE };
-enum { HAS_STEP = 0x80 }; /* A flag in the byte of the cost. */
+enum { HAS_STEP = 0x80, HAS_ORIGIN = 0x40 }; /* These flags are in the byte of the cost. */
 
 static uint64_t record_checksum(const struct record *record, const unsigned char *header)
 {
     uint64_t seed = checksum(record->index, slice_of(header, CHECKED_HEADER_SIZE));
-    return checksum(seed + record->stepped_from_ms, record->payload);
+    seed += record->stepped_from_ms;
+    if (record->origin.follower != 0) {
+        const unsigned char *origin = header + record_header_size(record) - RECORD_ORIGIN_SIZE;
+        seed = checksum(seed, slice_of(origin, RECORD_ORIGIN_SIZE));
+    }
+    return checksum(seed, record->payload);
 }
 
 void record_encode_header(const struct record *record, unsigned char *out)
@@ -34,13 +39,19 @@ void record_encode_header(const struct record *record, unsigned char *out)
     struct writer writer = writer_of(out, record_header_size(record));
     write_u64(&writer, record->term);
     write_u8(&writer, (uint8_t)record->kind);
-    write_u8(&writer, (uint8_t)(record->cost | (record_is_step(record) ? HAS_STEP : 0)));
+    write_u8(&writer, (uint8_t)(record->cost | flag_if(record_is_step(record), HAS_STEP) |
+                                flag_if(record->origin.follower != 0, HAS_ORIGIN)));
     write_u32(&writer, (uint32_t)record->elapsed_ms);
     write_u16(&writer, (uint16_t)(record->elapsed_ms >> 32));
     write_u64(&writer, record->time_ms);
-    write_u64(&writer, record_checksum(record, out));
+    write_zeros(&writer, CHECKSUM_SIZE);
     if (record_is_step(record))
         write_u64(&writer, record->stepped_from_ms);
+    if (record->origin.follower != 0) {
+        write_u64(&writer, record->origin.follower);
+        write_u64(&writer, record->origin.request);
+    }
+    little_endian_put(out + CHECKED_HEADER_SIZE, record_checksum(record, out), CHECKSUM_SIZE);
 }
 
 struct blob *record_encode(const struct record *record)
@@ -56,7 +67,7 @@ static struct record read_record(raft_index index, struct reader *reader, uint64
     struct record record = { .index = index, .term = read_u64(reader) };
     record.kind = (enum raft_kind)read_u8(reader);
     uint8_t cost = read_u8(reader);
-    record.cost = (enum write_cost)(cost & ~HAS_STEP);
+    record.cost = (enum write_cost)(cost & ~(HAS_STEP | HAS_ORIGIN));
     record.elapsed_ms = read_u32(reader);
     record.elapsed_ms |= (uint64_t)read_u16(reader) << 32;
     record.time_ms = read_u64(reader);
@@ -64,6 +75,11 @@ static struct record read_record(raft_index index, struct reader *reader, uint64
     if (cost & HAS_STEP) {
         record.stepped_from_ms = read_u64(reader);
         reader->bad |= !record_is_step(&record);
+    }
+    if (cost & HAS_ORIGIN) {
+        record.origin.follower = read_u64(reader);
+        record.origin.request = read_u64(reader);
+        reader->bad |= record.origin.follower == 0;
     }
     record.payload = read_slice(reader, reader->left);
     reader->bad |= record.payload.size > COMMAND_SIZE_MAX;

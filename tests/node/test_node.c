@@ -40,21 +40,6 @@ static void must_put(struct cluster *cluster, uint32_t node, const char *key, co
                   value, node, err_name(op.err));
 }
 
-/* A forwarded write whose leader has died ends as unknown; a client that may repeat it does. */
-static void put_until_applied(struct cluster *cluster, uint32_t node, const char *key,
-                              const char *value)
-{
-    struct client_op op;
-    for (int i = 0; i < 10; i++) {
-        client_put(cluster, node, &op, key, value, 5000);
-        client_wait(&op);
-        if (op.err == OK)
-            return;
-        ck_assert_int_eq(op.outcome, OUTCOME_UNKNOWN);
-    }
-    ck_abort_msg("ten tries of put %s", key);
-}
-
 static void must_get(struct cluster *cluster, uint32_t node, const char *key, const char *value)
 {
     struct client_op op;
@@ -121,7 +106,7 @@ TEST(a_new_leader_takes_over_and_nothing_is_lost)
     must_put(cluster, leader, "a", "1");
     cluster_crash(cluster, leader, 0);
     uint64_t since = cluster_now(cluster);
-    put_until_applied(cluster, (leader + 1) % 3, "b", "2");
+    must_put(cluster, (leader + 1) % 3, "b", "2");
     ck_assert_uint_lt(cluster_now(cluster) - since, 1500);
     must_get(cluster, (leader + 2) % 3, "a", "1");
     cluster_restart(cluster, leader);
@@ -166,7 +151,7 @@ TEST(an_isolated_leader_serves_no_linearizable_read)
     cluster_isolate(cluster, leader, true);
     struct client_op early, late;
     client_get(cluster, leader, &early, "a", CONSISTENCY_LINEARIZABLE, 8000);
-    put_until_applied(cluster, (leader + 1) % 3, "a", "2");
+    must_put(cluster, (leader + 1) % 3, "a", "2");
     client_get(cluster, leader, &late, "a", CONSISTENCY_LINEARIZABLE, 500);
     client_wait(&late);
     ck_assert_int_eq(late.err, ERR_NO_LEADER);

@@ -172,6 +172,33 @@ TEST(a_heartbeat_carries_the_commit_index)
     fixture_fini(&f);
 }
 
+TEST(the_first_commit_of_a_term_is_announced_at_once)
+{
+    setup(3, 1, 0, TERMS(1));
+    fixture_become_leader(&f);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 2);
+    fixture_tick(&f, 0);
+    ck_assert_uint_eq(SENT(RAFT_HEARTBEAT, 3)->heartbeat.commit, 2);
+    fixture_propose(&f, 1);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 3);
+    fixture_tick(&f, 0);
+    ck_assert_uint_eq(f.u.commit, 3);
+    ck_assert_uint_eq(fixture_count(&f, RAFT_HEARTBEAT), 0);
+    fixture_fini(&f);
+}
+
+TEST(a_reported_commit_counts_only_for_the_same_entry)
+{
+    setup(3, 2, 0, TERMS(1, 2, 2));
+    fixture_step(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 1 } });
+    ck_assert_uint_eq(f.u.commit, 0);
+    fixture_step(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 2 } });
+    ck_assert_uint_eq(f.u.commit, 2);
+    fixture_fini(&f);
+}
+
 /* It may come before the entry, which travels on another connection. */
 TEST(a_heartbeats_commit_index_applies_when_its_entry_arrives)
 {

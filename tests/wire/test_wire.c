@@ -24,6 +24,7 @@ static void expect_record(const struct record *record)
     ck_assert_uint_eq(back.time_ms, record->time_ms);
     ck_assert_uint_eq(back.elapsed_ms, record->elapsed_ms);
     ck_assert_uint_eq(back.stepped_from_ms, record->stepped_from_ms);
+    ck_assert_mem_eq(&back.origin, &record->origin, sizeof back.origin);
     expect_slice(back.payload, record->payload);
     blob_unref(blob);
 }
@@ -36,9 +37,10 @@ TEST(records_round_trip)
     expect_record(&(struct record){ 1, 1, RAFT_DATA, 0, .payload = { NULL, 0 } });
     expect_record(
         &(struct record){ 2, 3, RAFT_DATA, 4, .payload = slice_text("x"), .elapsed_ms = 5 });
-    expect_record(&(struct record){ UINT64_MAX, UINT64_MAX, RAFT_DATA, UINT64_MAX,
-                                    .payload = blob_slice(large),
-                                    .elapsed_ms = RECORD_ELAPSED_MAX_MS, .stepped_from_ms = 6 });
+    expect_record(&(struct record){
+        UINT64_MAX, UINT64_MAX, RAFT_DATA, UINT64_MAX, .payload = blob_slice(large),
+        .elapsed_ms = RECORD_ELAPSED_MAX_MS, .stepped_from_ms = 6, .origin = { 7, UINT64_MAX } });
+    expect_record(&(struct record){ 2, 3, RAFT_DATA, 4, .origin = { UINT64_MAX, 8 } });
     blob_unref(large);
 }
 
@@ -53,9 +55,11 @@ TEST(a_record_at_another_index_fails_its_checksum)
     blob_unref(blob);
 }
 
-TEST(a_flipped_bit_of_a_record_is_detected)
+LOOP_TEST(a_flipped_bit_of_a_record_is_detected, 0, 4)
 {
     struct record record = { 42, 7, RAFT_DATA, 9, .payload = slice_text("payload") }, back;
+    record.stepped_from_ms = _i & 1;
+    record.origin = (struct origin){ _i & 2, 5 };
     struct blob *blob = record_encode(&record);
     for (size_t bit = 0; bit < 8 * blob->size; bit++) {
         blob->data[bit / 8] ^= (unsigned char)(1u << (bit % 8));

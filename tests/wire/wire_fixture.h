@@ -267,6 +267,7 @@ static inline void samples_init(struct samples *samples)
     frames[9] = (struct frame){ .type = FRAME_FORWARD_REPLY, .request = 1 };
     frames[9].forward_reply.err = OK;
     frames[9].forward_reply.outcome = OUTCOME_APPLIED;
+    frames[9].forward_reply.committed = (struct raft_position){ 99, 7 };
     frames[9].forward_reply.result = blob_slice(samples->result);
     frames[10] = (struct frame){ .type = FRAME_FORWARD_REPLY, .request = 2 };
     frames[10].forward_reply.err = ERR_OVERLOADED;

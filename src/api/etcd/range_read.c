@@ -535,17 +535,6 @@ static void check_revision(struct call *call)
     }
 }
 
-void range_allow_stale(struct call *call)
-{
-    call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
-    /* etcd's clients expect to see their own writes even in a serializable read.  But a Holdfast
-     * follower may acknowledge a write before applying it.  So make the read wait for the latest
-     * revision that this worker thread has acknowledged.  A connection stays on one worker, so that
-     * covers the connection's earlier writes. */
-    if (call_node_status(call)->leader != 0)
-        call->parameters.min_revision = call->worker->written_revision;
-}
-
 void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *))
 {
     call->rpc->read = range;

@@ -80,10 +80,6 @@ struct range_read {
     size_t batch_at; /* The byte offset in sorter.items of the next sorted item to return. */
 };
 
-/* Lets the call read this node's local state without asking the leader.  Use it for a request that
- * sets etcd's `serializable` flag. */
-void range_allow_stale(struct call *call);
-
 /* Computes the number and the encoded size of the items in the range, and then calls `done`.  The
  * caller sets range->request and range->keys, and may set range->view, the point in the history to
  * read at.  The other fields must be zero. */

@@ -10,6 +10,7 @@
 #include "etcd_api.h"
 #include "message.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
@@ -71,7 +72,7 @@ static void free_rpc(struct call *call)
 
 uint64_t rpc_revision(const struct node_status *status)
 {
-    return status->catching_up ? 0 : status->revision;
+    return status->catching_up ? 0 : max_u64(status->revision, status->confirmed_revision);
 }
 
 Etcd__Header rpc_header_in_term(const struct call *call, uint64_t revision, uint64_t term)
@@ -284,8 +285,6 @@ bool rpc_failed(struct call *call, uint32_t n_results)
         rpc_fail(call, error_of(ERR_INTERNAL, "cannot decode the leader's response"));
         return true;
     }
-    if (op->write.result->revision > call->worker->written_revision)
-        call->worker->written_revision = op->write.result->revision;
     return false;
 }
 

@@ -67,7 +67,7 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
     size_t size = record_header_size(&record) - RECORD_HEADER_SIZE;
     const struct op *op;
     TAILQ_FOREACH (op, ops, link)
-        size += RECORD_HEADER_SIZE + op->write.command->size;
+        size += RECORD_HEADER_SIZE + origin_size(op->write.origin) + op->write.command->size;
     struct blob *blob = blob_new(size);
 
     unsigned char *at = blob->data;
@@ -75,6 +75,7 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
     TAILQ_FOREACH (op, ops, link) {
         record.payload = blob_slice(op->write.command);
         record.cost = op->write.cost;
+        record.origin = op->write.origin;
         record_encode_header(&record, at);
         memcpy(at + record_header_size(&record), op->write.command->data, op->write.command->size);
         entry->record = slice_of(at, record_header_size(&record) + op->write.command->size);

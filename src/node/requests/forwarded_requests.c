@@ -23,6 +23,7 @@
 #include <holdfast/command_result.h>
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
+#include <holdfast/log_record.h>
 #include <holdfast/member_change.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
@@ -71,14 +72,6 @@ static void refuse(struct node *node, struct op *op)
     node_complete(node, op, ERR_NO_LEADER);
 }
 
-static bool has_deferred_reads(const struct command_result *result)
-{
-    for (uint32_t i = 0; result != NULL && i < result->n; i++)
-        if (result->results[i].deferred)
-            return true;
-    return false;
-}
-
 static void on_write_done(struct op *op)
 {
     struct remote *remote = op->user;
@@ -88,15 +81,14 @@ static void on_write_done(struct op *op)
      * no result. */
     frame.forward_reply.err = result != NULL ? OK : op->err;
     frame.forward_reply.outcome = op->outcome;
+    raft_index commit = remote->node->commit;
+    raft_term commit_term = raft_term_at(remote->node->raft, commit);
+    if (commit_term != 0)
+        frame.forward_reply.committed = (struct raft_position){ commit, commit_term };
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
+    /* An urgent frame also takes along the entries that linger for this follower. */
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
-    /* A transaction's result omits the data of large reads ("deferred" reads).  The follower that
-     * forwarded the transaction reads that data from its own state, so it must apply the
-     * transaction first.  This leader may be delaying the log entry in order to send several at
-     * once, so send it to that follower now. */
-    if (has_deferred_reads(op->write.result))
-        pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
     if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
@@ -110,7 +102,8 @@ void forwarded_on_write(struct node *node, raft_id from, const struct frame *fra
         return;
     struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, on_write_done);
     remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;
-    remote->op.write.local_only = true;
+    remote->op.write.only_term = frame->forward.term;
+    remote->op.write.origin = (struct origin){ from, frame->request };
     remote->op.write.command = blob_copy(frame->forward.command);
     if (frame->forward.trace.size > 0) {
         memcpy(remote->trace, frame->forward.trace.data, sizeof remote->trace);
@@ -118,10 +111,10 @@ void forwarded_on_write(struct node *node, raft_id from, const struct frame *fra
         remote->arrived_us = node_now_us(node);
     }
     node->stats.forwarded_in++;
-    if (frame->forward.term != node->term)
+    if (frame->forward.term != node->term || node->role != RAFT_LEADER)
         refuse(node, &remote->op);
-    else if (node->role == RAFT_LEADER && command_must_be_ready(frame->forward.command))
-        waiters_submit_forwarded(node, from, &remote->op);
+    else if (command_must_be_ready(frame->forward.command))
+        waiters_submit_forwarded(node, &remote->op);
     else
         writes_submit(node, &remote->op);
 }

@@ -213,6 +213,8 @@ static void on_renewal_logged(struct op *logged)
         answer_keepalive(node, waiting.op, &renewed);
     } else if (!waiting.is_per_key && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
         submit_keepalive(node, waiting.op);
+    } else if (logged->err == ERR_NO_LEADER) {
+        writes_submit(node, waiting.op);
     } else if (waiting.is_per_key) {
         /* A per-key lease is renewed by the log entry itself, so the keepalive has the same outcome
          * as that entry.  After a timeout, for example, the outcome can be unknown: the entry may
@@ -264,6 +266,10 @@ bool leases_confirmed(struct node *node, struct op *op)
         return true;
     }
     op->write.confirming_term = 0;
+    if (node->role != RAFT_LEADER) {
+        writes_submit(node, op); /* The keepalive goes on to the next leader. */
+        return true;
+    }
     bool is_valid = command_decode(blob_slice(op->write.command), NULL, &command) == OK &&
                     command.type == COMMAND_KEEP_LEASE;
     op->err = is_valid ? renew(node, &command, &renewed) : ERR_BAD_REQUEST;

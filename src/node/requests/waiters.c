@@ -28,6 +28,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/raft.h>
 #include <holdfast/rb_tree.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
@@ -88,9 +89,6 @@ struct waiter {
     RB_ENTRY(waiter) by_time;
     uint64_t sequence; /* Numbers the waiters in the order of their arrival. */
     uint64_t until_ms, since_us;
-    /* This node's term when the write arrived from a follower, or 0 if it was not forwarded. */
-    raft_term forwarded_term;
-    raft_id follower; /* The follower that has forwarded this write, or 0. */
     /* The bytes that this write counts against IN_FLIGHT_BYTES_MAX. */
     uint64_t charged_bytes;
 
@@ -99,9 +97,6 @@ struct waiter {
     struct slice idempotency_key;
     uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
     bool has_attempted;
-    /* True if this write was ever resent because a leader did not answer.  That leader may have
-     * applied the write without this node knowing. */
-    bool may_be_applied;
 };
 TAILQ_HEAD(waiter_list, waiter);
 
@@ -177,9 +172,15 @@ uint32_t waiters_count(const struct node *node)
     return node->waiters->n - node->waiters->n_forwarded;
 }
 
+/* Returns the follower that has forwarded the waiter's write, or 0. */
+static raft_id follower_of(const struct waiter *waiter)
+{
+    return waiter->op->write.origin.follower;
+}
+
 static bool is_forwarded(const struct waiter *waiter)
 {
-    return waiter->follower != 0;
+    return follower_of(waiter) != 0;
 }
 
 static bool is_cancelled(const struct waiter *waiter)
@@ -290,18 +291,6 @@ static void finish(struct waiter *waiter, enum err err)
         all->n_forwarded--;
         all->forwarded_bytes -= waiter->charged_bytes;
     }
-    bool reached_state_machine = op->write.result != NULL;
-    /* The state machine rejects a bad token before it looks up the write's idempotency key. */
-    bool was_key_looked_up = reached_state_machine && err != ERR_UNAUTHENTICATED;
-    /* An earlier attempt at this write may have gone to a leader that never answered
-     * (`may_be_applied`).  Only a lookup of the idempotency key reveals whether that leader applied
-     * the write.  If the latest attempt did not get as far as that lookup, the outcome is
-     * unknown. */
-    if (waiter->may_be_applied && !was_key_looked_up) {
-        op->write.result = NULL;
-        op->outcome = OUTCOME_UNKNOWN;
-        err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
-    }
     op->done = waiter->done;
     op->user = waiter->user;
     free(waiter);
@@ -363,7 +352,6 @@ static void on_attempt_done(struct op *op)
         return;
     }
     node->stats.wait_attempts_lost++;
-    waiter->may_be_applied = waiter->may_be_applied || op->write.resent;
     set_state(waiter, waiter->queue != NULL ? WAITER_WAITING : WAITER_ARRIVED);
 }
 
@@ -374,13 +362,6 @@ static void attempt(struct waiter *waiter)
     struct op *op = waiter->op;
     if (is_cancelled(waiter)) {
         fail(waiter, ERR_OVERLOADED);
-        return;
-    }
-    /* A follower forwarded this write to this node in an earlier term, and may resend it to the new
-     * leader.  Drop this node's copy, or the write could be applied twice (see is_outdated in
-     * writes.c). */
-    if (is_forwarded(waiter) && waiter->forwarded_term != node->term) {
-        fail(waiter, ERR_NO_LEADER);
         return;
     }
     node_spend(node, WORK_STEP + op->write.command->size / BYTES_COPIED_PER_WORK);
@@ -413,7 +394,7 @@ static void begin_round(struct node *node, struct wait_queue *queue)
          * function too, so its own `n_to_submit` has already limited how many writes it
          * forwarded. */
         bool is_next_from_same_follower =
-            next != NULL && is_forwarded(waiter) && next->follower == waiter->follower;
+            next != NULL && is_forwarded(waiter) && follower_of(next) == follower_of(waiter);
         if (!is_next_from_same_follower)
             n_to_submit--;
         attempt(waiter);
@@ -514,7 +495,7 @@ void waiters_submit(struct node *node, struct op *op)
         waiter_new(node, op, op->write.wait_until_ms);
 }
 
-void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op)
+void waiters_submit_forwarded(struct node *node, struct op *op)
 {
     struct waiters *all = node->waiters;
     /* `op` is a write that waits for a condition, such as "jobs/ has a key".  Normally the leader
@@ -526,8 +507,6 @@ void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op
         return;
     }
     struct waiter *waiter = waiter_new(node, op, op->deadline_ms);
-    waiter->forwarded_term = node->term;
-    waiter->follower = follower;
     all->n_forwarded++;
     all->forwarded_bytes += waiter->charged_bytes;
 }

@@ -16,7 +16,6 @@
 #include "../node_private.h"
 
 #include <holdfast/op.h>
-#include <holdfast/raft.h>
 
 void waiters_start(struct node *node);
 /* Fails all waiters.  Call only when no read, write or watch that this module has submitted is
@@ -29,13 +28,13 @@ void waiters_fini(struct node *node);
  * The write fails with ERR_OVERLOADED if there are already WATCHES_MAX waiting writes and watches
  * in total. */
 void waiters_submit(struct node *node, struct op *op);
-/* On the leader, submits a write that `follower` held back until the write's condition became true,
+/* On the leader, submits a write that a follower held back until the write's condition became true,
  * and then forwarded.  The leader tests the condition again, and fails the write with ERR_NOT_READY
  * if it is false.
  *
  * The second test avoids useless log entries.  Suppose that several followers each forward a write
  * that waits to pop a queue, and the queue has one item.  Only the first write enters the log. */
-void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op);
+void waiters_submit_forwarded(struct node *node, struct op *op);
 /* Submits the waiting writes whose condition now holds or whose wait has timed out.  Stops when the
  * budget of processor time in node->work is used up. */
 void waiters_run(struct node *node);

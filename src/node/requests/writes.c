@@ -6,12 +6,16 @@
  *   1. `admit` decodes the command, and checks that a majority has disk space for it.
  *   2. The write waits for the next batch.  An expensive write waits in a queue of its own.
  *   3. `propose` passes the batch to the Raft core, and notes each write's index and term.
- *   4. The write completes when the entry at its index is applied.
+ *   4. The write completes when that entry is applied.
  *
- * If the applied entry has the term that was noted in step 3, the write has taken effect.
- * Otherwise another leader's entry has replaced it, and the write is retried until its deadline.
- * Until step 4, the outcome of a proposed write is unknown.  A timeout must therefore report an
- * unknown outcome, not a failure (pitfall B48 in docs/internals/TESTING.md). */
+ * A follower forwards the write for one term, and the leader proposes it in that term or never.
+ * The write completes when the leader's reply arrives, or when the follower applies an entry that
+ * names the write as its `origin`.
+ *
+ * If the leader fails, the log decides.  Terms never decrease along the log.  So once a node has
+ * applied an entry of a later term without meeting its write, that write will never be applied, and
+ * the node sends it again.  Before that, a timeout must report an unknown outcome, not a failure
+ * (pitfall B48 in docs/internals/TESTING.md). */
 #include "writes.h"
 
 #include "../health/serving.h"
@@ -39,6 +43,7 @@
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
@@ -95,12 +100,12 @@ struct writes {
     /* True if MODERATELY_EXPENSIVE writes are queued, and wait only for the time
      * `groups.due_ms`. */
     bool waits_for_group;
-    /* The writes that this node has proposed, in this term or an earlier one, sorted by index. */
-    struct op_list proposed;
-    struct op_list forwarded; /* The writes that were sent to a leader, and are not answered yet. */
-    /* After a change of leader, this node waits until this time for the previous leader to answer
-     * the writes in `forwarded`.  The unanswered writes then fail with an unknown outcome. */
-    uint64_t give_up_ms;
+    /* The writes that this node has proposed or forwarded, and whose outcome is open.  Both lists
+     * are in the order of sending, and so also in the order of terms. */
+    struct op_list proposed, forwarded;
+    /* The id of the last request that was sent before a snapshot was installed.  The entries of the
+     * writes up to this one may be in the snapshot, where this node cannot see them. */
+    uint64_t last_request_before_snapshot;
     /* A follower forwards no write before this time.  The follower sets this delay when the leader
      * refuses a write because the leader is shutting down. */
     uint64_t forward_after_ms;
@@ -139,22 +144,21 @@ static void release_reservations(struct node *node, struct op *op)
     op->write.is_admitted = false;
 }
 
+/* Returns true if `op` is a lease keepalive.  A keepalive's command is never proposed.  The request
+ * passes through this module only to reach the leader, which answers it directly (leases.h). */
+static bool is_keepalive(const struct op *op)
+{
+    return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
+}
+
 static void done(struct node *node, struct op *op, enum err err, enum outcome outcome)
 {
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
     release_reservations(node, op);
-    bool reached_state_machine = op->write.result != NULL;
-    /* The state machine rejects a bad token before it looks up the write's idempotency key. */
-    bool was_key_looked_up = reached_state_machine && err != ERR_UNAUTHENTICATED;
-    /* A resent write may already have been applied by the previous leader.  The state machine finds
-     * that out by looking up the idempotency key.  If this attempt did not get that far, the
-     * outcome is unknown. */
-    if (op->write.resent && !was_key_looked_up) {
-        op->write.result = NULL;
-        err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
+    /* A keepalive is sent again although an earlier copy may have renewed the lease. */
+    if (err_retryable(err) && op->write.forwarded.request != 0 && is_keepalive(op))
         outcome = OUTCOME_UNKNOWN;
-    }
     if (err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_OVERLOADED)
         node->stats.proposals_failed++;
     op->err = err;
@@ -178,7 +182,15 @@ static enum err refusal_of(const struct node *node, const struct op *op)
 
 static bool is_own_limits_command(const struct op *op)
 {
-    return op->write.local_only && command_has_type(blob_slice(op->write.command), COMMAND_LIMITS);
+    return op->write.only_term != 0 &&
+           command_has_type(blob_slice(op->write.command), COMMAND_LIMITS);
+}
+
+/* Returns true if the write is only for a term in which this node does not lead any more. */
+static bool is_outdated(const struct node *node, const struct op *op)
+{
+    return op->write.only_term != 0 &&
+           (op->write.only_term != node->term || node->role != RAFT_LEADER);
 }
 
 static enum err check(const struct node *node, const struct op *op)
@@ -195,7 +207,7 @@ static enum err check(const struct node *node, const struct op *op)
      * for the higher limit. */
     if (at_limit && !is_own_limits_command(op))
         return ERR_OVERLOADED;
-    return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
+    return is_outdated(node, op) ? ERR_NO_LEADER : OK;
 }
 
 static void enqueue(struct node *node, struct op *op)
@@ -281,13 +293,6 @@ static void wait_for_space(struct node *node, struct op *op, uint64_t needed_byt
     node_wake(node);
 }
 
-/* Returns true if `op` is a lease keepalive.  A keepalive's command is never proposed.  The request
- * passes through this module only to reach the leader, which answers it directly (leases.h). */
-static bool is_keepalive(const struct op *op)
-{
-    return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
-}
-
 /* Puts the write aside until the next writes_run.  This node then treats it like a new write: a
  * leader checks the write, and a follower forwards it to the leader.  Because the write starts
  * over, any disk space and queue capacity that were reserved for it are released. */
@@ -301,7 +306,6 @@ static void defer(struct node *node, struct op *op)
 void writes_submit(struct node *node, struct op *op)
 {
     enum err err = check(node, op);
-    op->write.resent = false;
     op->write.charge = 0;
     op->write.space_err = ERR_NO_SPACE;
     op->write.cost = NOT_EXPENSIVE;
@@ -327,7 +331,6 @@ void writes_submit_own(struct node *node, struct blob *command, uint64_t deadlin
     bool takes_header = !command_has_type(blob_slice(command), COMMAND_TIME);
     *op = (struct op){ .type = OP_WRITE,
                        .deadline_ms = deadline_ms,
-                       .write.local_only = true,
                        .write.only_term = node->term,
                        .write.command = takes_header
                                             ? command_encode_as_user(0, 0, blob_slice(command))
@@ -343,7 +346,7 @@ void writes_submit_own(struct node *node, struct blob *command, uint64_t deadlin
 static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *batch, size_t *size)
 {
     uint32_t n = 0;
-    size_t bytes = 0;
+    size_t bytes = 0, header_bytes = 0;
     struct op *op;
     TAILQ_INIT(batch);
     while (n < max && (op = TAILQ_FIRST(from)) != NULL &&
@@ -351,24 +354,11 @@ static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *b
         TAILQ_REMOVE(from, op, link);
         TAILQ_INSERT_TAIL(batch, op, link);
         bytes += op->write.command->size;
+        header_bytes += RECORD_HEADER_SIZE + origin_size(op->write.origin);
         n++;
     }
-    *size = bytes + n * RECORD_HEADER_SIZE;
+    *size = bytes + header_bytes;
     return n;
-}
-
-/* Inserts the write `op` into `list`, which is sorted by log index.  `op` usually belongs at the
- * end.  But the list may hold a write from an earlier term whose entry was erased from the log, and
- * that write may have a higher index. */
-static void insert_proposed(struct op_list *list, struct op *op)
-{
-    struct op *before = TAILQ_LAST(list, op_list);
-    while (before != NULL && before->write.proposed.index > op->write.proposed.index)
-        before = TAILQ_PREV(before, op_list, link);
-    if (before != NULL)
-        TAILQ_INSERT_AFTER(list, before, op, link);
-    else
-        TAILQ_INSERT_HEAD(list, op, link);
 }
 
 static void propose(struct node *node, struct op_list *from, enum write_cost cost)
@@ -409,11 +399,10 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         op->write.timing.queue_us = now_us - op->write.since_us;
         histogram_add(&node->stats.queue_us, op->write.timing.queue_us);
         op->write.since_us = now_us;
-        op->write.proposed.index = index;
-        op->write.proposed.term = node->term;
+        op->write.proposed = (struct raft_position){ index, node->term };
         if (op->write.cost != NOT_EXPENSIVE)
             w->expensive[op->write.cost].index = index;
-        insert_proposed(&w->proposed, op);
+        TAILQ_INSERT_TAIL(&w->proposed, op, link);
         index++;
     }
 }
@@ -428,11 +417,10 @@ static void propose_expensive(struct node *node, enum write_cost cost)
         fair_queue_add(&node->writes->expensive[cost].queue, op, FAIR_NEXT);
 }
 
-/* Sends the write to the leader. If no answer comes, the write's outcome is unknown. It is then
- * sent again only if it has an idempotency key, which keeps it from being applied twice. */
 static void forward(struct node *node, struct op *op)
 {
-    op->write.forwarded = (struct forwarded){ node->leader, ++node->next_request };
+    ASSERT(op->write.only_term == 0);
+    op->write.forwarded = (struct forwarded){ node->leader, node->term, ++node->next_request };
     struct frame frame = { .type = FRAME_FORWARD, .request = op->write.forwarded.request };
     frame.forward.timeout_ms = op_time_left(op, node_now(node));
     frame.forward.term = node->term;
@@ -643,12 +631,8 @@ void writes_run(struct node *node)
     struct op_list batch = TAILQ_HEAD_INITIALIZER(batch);
     for (int i = 0; i < QUEUES; i++)
         TAILQ_CONCAT(&batch, &w->queues[i], link);
-    for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
-        if (op->write.local_only)
-            done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
-        else
-            forward(node, op);
-    }
+    for (struct op *op; (op = op_list_pop(&batch)) != NULL;)
+        forward(node, op);
 }
 
 bool writes_none_await_proposal(const struct node *node)
@@ -660,17 +644,36 @@ bool writes_none_await_proposal(const struct node *node)
 /* ---- completing writes */
 
 /* Queues a write for another attempt, or fails it with ERR_NO_LEADER if this node may not retry it.
- * The caller must be certain that the write was not applied. */
+ * The caller must be certain that the write was not applied, or that repeating it is harmless. */
 static void retry(struct node *node, struct op *op)
 {
-    /* A write that a follower has forwarded here is marked `local_only`.  That follower does the
-     * retrying. */
-    if (refusal_of(node, op) != OK || op->write.local_only)
+    if (refusal_of(node, op) != OK || is_outdated(node, op)) {
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
-    else
+    } else {
         defer(node, op);
+        node_wake(node);
+    }
 }
 
+/* Returns true if an entry had no effect, because applying it needed more processor time
+ * (ERR_OVERLOADED) or more disk space (`needed_bytes`) than the leader had allowed for it.  That is
+ * not the write's result, because the leader proposes the write again with a larger allowance. */
+static bool needs_larger_allowance(const struct command_result *result)
+{
+    return result->err == ERR_OVERLOADED || result->needed_bytes > 0;
+}
+
+static void propose_again(struct node *node, struct op *op, const struct command_result *result)
+{
+    if (result->err == ERR_OVERLOADED)
+        op->write.cost = result->cost;
+    if (result->needed_bytes > 0 && result->term == node->term && node->role == RAFT_LEADER)
+        wait_for_space(node, op, result->needed_bytes, result->err);
+    else
+        retry(node, op);
+}
+
+/* Completes a write with the result that this node's own state machine has computed. */
 static void complete_applied(struct node *node, struct op *op, const struct command_result *result)
 {
     /* If this node's data has diverged, the other members may have got a different result for this
@@ -679,45 +682,78 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
         done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
         return;
     }
-    if (result->err == ERR_OVERLOADED)
-        op->write.cost = result->cost;
-    /* The write's log entry had no effect, because applying it needed more processor time
-     * (ERR_OVERLOADED) or more disk space (`needed_bytes`) than the leader had allowed for it.
-     * Arrange for the write to be proposed again with a larger allowance. */
-    if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) {
-        if (result->term != node->term)
-            retry(node, op);
-        else if (result->needed_bytes > 0)
-            wait_for_space(node, op, result->needed_bytes, result->err);
-        else
-            defer(node, op);
-        node_wake(node);
+    op_set_write_result(op, result);
+    done(node, op, result->err, result->err == OK ? OUTCOME_APPLIED : OUTCOME_NOT_APPLIED);
+}
+
+static void on_proposal_applied(struct node *node, struct op *op,
+                                const struct command_result *result)
+{
+    uint64_t committed_us = node->committed_us;
+    if (needs_larger_allowance(result) && !node_is_diverged(node)) {
+        propose_again(node, op, result);
         return;
     }
-    uint64_t committed_us = node->committed_us;
     if (committed_us > op->write.since_us) {
         op->write.timing.replicate_us = committed_us - op->write.since_us;
         histogram_add(&node->stats.replicate_us, op->write.timing.replicate_us);
     }
-    op_set_write_result(op, result);
-    done(node, op, result->err, result->err == OK ? OUTCOME_APPLIED : OUTCOME_NOT_APPLIED);
+    complete_applied(node, op, result);
     histogram_add(&node->stats.answer_us, node_now_us(node) - committed_us);
 }
 
-/* Completes or retries the writes that were proposed at `index` or before. The entry at `index` was
- * applied with this `term` and `result`. `result` is NULL if a snapshot has replaced the entries up
- * to `index`, in which case the writes' outcomes are unknown. */
-static void resolve_proposed(struct node *node, raft_index index, raft_term term,
+/* Completes or retries the proposed writes whose fate is decided once the entry `applied` is
+ * applied.  `result` is that entry's result, or NULL if a snapshot ends with the entry. */
+static void resolve_proposed(struct node *node, struct raft_position applied,
                              const struct command_result *result)
 {
     struct op_list *proposed = &node->writes->proposed;
     struct op *op;
-    while ((op = TAILQ_FIRST(proposed)) != NULL && op->write.proposed.index <= index) {
+    while ((op = TAILQ_FIRST(proposed)) != NULL && !raft_is_before(applied, op->write.proposed)) {
         TAILQ_REMOVE(proposed, op, link);
-        if (result == NULL)
+        if (result == NULL && op->write.proposed.index <= applied.index)
             done(node, op, ERR_TIMEOUT, OUTCOME_UNKNOWN);
-        else if (op->write.proposed.index == index && op->write.proposed.term == term)
-            complete_applied(node, op, result);
+        else if (raft_is_before(op->write.proposed, applied))
+            retry(node, op);
+        else
+            on_proposal_applied(node, op, result);
+    }
+}
+
+/* Returns the write that was forwarded with the id `request`, or NULL if that write has ended or
+ * was sent again. */
+static struct op *find_forwarded(const struct node *node, uint64_t request)
+{
+    struct op *op;
+    TAILQ_FOREACH (op, &node->writes->forwarded, link)
+        if (op->write.forwarded.request >= request)
+            return op->write.forwarded.request == request ? op : NULL;
+    return NULL;
+}
+
+/* Completes the forwarded write that `record` names as its origin, if the write is still open. */
+static void complete_forwarded(struct node *node, const struct record *record,
+                               const struct command_result *result)
+{
+    if (record->origin.follower != node->config.identity.id || needs_larger_allowance(result))
+        return;
+    struct op *op = find_forwarded(node, record->origin.request);
+    if (op == NULL || op->write.forwarded.term != record->term)
+        return;
+    TAILQ_REMOVE(&node->writes->forwarded, op, link);
+    complete_applied(node, op, result);
+}
+
+/* Retries the open writes that were forwarded for a term before `applied_term`, the term of the
+ * last applied entry. */
+static void resolve_forwarded(struct node *node, raft_term applied_term)
+{
+    struct writes *w = node->writes;
+    struct op *op;
+    while ((op = TAILQ_FIRST(&w->forwarded)) != NULL && op->write.forwarded.term < applied_term) {
+        TAILQ_REMOVE(&w->forwarded, op, link);
+        if (op->write.forwarded.request <= w->last_request_before_snapshot)
+            done(node, op, ERR_TIMEOUT, OUTCOME_UNKNOWN);
         else
             retry(node, op);
     }
@@ -727,7 +763,9 @@ void writes_applied(struct node *node, const struct record *record,
                     const struct command_result *result)
 {
     struct writes *w = node->writes;
-    resolve_proposed(node, record->index, record->term, result);
+    resolve_proposed(node, (struct raft_position){ record->index, record->term }, result);
+    complete_forwarded(node, record, result);
+    resolve_forwarded(node, record->term);
     if (record->index + w->groups.size == w->expensive[MODERATELY_EXPENSIVE].index)
         w->group_earliest_start_us = node_now_us(node);
     /* If `record` is the last proposed write of an expensive class, start the pause before the next
@@ -747,51 +785,42 @@ void writes_applied(struct node *node, const struct record *record,
     }
 }
 
-void writes_on_snapshot(struct node *node, raft_index index)
+void writes_on_snapshot(struct node *node)
 {
-    resolve_proposed(node, index, 0, NULL);
+    const struct raft_position last = { statemachine_applied(node->sm),
+                                        statemachine_applied_term(node->sm) };
+    node->writes->last_request_before_snapshot = node->next_request;
+    resolve_proposed(node, last, NULL);
+    resolve_forwarded(node, last.term);
 }
 
 /* ---- replies from the leader */
 
-/* Removes and returns the write that was forwarded to the node `to` with the id `request`. Returns
- * NULL if that write has ended meanwhile. */
-static struct op *take_forwarded(struct node *node, raft_id to, uint64_t request)
+static struct op *find_forwarded_to(const struct node *node, raft_id leader, uint64_t request)
 {
-    struct op *op;
-    TAILQ_FOREACH (op, &node->writes->forwarded, link)
-        if (op->write.forwarded.request == request && op->write.forwarded.leader == to)
-            break;
-    if (op != NULL)
-        TAILQ_REMOVE(&node->writes->forwarded, op, link);
-    return op;
+    struct op *op = find_forwarded(node, request);
+    return op != NULL && op->write.forwarded.leader == leader ? op : NULL;
 }
 
 void writes_on_unsent(struct node *node, raft_id to, uint64_t request)
 {
-    struct op *op = take_forwarded(node, to, request);
-    if (op != NULL)
-        retry(node, op);
+    struct op *op = find_forwarded_to(node, to, request);
+    if (op == NULL)
+        return;
+    TAILQ_REMOVE(&node->writes->forwarded, op, link);
+    retry(node, op);
 }
 
-void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
+static void complete_with_reply(struct node *node, struct op *op, const struct frame *frame)
 {
     static struct kv_result results[PROGRAM_OPS_MAX];
     struct command_result result;
     enum err err = frame->forward_reply.err;
     enum outcome outcome = frame->forward_reply.outcome;
-    struct op *op = take_forwarded(node, from, frame->request);
-    if (op == NULL)
-        return;
-    if (err == ERR_SHUTTING_DOWN && from == node->leader)
-        node->writes->forward_after_ms = node_now(node) + node->config.election_min_ms;
-    if ((err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN) && outcome == OUTCOME_NOT_APPLIED) {
-        retry(node, op);
-        return;
-    }
     if (frame->forward_reply.result.size > 0) {
         if (result_decode(frame->forward_reply.result, results, &result) == OK) {
             op_set_write_result(op, &result);
+            node->confirmed_revision = max_u64(node->confirmed_revision, result.revision);
             err = result.err;
         } else {
             err = ERR_INTERNAL;
@@ -805,37 +834,29 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     done(node, op, err, outcome);
 }
 
-/* Returns true if a queued write must be dropped after a change of leader. */
-static bool is_outdated(const struct node *node, const struct op *op)
+void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
-    if (op->write.only_term != 0 && op->write.only_term != node->term)
-        return true;
-    /* Every write that a follower has forwarded has `local_only` (do not forward again) set.  This
-     * node's internal writes have it too, but they have no idempotency key, so the test below does
-     * not drop them. */
-    bool may_be_from_follower = op->write.local_only;
-    /* If a write has an idempotency key, a follower resends it to the new leader, so drop this
-     * copy.  If this copy were kept, the write could be executed twice:
-     *   1. The resent copy is executed, and the client gets its answer.
-     *   2. The client asks the cluster to forget the idempotency key.
-     *   3. This copy is proposed, and is no longer recognized as a duplicate. */
-    return may_be_from_follower && command_has_idempotency_key(blob_slice(op->write.command));
+    enum err err = frame->forward_reply.err;
+    struct op *op = find_forwarded_to(node, from, frame->request);
+    /* If the leader does not know the outcome, for example because it stops, the log will. */
+    if (op == NULL || frame->forward_reply.outcome == OUTCOME_UNKNOWN)
+        return;
+    TAILQ_REMOVE(&node->writes->forwarded, op, link);
+    if (err == ERR_SHUTTING_DOWN && from == node->leader)
+        node->writes->forward_after_ms = node_now(node) + node->config.election_min_ms;
+    bool is_refused = err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN;
+    if (is_refused && frame->forward_reply.outcome == OUTCOME_NOT_APPLIED)
+        retry(node, op);
+    else
+        complete_with_reply(node, op, frame);
+    /* The client may read its write here next, so do not wait for a heartbeat to apply it. */
+    struct raft_event event = { .type = RAFT_LEARN_COMMIT,
+                                .committed = frame->forward_reply.committed };
+    if (event.committed.index > node->commit)
+        core_step(node, &event, NULL);
 }
 
-static void resend_repeatable(struct node *node)
-{
-    struct writes *w = node->writes;
-    struct op *op, *next;
-    TAILQ_FOREACH_SAFE (op, &w->forwarded, link, next) {
-        if (node->leader == 0 || op->write.forwarded.leader == node->leader ||
-            !command_has_idempotency_key(blob_slice(op->write.command)))
-            continue;
-        TAILQ_REMOVE(&w->forwarded, op, link);
-        defer(node, op);
-        op->write.resent = true;
-        node_wake(node);
-    }
-}
+/* ---- a change of leader */
 
 static void drop_outdated(struct node *node, struct op_list *queue)
 {
@@ -848,6 +869,18 @@ static void drop_outdated(struct node *node, struct op_list *queue)
     }
 }
 
+/* The log does not show the fate of a keepalive, but repeating one is harmless. */
+static void resend_keepalives(struct node *node)
+{
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, &node->writes->forwarded, link, next) {
+        if (!is_keepalive(op))
+            continue;
+        TAILQ_REMOVE(&node->writes->forwarded, op, link);
+        retry(node, op);
+    }
+}
+
 void writes_new_leader(struct node *node)
 {
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
@@ -855,12 +888,10 @@ void writes_new_leader(struct node *node)
         for (struct op *op; (op = fair_queue_pop(&node->writes->expensive[i].queue)) != NULL;)
             defer(node, op);
     }
-    for (int i = 0; i < KEEPALIVES; i++)
+    for (int i = 0; i < QUEUES; i++)
         drop_outdated(node, &node->writes->queues[i]);
-    resend_repeatable(node);
+    resend_keepalives(node);
     node->writes->forward_after_ms = 0;
-    /* The old leader may still answer forwarded writes, so wait a moment before giving them up. */
-    node->writes->give_up_ms = node_now(node) + node->config.election_min_ms;
 }
 
 /* ---- timeouts */
@@ -890,11 +921,6 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
 void writes_expire(struct node *node, uint64_t now_ms)
 {
     struct writes *w = node->writes;
-    struct op *op;
-    TAILQ_FOREACH (op, &w->forwarded, link)
-        if (now_ms >= w->give_up_ms && node->leader != 0 &&
-            op->write.forwarded.leader != node->leader)
-            op->deadline_ms = 0;
     for (int i = 0; i < QUEUES; i++)
         expire(node, &w->queues[i], now_ms, OUTCOME_NOT_APPLIED);
     for (int i = 0; i < NOT_EXPENSIVE; i++) {

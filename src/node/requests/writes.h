@@ -56,19 +56,18 @@ void writes_expire(struct node *node, uint64_t now_ms);
  * get. */
 void writes_refuse_all(struct node *node, enum err err);
 
-/* Call for each applied entry. Completes the write that this node has proposed at that index. */
+/* Call for each applied entry.  Completes the entry's write if it came from this node, and retries
+ * the writes that can no longer be applied. */
 void writes_applied(struct node *node, const struct record *record,
                     const struct command_result *result);
-/* Call when a snapshot has replaced all entries up to `index`.  The pending writes that this node
- * has proposed in those entries end with an unknown outcome, because a snapshot does not contain
- * their results. */
-void writes_on_snapshot(struct node *node, raft_index index);
+/* Call when a snapshot has replaced the state.  A snapshot contains no results, so the pending
+ * writes that it may include end with an unknown outcome, unless their leader still answers. */
+void writes_on_snapshot(struct node *node);
 /* Call when node->durable has advanced. Records for the statistics how long the proposed writes
  * took to reach this node's disk. */
 void writes_logged(struct node *node);
-/* Call when the leader has changed.  Unanswered writes with an idempotency key are sent again to
- * the new leader.  Writes without such a key that were forwarded to the old leader wait a moment
- * longer for its answer, and then end with an unknown outcome. */
+/* Call when the leader, the term or this node's role has changed.  Fails the queued writes that are
+ * only for the old term, and sends the unanswered keepalives again. */
 void writes_new_leader(struct node *node);
 
 /* Retries the write with the id `request`, which this node has tried to forward to the node `to`.

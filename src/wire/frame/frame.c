@@ -22,7 +22,8 @@
  * gives the size of the fixed part at its start. */
 enum {
     FORWARD_HEADER_SIZE = 16,
-    REPLY_HEADER_SIZE = 8,
+    FORWARD_REPLY_HEADER_SIZE = 24,
+    CHANGE_REPLY_HEADER_SIZE = 8,
     READ_INDEX_SIZE = 8,
     READ_INDEX_REPLY_SIZE = 16,
     INFO_HEADER_SIZE = 32,
@@ -328,7 +329,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_FORWARD:
         return FORWARD_HEADER_SIZE + frame->forward.trace.size + frame->forward.command.size;
     case FRAME_FORWARD_REPLY:
-        return REPLY_HEADER_SIZE + frame->forward_reply.result.size;
+        return FORWARD_REPLY_HEADER_SIZE + frame->forward_reply.result.size;
     case FRAME_READ_INDEX:
         return READ_INDEX_SIZE;
     case FRAME_REPORT_REPLY:
@@ -354,7 +355,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_CHANGE:
         return CHANGE_HEADER_SIZE + strlen(frame->change.change.raft_addr);
     case FRAME_CHANGE_REPLY:
-        return REPLY_HEADER_SIZE + frame->change_reply.why.size +
+        return CHANGE_REPLY_HEADER_SIZE + frame->change_reply.why.size +
                frame->change_reply.configuration.size;
     case FRAME_DIGEST:
         return DIGEST_SIZE;
@@ -374,6 +375,8 @@ static void write_forward_reply(struct writer *writer, const struct frame *frame
     write_u8(writer, code_of_err(frame->forward_reply.err));
     write_u8(writer, (uint8_t)frame->forward_reply.outcome);
     write_zeros(writer, 6);
+    write_u64(writer, frame->forward_reply.committed.index);
+    write_u64(writer, frame->forward_reply.committed.term);
     write_slice(writer, frame->forward_reply.result);
 }
 
@@ -525,6 +528,8 @@ static bool read_forward_reply(struct reader *reader, struct frame *out)
         !code_to_err(code, &out->forward_reply.err))
         return false;
     out->forward_reply.outcome = (enum outcome)outcome;
+    out->forward_reply.committed.index = read_u64(reader);
+    out->forward_reply.committed.term = read_u64(reader);
     out->forward_reply.result = read_slice(reader, reader->left);
     return (out->forward_reply.err == OK) == (out->forward_reply.result.size > 0);
 }

@@ -217,7 +217,7 @@ TEST(request_options_reach_the_node)
     struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     ck_assert_int_eq(op->type, OP_WRITE);
-    ck_assert(!op->write.local_only);
+    ck_assert_uint_eq(op->write.only_term, 0);
     ck_assert_int_eq(command_decode(blob_slice(op->write.command), ops, &command), OK);
     ck_assert_uint_eq(command.n, 1);
     ck_assert_int_eq(ops[0].type, KV_SET);

@@ -149,6 +149,7 @@ TEST(a_joint_configuration_needs_both_majorities)
     unsigned needed;
     set_up(&(struct scene){ .n = 3, .cuts = "" }, 1);
     cluster_crash(cluster, at[2], 0);
+    cluster_run(cluster, SETTLE_MS);
     at[3] = cluster_add_joiner(cluster, at[0]);
     struct member_change change = { .type = MEMBER_REPLACE,
                                     .id = cluster_id(cluster, at[2]),

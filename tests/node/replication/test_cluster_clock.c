@@ -166,7 +166,12 @@ LOOP_TEST(a_correction_is_logged_once_in_an_idle_cluster, 0, 24)
     while (_i >= 4 && steps() == 0)
         ck_assert(cluster_step(cluster, deadline_ms));
     cluster_run(cluster, (uint64_t)_i / 4);
-    restart(leader());
+    uint32_t failed = leader();
+    cluster_crash(cluster, failed, 0);
+    /* A leader that has not seen the step cannot tell it from the time for which it was down. */
+    if (_i < 4)
+        cluster_run(cluster, 1000);
+    cluster_restart(cluster, failed);
     cluster_run(cluster, 3000);
     ck_assert_uint_eq(steps(), 1);
     for (uint32_t i = 0; i < 3; i++)

@@ -593,8 +593,8 @@ LOOP_TEST(a_job_that_arrives_in_a_snapshot_wakes_its_waiter, 0, 2)
     cluster_free(cluster);
 }
 
-/* The first attempt is never answered.  Its repetition finds no job, so the request waits again. */
-TEST(a_waiter_whose_attempt_got_no_answer_ends_with_an_unknown_outcome)
+/* The leader never answers the first attempt, but the log shows that it took no job. */
+TEST(a_waiter_whose_attempt_got_no_answer_learns_its_outcome_from_the_log)
 {
     struct request waiter, other, rival;
     start(20);
@@ -613,6 +613,6 @@ TEST(a_waiter_whose_attempt_got_no_answer_ends_with_an_unknown_outcome)
     ck_assert(!waiter.done && stats_of(follower)->wait_attempts_lost == 1);
     node_stop(cluster_node(cluster, follower), LONG_MS);
     ck_assert_int_eq(await(&waiter), ERR_SHUTTING_DOWN);
-    ck_assert_int_eq(waiter.op.outcome, OUTCOME_UNKNOWN);
+    ck_assert_int_eq(waiter.op.outcome, OUTCOME_NOT_APPLIED);
     cluster_free(cluster);
 }

@@ -279,10 +279,10 @@ void core_deliver(struct core_world *w, uint32_t number)
 
 static const char *event_name(const struct raft_event *event)
 {
-    static const char *const names[RAFT_EVENT_TYPES] = { "tick",      "recv",      "propose",
-                                                         "read",      "transfer",  "unreachable",
-                                                         "sent",      "disk",      "change",
-                                                         "compacted", "installed", "latency" };
+    static const char *const names[RAFT_EVENT_TYPES] = {
+        "tick", "recv",   "propose",   "read",      "transfer", "unreachable", "sent",
+        "disk", "change", "compacted", "installed", "latency",  "commit"
+    };
     return event->type == RAFT_RECV ? raft_msg_type_name(event->recv.msg->type)
                                     : names[event->type];
 }

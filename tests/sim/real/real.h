@@ -5,7 +5,8 @@
  * real_network.c carries bodies; real_client.c asks and writes the history; real_invariants.c
  * checks the invariants against the oracle (global state that only the simulator knows);
  * real_auth.c checks permissions against a model; real_leases.c keeps leases; real_watches.c
- * watches; real_retries.c repeats writes; real_programs.c and real_store.c compare the store with a
+ * watches; real_retries.c repeats writes; real_leader_change.c writes through a
+ * failover; real_programs.c and real_store.c compare the store with a
  * model; real_space.c fills the disks; real_split.c founds a second cluster; real_versions.c mixes
  * two releases; real_run.c injects faults. */
 #ifndef SIM_REAL_REAL_H
@@ -280,6 +281,7 @@ struct real_op {
     char value[REAL_STEPS_MAX][24];
     uint64_t floor_index, floor_revision; /* acknowledged when it was asked */
     uint64_t asked_us;
+    uint64_t installs; /* of snapshots at its node, when it was asked */
 };
 
 struct real_client {
@@ -403,7 +405,8 @@ bool real_exists(const struct real_world *w, raft_id id); /* a reserved id may h
 uint32_t real_slot(const struct real_world *w, raft_id id);
 
 /* ---- real_run.c */
-void real_run_event(struct real_world *w); /* the next one */
+void real_run_event(struct real_world *w);         /* the next one */
+void real_pause(struct real_world *w, uint32_t i); /* for up to ten election timeouts */
 
 /* ---- real_network.c */
 void real_net_init(struct real_node *m);
@@ -467,6 +470,10 @@ void real_witness_check_frame(struct real_world *w, const struct node *sender,
 bool real_waits_for_marked_entry(const struct real_world *w);
 void real_must_fail_over(struct real_world *w, uint64_t patience_us,
                          void (*must_write)(struct real_world *));
+
+/* ---- real_leader_change.c */
+void real_must_hide_leader_change(struct real_world *w, uint64_t patience_us);
+void real_check_written_once(struct real_world *w, struct statemachine *sm);
 
 /* ---- real_split.c */
 void real_split_begin(void);

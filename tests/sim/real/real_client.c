@@ -191,6 +191,10 @@ static void written(struct real_op *op)
         w->coverage[REAL_TXNS_ELSE] += result->otherwise;
         record_op(op, LINEAR_OK, steps, result);
     } else if (op->op.outcome == OUTCOME_UNKNOWN) {
+        const struct real_node *m = &w->node[op->node];
+        MUST(real_local_ms(m) >= op->op.deadline_ms ||
+                 m->node->stats.snapshots_installed != op->installs,
+             "I32: n%u gives up op %" PRIu64 " before its deadline", op->node + 1, op->call);
         w->coverage[REAL_UNKNOWN]++;
         record_op(op, LINEAR_UNKNOWN, steps, NULL);
     } else if (result != NULL && result->err == ERR_CONDITION_FAILED) {
@@ -362,6 +366,7 @@ static void prepare(struct real_world *w, struct real_op *op, uint32_t node, uin
     op->boot_id = w->node[node].boot_id;
     op->call = ++w->sequence;
     op->asked_us = w->now_us;
+    op->installs = w->node[node].node->stats.snapshots_installed;
     op->floor_index = w->acked_index;
     op->floor_revision = w->acked_revision;
     op->op = (struct op){ .type = is_read(op) ? OP_BARRIER : OP_WRITE,
@@ -374,7 +379,7 @@ static void prepare(struct real_world *w, struct real_op *op, uint32_t node, uin
         op->op.read.max_stale_ms = sim_below(&w->random, 500);
     if (is_read(op))
         return;
-    op->op.write.local_only = w->options.local_only;
+    op->op.write.only_term = w->options.local_only ? w->node[node].node->term : 0;
     op->op.write.command = op->kind == REAL_TXN ? command_encode_txn(op->kv, 1, 1, 1)
                                                 : command_encode_program(op->kv, op->n);
 }
@@ -532,6 +537,7 @@ void real_clients_read_all(struct real_world *w)
            w->node[i].applied != w->committed)
         i++;
     struct statemachine *sm = w->node[i].node->sm;
+    real_check_written_once(w, sm);
     for (uint32_t key = 0; key < w->options.keys; key++) {
         char text[32] = "";
         struct linear_step step = { .kind = LINEAR_GET,

@@ -57,7 +57,6 @@ static void answered(struct real_world *w, const struct copy *copy)
              "I21: after increment %" PRIu64 " the counter is %" PRIu64, copy->count,
              result->results[0].version);
     w->coverage[REAL_REPLAYED] += result != NULL && result->replayed;
-    w->coverage[REAL_RESENT] += result != NULL && copy->op.write.resent;
     if (copy->request != client->request)
         return;
     if (--client->unanswered == 0)

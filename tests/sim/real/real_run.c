@@ -217,7 +217,7 @@ static void crash(struct real_world *w, uint32_t i)
     sim_heap_add(&w->heap, w->now_us + 1000 * away_ms, REAL_RESTART, i, m->boot_id, 0);
 }
 
-static void pause_node(struct real_world *w, uint32_t i)
+void real_pause(struct real_world *w, uint32_t i)
 {
     struct real_node *m = &w->node[i];
     if (!real_is_up(w, i) || m->paused)
@@ -330,7 +330,7 @@ static void inject_fault(struct real_world *w, enum fault fault, uint32_t i)
             crash(w, k);
         break;
     case FAULT_PAUSE:
-        pause_node(w, i);
+        real_pause(w, i);
         break;
     case FAULT_LINK_DELAY:
         w->delayed_until[i][other] = w->now_us + 1000 * sim_below(&w->random, 1000);
@@ -446,7 +446,7 @@ static void on_node_event(struct real_world *w, const struct sim_event *event)
 static void deliver(struct real_world *w, uint32_t packet)
 {
     if (!w->healed && sim_chance(&w->random, w->options.stops))
-        pause_node(w, w->packets[packet].to);
+        real_pause(w, w->packets[packet].to);
     real_arrive(w, packet);
 }
 
@@ -804,6 +804,7 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         return_minority(w);
         must_end_leases(w);
         must_keep_leader(w);
+        real_must_hide_leader_change(w, 3 * deadline_us(w));
         real_must_fail_over(w, deadline_us(w) + 3000000, must_write);
         if (w->options.small_disks)
             must_refill(w);

@@ -36,7 +36,7 @@ static bool set_up_range(struct call *call, struct range_read *range)
     }
     range->keys = key_range_of(&call->rpc->arena, request->key, request->range_end);
     if (request->serializable)
-        range_allow_stale(call);
+        call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
     return true;
 }
 
@@ -172,7 +172,7 @@ static void run(struct call *call, Etcd__RequestOp request)
         return;
     }
     if (program->has_serializable && !program->needs_latest)
-        range_allow_stale(call);
+        call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
     call_write(call, command_encode_program(program->ops, (uint32_t)program->n_ops),
                on_program_result);
 }

@@ -35,17 +35,6 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return response;
 }
 
-/* Returns a response header whose revision is at least that of the latest write that this worker
- * thread has answered.  The node's own revision may be lower, because a follower can pass on the
- * leader's answer before applying the write.  With the node's revision in the header, the client
- * would see the revision go backwards. */
-static Etcd__Header monotonic_header(struct call *call)
-{
-    uint64_t revision = rpc_revision(call_node_status(call)),
-             written = call->worker->written_revision;
-    return rpc_header(call, revision > written ? revision : written);
-}
-
 /* ---- LeaseGrant and LeaseRevoke */
 
 static void on_granted(struct call *call)
@@ -98,7 +87,7 @@ struct renewal {
 /* Sends the response to one keepalive.  A `ttl_ms` of 0 means that the lease no longer exists. */
 static void send_renewal(struct call *call, int64_t id, uint64_t ttl_ms)
 {
-    Etcd__Header header = monotonic_header(call);
+    Etcd__Header header = rpc_header(call, rpc_revision(call_node_status(call)));
     Etcd__LeaseResponse response = ETCD__LEASE_RESPONSE__INIT;
     response.header = &header;
     response.id = id;
@@ -185,19 +174,12 @@ static void on_keys_listed(struct call *call)
     }
 }
 
-static void reply_ttl(struct call *call, Etcd__LeaseResponse *response)
-{
-    response->header = MESSAGE_NEW(&call->rpc->arena, header);
-    *response->header = monotonic_header(call);
-    rpc_reply(call, response);
-}
-
 static void on_ttl_read(struct call *call)
 {
     const Etcd__Lease *lease = call->rpc->request;
     Etcd__LeaseResponse *response = call->rpc->state;
     if (call->op.err == ERR_NO_LEASE) {
-        reply_ttl(call, response);
+        rpc_reply(call, response);
         return;
     }
     if (rpc_failed(call, 1))
@@ -205,7 +187,7 @@ static void on_ttl_read(struct call *call)
     response->ttl = (int64_t)(call->op.keepalive.remaining_ms / 1000);
     response->grantedttl = (int64_t)(call->op.keepalive.ttl_ms / 1000);
     if (!lease->keys) {
-        reply_ttl(call, response);
+        rpc_reply(call, response);
         return;
     }
     call_prepare(call, OP_LEASE_GET)->lease.id = (uint64_t)lease->id;

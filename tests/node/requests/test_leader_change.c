@@ -1,0 +1,233 @@
+/* test_leader_change.c - a change of leader fails no request at a node that stays up, and applies
+ * no write twice.  The simulator tries the same at random moments (real_leader_change.c). */
+#include "src/node/node_private.h"
+#include "tests/node/cluster.h"
+#include "tests/support/test.h"
+
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/statemachine_reads.h>
+
+#include <stdio.h>
+
+TEST_SETTINGS(.before_all = test_log_errors_only);
+
+enum { HOUR_MS = 3600 * 1000, LEASE = 7 };
+/* A forwarded write takes less than this, so a fault after 0 to 11 ms meets each of its steps. */
+enum { MOMENTS = 12 };
+enum fault { CRASH, PAUSE, HAND_OVER, FAULTS };
+
+static struct cluster *cluster;
+static uint32_t leader, follower, third;
+
+static void must_succeed(struct client_op *op)
+{
+    client_wait(op);
+    ck_assert_msg(op->err == OK, "the request at node %u fails: %s", op->node, err_name(op->err));
+}
+
+static void put(uint32_t node, const char *key, const char *value)
+{
+    struct client_op op;
+    client_put(cluster, node, &op, key, value, HOUR_MS);
+    must_succeed(&op);
+}
+
+static void start(uint64_t log_keep)
+{
+    cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                     .seed = 5,
+                                                     .delay_min_ms = 1,
+                                                     .delay_max_ms = 1,
+                                                     .disk_min_ms = 2,
+                                                     .disk_max_ms = 2,
+                                                     .log_keep = log_keep });
+    leader = (uint32_t)cluster_await_leader(cluster);
+    follower = (leader + 1) % 3;
+    third = (leader + 2) % 3;
+    put(leader, "first", "");
+    cluster_run(cluster, 2000);
+}
+
+static void on_done(struct op *op)
+{
+    struct client_op *client = op->user;
+    client->done = true;
+    client->err = op->err;
+    client->outcome = op->outcome;
+    if (op->type == OP_WRITE && op->err == OK)
+        client->revision = op->write.result->revision;
+    op_clear(op);
+}
+
+static void submit(uint32_t node, struct client_op *client, struct op op, uint64_t timeout_ms)
+{
+    *client = (struct client_op){ .op = op, .cluster = cluster, .node = node };
+    client->op.deadline_ms = cluster_now(cluster) + timeout_ms;
+    client->op.done = on_done;
+    client->op.user = client;
+    node_submit(cluster_node(cluster, node), &client->op);
+}
+
+static void submit_write(uint32_t node, struct client_op *client, struct blob *command)
+{
+    submit(node, client, (struct op){ .type = OP_WRITE, .write.command = command }, HOUR_MS);
+}
+
+static void inflict(enum fault fault)
+{
+    static struct client_op transfer;
+    if (fault == CRASH)
+        cluster_crash(cluster, leader, 0);
+    else if (fault == PAUSE)
+        cluster_pause(cluster, leader, 1000);
+    else
+        client_transfer(cluster, leader, &transfer, cluster_id(cluster, third), HOUR_MS);
+}
+
+static uint64_t final_revision(void)
+{
+    cluster_run(cluster, 3000);
+    return statemachine_revision(cluster_node(cluster, follower)->sm);
+}
+
+LOOP_TEST(writes_are_applied_once_through_any_fault_of_the_leader, 0, FAULTS *MOMENTS)
+{
+    enum fault fault = _i / MOMENTS;
+    struct client_op ops[3];
+    start(0);
+    uint64_t before = final_revision();
+    uint32_t nodes[] = { follower, third, leader }, n = fault == CRASH ? 2 : 3;
+    for (uint32_t i = 0; i < n; i++)
+        client_put(cluster, nodes[i], &ops[i], "k", "v", HOUR_MS);
+    cluster_run(cluster, (uint64_t)_i % MOMENTS);
+    inflict(fault);
+    for (uint32_t i = 0; i < n; i++)
+        must_succeed(&ops[i]);
+    ck_assert_uint_eq(final_revision(), before + n);
+    cluster_free(cluster);
+}
+
+LOOP_TEST(keepalives_succeed_through_any_fault_of_the_leader, 0, FAULTS *MOMENTS)
+{
+    enum fault fault = _i / MOMENTS;
+    struct client_op ops[3];
+    start(0);
+    submit_write(leader, ops,
+                 command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = 60000 }));
+    must_succeed(ops);
+    uint32_t nodes[] = { follower, third, leader }, n = fault == CRASH ? 2 : 3;
+    for (uint32_t i = 0; i < n; i++)
+        submit(nodes[i], &ops[i], (struct op){ .type = OP_KEEPALIVE, .keepalive.lease = LEASE },
+               HOUR_MS);
+    cluster_run(cluster, (uint64_t)_i % MOMENTS);
+    inflict(fault);
+    for (uint32_t i = 0; i < n; i++)
+        must_succeed(&ops[i]);
+    cluster_free(cluster);
+}
+
+/* The new leader's log never reaches the indexes at which the old one has proposed the writes. */
+TEST(a_deposed_leader_sends_its_own_writes_to_an_idle_successor)
+{
+    struct client_op ops[10];
+    start(0);
+    uint64_t before = final_revision();
+    cluster_isolate(cluster, leader, true);
+    for (int i = 0; i < 10; i++)
+        client_put(cluster, leader, &ops[i], "k", "v", HOUR_MS);
+    cluster_run(cluster, 2000);
+    cluster_isolate(cluster, leader, false);
+    for (int i = 0; i < 10; i++)
+        must_succeed(&ops[i]);
+    ck_assert_uint_eq(final_revision(), before + 10);
+    cluster_free(cluster);
+}
+
+/* The follower applies the entry that was refused for its cost before the one that counts. */
+TEST(an_entry_that_is_proposed_again_is_not_the_result)
+{
+    enum { KEYS = 1000, BATCHES = 20 };
+    static struct kv_op sets[KEYS];
+    static char keys[KEYS][16];
+    struct client_op op;
+    start(0);
+    for (int batch = 0; batch < BATCHES; batch++) {
+        for (int i = 0; i < KEYS; i++) {
+            snprintf(keys[i], sizeof keys[i], "many/%d/%d", batch, i);
+            sets[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(keys[i]) };
+        }
+        submit_write(leader, &op, command_encode_program(sets, KEYS));
+        must_succeed(&op);
+    }
+    uint64_t before = final_revision(), proposals = cluster_node(cluster, leader)->stats.proposals;
+    const struct kv_op all = { KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text("many/") };
+    submit_write(follower, &op, command_encode_program(&all, 1));
+    must_succeed(&op);
+    ck_assert_uint_gt(cluster_node(cluster, leader)->stats.proposals, proposals + 1);
+    ck_assert_uint_eq(op.revision, before + 1);
+    cluster_free(cluster);
+}
+
+TEST(a_write_that_a_snapshot_may_contain_is_not_sent_again)
+{
+    struct client_op op;
+    start(4);
+    uint64_t before = final_revision();
+    cluster_link(cluster, leader, follower, false);
+    client_put(cluster, follower, &op, "k", "v", HOUR_MS);
+    for (int i = 0; i < 50; i++)
+        put(leader, "other", "");
+    cluster_run(cluster, 5000);
+    cluster_crash(cluster, leader, 0);
+    client_wait(&op);
+    ck_assert_uint_eq(cluster_node(cluster, follower)->stats.snapshots_installed, 1);
+    ck_assert_int_eq(op.outcome, OUTCOME_UNKNOWN);
+    ck_assert_uint_eq(final_revision(), before + 51);
+    cluster_free(cluster);
+}
+
+TEST(a_keepalive_that_may_have_arrived_is_not_reported_as_not_applied)
+{
+    struct client_op op;
+    start(0);
+    cluster_pause(cluster, leader, 10000);
+    cluster_crash(cluster, third, 0);
+    submit(follower, &op, (struct op){ .type = OP_KEEPALIVE, .keepalive.lease = LEASE }, 5000);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, ERR_NO_LEADER);
+    ck_assert_int_eq(op.outcome, OUTCOME_UNKNOWN);
+    cluster_free(cluster);
+}
+
+/* No heartbeat arrives after the reply, so the follower has only the reply to learn the commit. */
+TEST(a_serializable_read_shows_the_last_write_even_if_the_others_are_gone)
+{
+    struct client_op op;
+    start(0);
+    put(follower, "k", "new");
+    cluster_crash(cluster, leader, 0);
+    cluster_crash(cluster, third, 0);
+    client_get(cluster, follower, &op, "k", CONSISTENCY_SERIALIZABLE, 5000);
+    must_succeed(&op);
+    ck_assert_str_eq(op.value, "new");
+    cluster_free(cluster);
+}
+
+TEST(a_serializable_read_waits_until_a_lagging_follower_has_its_write)
+{
+    struct client_op op;
+    start(0);
+    /* A follower drops appends once too many of them wait for its disk. */
+    cluster_hold_disk(cluster, follower, true);
+    do
+        put(follower, "k", "old");
+    while (cluster_node(cluster, follower)->commit == cluster_node(cluster, leader)->commit);
+    put(follower, "k", "new");
+    client_get(cluster, follower, &op, "k", CONSISTENCY_SERIALIZABLE, HOUR_MS);
+    ck_assert(!op.done);
+    cluster_hold_disk(cluster, follower, false);
+    must_succeed(&op);
+    ck_assert_str_eq(op.value, "new");
+    cluster_free(cluster);
+}
