@@ -500,8 +500,9 @@ enum change_stage {
  * transfer of leadership (MEMBER_TRANSFER_LEADER) completes when the new leader is known. */
 struct change_op {
     const struct member_change *request;
-    /* The result: the cluster's configuration after the change. */
+    /* The result: the cluster's configuration after the change, and its leader at that moment. */
     struct configuration *configuration;
+    raft_id leader;
 
     /* The remaining fields are private to the node. */
     enum change_stage stage;

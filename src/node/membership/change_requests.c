@@ -44,15 +44,16 @@ static void finish(struct node *node, struct op *op, enum err err, enum outcome 
     node_complete(node, op, err);
 }
 
-static void set_configuration(struct op *op, const struct configuration *configuration)
+static void set_result(struct op *op, const struct configuration *configuration, raft_id leader)
 {
+    op->change.leader = leader;
     op->change.configuration = memory_new(sizeof *configuration);
     *op->change.configuration = *configuration;
 }
 
 static void succeed(struct node *node, struct op *op)
 {
-    set_configuration(op, configs_current(node));
+    set_result(op, configs_current(node), node->leader);
     finish(node, op, OK, OUTCOME_APPLIED, "");
 }
 
@@ -321,7 +322,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     char why[CHANGE_WHY_MAX + 1] = "";
     slice_copy(why, frame->change_reply.why);
     if (err == OK)
-        set_configuration(op, &configuration);
+        set_result(op, &configuration, frame->change_reply.leader);
     finish(node, op, err, outcome, why);
 }
 
@@ -332,8 +333,9 @@ void change_new_leader(struct node *node)
     struct op *op;
     TAILQ_FOREACH (op, &node->changes, link) {
         enum change_stage stage = op->change.stage;
+        bool is_other_leader = op->change.forwarded.leader != node->leader;
         bool went_to_old_leader =
-            stage == CHANGE_FORWARDED && op->change.forwarded.leader != node->leader;
+            stage == CHANGE_FORWARDED && op->change.forwarded.term != node->term;
         bool was_begun_here = stage == CHANGE_PROPOSED || stage == CHANGE_CHECKING_QUORUM;
         bool lost = went_to_old_leader || (was_begun_here && node->role != RAFT_LEADER);
         bool wants_any_new_leader =
@@ -343,7 +345,8 @@ void change_new_leader(struct node *node)
         /* Most requests start over with the new leader.  But a leadership transfer that names no
          * target has already got what it wanted, and repeating it would change the leader again.
          * So move such a request to CHANGE_TRANSFERRING, where check_transfer reports success. */
-        op->change.stage = wants_any_new_leader ? CHANGE_TRANSFERRING : CHANGE_WAITING;
+        op->change.stage =
+            wants_any_new_leader && is_other_leader ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }
 }

@@ -126,6 +126,7 @@ static void on_change_done(struct op *op)
     struct frame frame = { .type = FRAME_CHANGE_REPLY, .request = remote->request };
     frame.change_reply.err = op->err;
     frame.change_reply.outcome = op->outcome;
+    frame.change_reply.leader = op->change.leader;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
     /* configuration_encode asserts that its input is not a new cluster's initial (`bootstrapping`)

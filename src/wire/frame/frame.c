@@ -23,7 +23,7 @@
 enum {
     FORWARD_HEADER_SIZE = 16,
     FORWARD_REPLY_HEADER_SIZE = 24,
-    CHANGE_REPLY_HEADER_SIZE = 8,
+    CHANGE_REPLY_HEADER_SIZE = 16,
     READ_INDEX_SIZE = 8,
     READ_INDEX_REPLY_SIZE = 16,
     INFO_HEADER_SIZE = 32,
@@ -105,6 +105,7 @@ static void write_change_reply(struct writer *writer, const struct frame *frame)
     write_u8(writer, (uint8_t)frame->change_reply.outcome);
     write_u16(writer, (uint16_t)frame->change_reply.why.size);
     write_zeros(writer, 4);
+    write_u64(writer, frame->change_reply.leader);
     write_slice(writer, frame->change_reply.why);
     write_slice(writer, frame->change_reply.configuration);
 }
@@ -115,6 +116,7 @@ static bool read_change_reply(struct reader *reader, struct frame *out)
     uint8_t outcome = read_u8(reader);
     size_t why_size = read_u16(reader);
     read_zeros(reader, 4);
+    out->change_reply.leader = read_u64(reader);
     if (reader->bad || !code_to_err(code, &out->change_reply.err) || outcome < OUTCOME_APPLIED ||
         outcome > OUTCOME_UNKNOWN || why_size > CHANGE_WHY_MAX)
         return false;

@@ -231,3 +231,24 @@ TEST(a_serializable_read_waits_until_a_lagging_follower_has_its_write)
     ck_assert_str_eq(op.value, "new");
     cluster_free(cluster);
 }
+
+static void on_transferred(struct op *op)
+{
+    ck_assert_uint_eq(op->change.leader, op->change.request->id);
+    on_done(op);
+}
+
+/* The node that asks is cut off from the new leader, so only the old leader can name that one. */
+TEST(a_transfer_names_the_new_leader)
+{
+    struct client_op client;
+    start(0);
+    const struct member_change change = { .type = MEMBER_TRANSFER_LEADER,
+                                          .id = cluster_id(cluster, third) };
+    cluster_link(cluster, third, follower, false);
+    submit(follower, &client, (struct op){ .type = OP_CHANGE, .change.request = &change }, HOUR_MS);
+    client.op.done = on_transferred;
+    must_succeed(&client);
+    ck_assert_uint_ne(cluster_node(cluster, follower)->leader, change.id);
+    cluster_free(cluster);
+}

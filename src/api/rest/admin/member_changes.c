@@ -138,7 +138,7 @@ static void on_changed(struct call *call)
     struct json out;
     json_init_object(&out);
     if (call_member_change(call)->type == MEMBER_TRANSFER_LEADER) {
-        info_write_id_or_null(&out, "leader", call->node_status.leader);
+        json_id(&out, "leader", call->op.change.leader);
     } else if (call_member_change(call)->type == MEMBER_FINALIZE) {
         json_u64(&out, "cluster_version", now->members.version);
     } else {
