@@ -216,6 +216,9 @@ struct node_status {
     /* The highest revision that this node has passed on from the leader in the result of a write.
      * It is above `revision` while the node has not applied that write yet. */
     uint64_t confirmed_revision;
+    /* How often this process has found or lost a leader.  A caller that polls can thus notice even
+     * a brief change. */
+    uint64_t leader_changes;
     /* Identifies this cluster's sequence of revisions.  A cluster that is rebuilt from scratch
      * reuses the same revision numbers, but has a different `timeline`. */
     uint64_t timeline;

@@ -123,6 +123,7 @@ void node_status(const struct node *node, struct node_status *out)
         .durable = statemachine_durable_index(node->sm),
         .revision = statemachine_revision(node->sm),
         .confirmed_revision = node->confirmed_revision,
+        .leader_changes = node->stats.leader_changes,
         .keys = statemachine_keys(node->sm),
         .timeline = statemachine_timeline(node->sm),
         .catching_up = node_is_catching_up(node),

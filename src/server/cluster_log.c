@@ -45,8 +45,7 @@ struct cluster_log {
     /* The node's own callbacks for the transport, to which this file forwards each event. */
     struct network_events node_events;
     struct event *timer;
-    /* The leader that was last logged.  It is reset to 0 while this node has no leader. */
-    raft_id logged_leader;
+    uint64_t logged_leader_changes; /* The node's `leader_changes` when a leader was logged. */
 
     /* True while this node is a learner and has already logged its progress in catching up. */
     bool learner_is_logged;
@@ -221,16 +220,6 @@ static void count_voters(const struct cluster_log *log, const struct node_status
     out->needed = status->bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 
-/* Returns true if this node has known a leader since the process started.  It asks for the node's
- * count of leader changes, because the periodic check in this file could miss a leader that lasted
- * only briefly. */
-static bool had_leader_before(const struct cluster_log *log)
-{
-    struct node_stats stats;
-    node_stats(log->process->node, &stats);
-    return stats.leader_changes > 0;
-}
-
 static const char *waiting_sentence(const struct voter_count *count, bool bootstrapping)
 {
     if (count->seen >= count->needed)
@@ -246,7 +235,7 @@ static const char *waiting_sentence(const struct voter_count *count, bool bootst
 static void log_waiting(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
-    bool had_leader = had_leader_before(log);
+    bool had_leader = status->leader_changes > 0;
     bool logged_recently = !had_leader && log->waiting_logged_ms != 0 &&
                            now - log->waiting_logged_ms < WAITING_AGAIN_MS;
     if (now - log->waiting_since_ms < silence_limit_ms(log) || log->quorum_lost || logged_recently)
@@ -414,10 +403,9 @@ static void on_timer(int fd, short what, void *arg)
     log_witness(log, &status, now);
     if (status.bootstrapping)
         log_first_start(log, &status, now);
-    if (status.leader == log->logged_leader)
-        return;
-    if (status.leader == 0 || log_leader(log, &status))
-        log->logged_leader = status.leader;
+    bool is_new = status.leader != 0 && status.leader_changes != log->logged_leader_changes;
+    if (is_new && log_leader(log, &status))
+        log->logged_leader_changes = status.leader_changes;
 }
 
 struct cluster_log *cluster_log_start(struct process *process)

@@ -2,6 +2,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -183,6 +184,27 @@ class Logs(unittest.TestCase):
                 wait_for("and when it is back", lambda: len(logged("the majority is back")) == times)
                 cluster.wait_ready()
                 self.assertEqual(len(logged("the majority is lost")), times, "once for each event")
+
+    def test_a_leader_that_is_found_again_is_logged(self):
+        """Only one follower has a timeout that is shorter than the pause, so the leader stays."""
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            leader = cluster.wait_ready()
+            impatient = cluster.followers()[0]
+            impatient.stop()
+            impatient.start("--election-timeout=1000-1100ms")
+            cluster.wait_ready()
+            def names_a_leader():
+                return re.findall("lost the leader|leader=", impatient.log())[-1:] == ["leader="]
+            for _ in range(3):
+                wait_for("the log names a leader", names_a_leader)
+                losses = impatient.log().count("lost the leader")
+                leader = cluster.wait_ready()
+                if leader is impatient:
+                    break
+                leader.pause()
+                wait_for("the leader is lost", lambda: impatient.log().count("lost the leader") > losses, every=0.001)
+                leader.resume()
+            wait_for("the log names a leader", names_a_leader)
 
 
 if __name__ == "__main__":
