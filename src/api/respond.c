@@ -666,6 +666,13 @@ static void redirect_to_leader(struct call *call)
     call_reply(call, 307, NULL, slice_of("", 0));
 }
 
+const char *call_error_text(struct call *call, enum err err)
+{
+    const struct obstacle *fault =
+        obstacles_first_fault(&worker_node_status(call->worker)->obstacles);
+    return err == ERR_SHUTTING_DOWN && fault != NULL ? fault->why : err_text(err);
+}
+
 void call_fail_op(struct call *call)
 {
     const struct op *op = &call->op;
@@ -682,12 +689,10 @@ void call_fail_op(struct call *call)
 
     if (op_is_write(op) || op->type == OP_CHANGE)
         failure.outcome = op->outcome;
-    problem_set(&problem, op->err, "", "%s", err_text(public_err(op->err)));
+    problem_set(&problem, op->err, "", "%s", call_error_text(call, public_err(op->err)));
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)
         problem_set(&problem, op->err, "", "the stored data could not be read");
     const struct obstacle *fault = obstacles_first_fault(&call->node_status.obstacles);
-    if (op->err == ERR_SHUTTING_DOWN && fault != NULL && fault->refusal == op->err)
-        problem_set(&problem, op->err, "", "%s", fault->why);
     if (op->err == ERR_NO_SPACE) {
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);

@@ -93,6 +93,9 @@ void call_fail_err(struct call *call, enum err err, const char *message);
 /* Sends the error with which the node has completed call->op.  If the request asked for redirects
  * and another node leads, sends a redirect to the leader instead. */
 void call_fail_op(struct call *call);
+/* Returns the standard message of `err`.  If the node turns requests away with that error, returns
+ * the node's reason instead. */
+const char *call_error_text(struct call *call, enum err err);
 /* Fills `problem` with the cause and the remedy, after call->op has failed with ERR_NO_SPACE. */
 void call_explain_no_space(const struct call *call, struct problem *problem);
 /* If call->op has failed, sends its error, which ends the call, and returns true. */

@@ -44,6 +44,10 @@ struct mode_flags {
      * leadership to it.  Set by health/latency.c. */
     bool disk_stall_warning;
 
+    /* A fault of this node has kept it from serving for some seconds, so it sends waiting clients
+     * away.  Set by health/serving.c. */
+    bool has_lasting_fault;
+
     /* True if the leader is committing entries without this node: the witness (a voter without
      * data) takes this node's place in the majority.  This node may then lack committed entries.
      * replication/raft_core.c copies this flag from the Raft core. */

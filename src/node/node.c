@@ -546,6 +546,7 @@ static void tick(struct node *node)
     peers_expire(node, node->now_ms);
     promise_update_longest(node, node->now_ms);
     repair_tick(node);
+    serving_tick(node);
     /* Update the time up to which this node's data is known to be current.  A follower does so on
      * each heartbeat, but a leader receives no heartbeats and needs this periodic call. */
     reads_update_freshness(node);

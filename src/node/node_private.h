@@ -112,6 +112,8 @@ struct node {
     /* This node has applied every write that the cluster committed before this time.  0 if no such
      * time is known.  Set by reads.c. */
     uint64_t fresh_ms;
+    /* Since when a fault of its own has kept this node from serving, or 0.  Set by serving.c. */
+    uint64_t fault_since_ms;
     /* The highest revision in a leader's reply to a forwarded write.  A client of this node has
      * seen that revision, although the node may not have applied it yet. */
     uint64_t confirmed_revision;

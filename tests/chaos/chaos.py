@@ -6,7 +6,8 @@
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
 all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
 watch (chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semaphore and jobs (chaos_queues.py), and no node's revision may go backwards
-(chaos_revisions.py).  While the faults stay unchanged, a node that passes /readyz must serve a read (chaos_readiness.py).  The seed also chooses
+(chaos_revisions.py).  While the faults stay unchanged, a node that passes /readyz must serve a read (chaos_readiness.py),
+and clients that wait on any node must go on if a majority does (chaos_waiters.py).  The seed also chooses
 the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
 be.  After healing, writes must commit, leases must end and the term must stop growing.  A run goes on until
 each kind of event has happened (`Run.lacking`), and fails if its progress stops.
@@ -42,6 +43,7 @@ from chaos_clients import CLAIMS, CLIENTS, ClientPool
 from chaos_locks import Locks
 from chaos_queues import Queues
 from chaos_revisions import Revisions
+from chaos_waiters import Waiters
 from chaos_watchers import Watchers
 from support import disk_faults as disk, machine as machines, namespaces
 from support.chaos_cluster import ChaosCluster, Proxy, seeded
@@ -183,6 +185,8 @@ class Run:
         faults = [alone(self)] if alone else self.draw()
         for node in self.cluster.nodes:
             node.failed_before = node.faults.get(disk.FAILED)
+        are_steady = all(fault.is_static or fault.is_steady for fault in faults)
+        waiters = Waiters(self) if are_steady else None
         for fault in faults:
             fault.begin()
             self.count(fault.name)
@@ -202,8 +206,8 @@ class Run:
                      lambda: self.pool.ended() >= ended + 2 * CLIENTS or self.all_problems(), progress=self.pool.ended)
         if self.cluster.network.kind == "namespaces" and all(fault.is_static for fault in faults):
             chaos_firewall.expect_writes(self)
-        if all(fault.is_static or fault.is_steady for fault in faults):
-            chaos_readiness.expect_ready_nodes_to_read(self)
+        if are_steady:
+            waiters.expect_to_go_on(chaos_readiness.expect_ready_nodes_to_read(self))
         for fault in faults:
             fault.end()
         self.heal()

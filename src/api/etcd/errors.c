@@ -2,6 +2,8 @@
  * gateway, it also gives each error an HTTP status and a JSON body. */
 #include "errors.h"
 
+#include <string.h>
+
 /* Returns the gRPC code for an error that has no equivalent in etcd. */
 static enum grpc_code fallback_code(enum err err)
 {
@@ -41,6 +43,17 @@ struct rpc_error error_of(enum err err, const char *message)
     if (known[err].text != NULL)
         return known[err];
     return (struct rpc_error){ fallback_code(err), message != NULL ? message : err_text(err) };
+}
+
+struct rpc_error error_for_retry(struct rpc_error error)
+{
+    bool may_pass = error.code == GRPC_UNAVAILABLE || error.code == GRPC_RESOURCE_EXHAUSTED ||
+                    error.code == GRPC_DATA_LOSS;
+    bool has_prefix = strncmp(error.text, ETCD_PREFIX, strlen(ETCD_PREFIX)) == 0;
+    if (!may_pass)
+        return error;
+    return (struct rpc_error){ GRPC_UNAVAILABLE,
+                               error.text + (has_prefix ? strlen(ETCD_PREFIX) : 0) };
 }
 
 int error_http_status(struct rpc_error error)

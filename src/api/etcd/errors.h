@@ -14,7 +14,8 @@ struct rpc_error {
     const char *text;
 };
 
-#define ETCD_ERROR(code, text) ((struct rpc_error){ GRPC_##code, "etcdserver: " text })
+#define ETCD_PREFIX "etcdserver: "
+#define ETCD_ERROR(code, text) ((struct rpc_error){ GRPC_##code, ETCD_PREFIX text })
 #define ETCD_OK ((struct rpc_error){ GRPC_OK, "" })
 #define ETCD_CANCELLED ((struct rpc_error){ GRPC_CANCELLED, "context canceled" })
 #define ETCD_EMPTY_KEY ETCD_ERROR(INVALID_ARGUMENT, "key is not provided")
@@ -28,6 +29,10 @@ struct rpc_error {
 /* Translates a Holdfast error to etcd's.  If etcd has no equivalent, the result has `message` as
  * its text, or the standard text of `err` if `message` is NULL. */
 struct rpc_error error_of(enum err err, const char *message);
+/* If `error` reports trouble that may pass, returns it in the form after which etcd's Go client
+ * goes on with a watch.  The code is then UNAVAILABLE, and the text is none that the client knows.
+ * Any other error is returned as it is. */
+struct rpc_error error_for_retry(struct rpc_error error);
 int error_http_status(struct rpc_error error);
 /* Writes an error in the JSON format of etcd's HTTP gateway.  With `in_stream`, the error is the
  * last line of a streamed response; otherwise it is the whole response.  etcd 3.4 uses other JSON

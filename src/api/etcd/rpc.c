@@ -16,7 +16,6 @@
 #include <holdfast/command.h>
 #include <holdfast/command_header.h>
 #include <holdfast/command_result.h>
-#include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
@@ -118,8 +117,26 @@ static void finish_json(struct call *call, struct rpc_error error, struct json *
 
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error)
 {
-    return call->rpc->has_changed_keys && error.code != GRPC_OK ? error_of(ERR_TIMEOUT, NULL)
-                                                                : error;
+    const struct rpc *rpc = call->rpc;
+    if (rpc->has_changed_keys && error.code != GRPC_OK)
+        return error_of(ERR_TIMEOUT, NULL);
+    if (!rpc->is_resumed)
+        return error;
+    /* A client that sends `hasleader` wants its watches to end when there is no leader. */
+    bool is_wanted =
+        rpc->needs_leader && strcmp(error.text, error_of(ERR_NO_LEADER, NULL).text) == 0;
+    return is_wanted ? error : error_for_retry(error);
+}
+
+struct rpc_error rpc_error_of(struct call *call, enum err err, const char *message)
+{
+    bool is_stopping = call->worker->stopping || worker_node_status(call->worker)->stopping;
+    bool is_own_fault = err == ERR_NO_SPACE || err == ERR_STATE_DIFFERS ||
+                        (err == ERR_SHUTTING_DOWN && !is_stopping);
+    if (is_own_fault && !call->is_write && (call->is_read || call->rpc->stream != NULL))
+        return (struct rpc_error){ GRPC_UNAVAILABLE,
+                                   message != NULL ? message : call_error_text(call, err) };
+    return error_of(err, message);
 }
 
 void rpc_fail(struct call *call, struct rpc_error error)
@@ -167,7 +184,7 @@ struct rpc_error rpc_identity_error(const struct call *call)
 static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
-    struct rpc_error error = error_of(err, failure->problem->message);
+    struct rpc_error error = rpc_error_of(call, err, failure->problem->message);
     if (err == ERR_UNAUTHENTICATED)
         error = rpc_identity_error(call);
     /* An ERR_FORBIDDEN that did not come from call->op came from the cross-origin check

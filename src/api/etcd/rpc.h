@@ -16,6 +16,7 @@
 #include "encoder.h"
 #include "errors.h"
 
+#include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
 #include <holdfast/node.h>
@@ -46,6 +47,9 @@ struct rpc {
     /* True if the client sent the header `hasleader`.  The call then fails if this node has no
      * leader, so that the client can try another node. */
     bool needs_leader;
+    /* True if etcd's clients repeat the call by themselves to keep a watch or a lease going.  That
+     * includes the login, which they repeat for each new stream. */
+    bool is_resumed;
     /* The client's first request message, decoded.  It stays NULL if the handler of a streaming
      * method was started before that message arrived. */
     void *request;
@@ -136,12 +140,16 @@ void rpc_count_end(struct call *call, enum grpc_code code);
 /* Fails the call with this error.  A unary call ends at once, so do not use `call` afterwards.  A
  * streaming call sends the error and closes in a later iteration of the event loop. */
 void rpc_fail(struct call *call, struct rpc_error error);
+/* Like error_of.  But if a read has failed for a fault of this node alone, returns UNAVAILABLE with
+ * the reason, so that the client asks another node. */
+struct rpc_error rpc_error_of(struct call *call, enum err err, const char *message);
 /* Returns the error that etcd sends to an unauthenticated client.  It depends on whether the
  * request had a client certificate, a token, or no credential at all. */
 struct rpc_error rpc_identity_error(const struct call *call);
 /* Returns the error to send to the client in place of `error`.  If the call has already changed
  * keys, the client must not conclude that nothing happened.  So any error then becomes a timeout,
- * which etcd's clients treat as an unknown outcome. */
+ * which etcd's clients treat as an unknown outcome.  A call that `is_resumed` reports passing
+ * trouble in the one form after which those clients try again (error_for_retry). */
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);
 
 #endif

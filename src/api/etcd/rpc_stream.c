@@ -287,11 +287,8 @@ static void close_soon(struct call *call, struct rpc_error error)
     if (stream->closing)
         return;
     stream->closing = true;
-    error = rpc_public_error(call, error);
-    /* RESOURCE_EXHAUSTED is sent as UNAVAILABLE.  etcd's clients reopen a stream after UNAVAILABLE,
-     * but end their watches for good after any other error. */
-    stream->error.code = error.code == GRPC_RESOURCE_EXHAUSTED ? GRPC_UNAVAILABLE : error.code;
-    stream->error.text = arena_copy(&call->rpc->arena, slice_text(error.text));
+    stream->error = rpc_public_error(call, error);
+    stream->error.text = arena_copy(&call->rpc->arena, slice_text(stream->error.text));
     stream_wake(call);
 }
 

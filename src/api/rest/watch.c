@@ -175,7 +175,7 @@ static void fail(struct call *call)
     else if (err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN)
         call_explain_denial(call, &problem);
     else
-        problem_set(&problem, err, "", "%s", err_text(err));
+        problem_set(&problem, err, "", "%s", call_error_text(call, err));
     uint64_t oldest = err == ERR_COMPACTED ? oldest_revision(call) : 0;
     if (watching->stream != NULL)
         end_stream_with_error(call, &problem);

@@ -173,9 +173,10 @@ void grpc_finish(struct h2_stream *stream, enum grpc_code code, const char *mess
 
 /* ---- the request */
 
+/* The code is UNAVAILABLE, because clients end their watches for good after RESOURCE_EXHAUSTED. */
 static void refuse_memory_limit(struct h2_stream *stream)
 {
-    refuse_call(stream, GRPC_RESOURCE_EXHAUSTED,
+    refuse_call(stream, GRPC_UNAVAILABLE,
                 "the memory limit for requests and responses in flight has been reached");
 }
 

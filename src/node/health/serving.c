@@ -6,6 +6,7 @@
 #include "serving.h"
 
 #include "../modes.h"
+#include "../timeouts.h"
 #include "blocked_links.h"
 #include "repair.h"
 
@@ -108,7 +109,7 @@ static const struct serving_rule {
       .obstacle = { "disputed", "node disputed",
                     "another cluster lists this node with another data directory", PART_NODE,
                     .refusal = ERR_NO_LEADER, .is_waiting = true },
-      .closes = GATE_CLIENT | GATE_MEMBER_CHANGE },
+      .closes = GATE_CLIENT | GATE_MEMBER_CHANGE | GATE_WAIT },
     { .applies = is_stopping,
       .obstacle = { "shutting_down", "node stopping", "this node is stopping", PART_NODE,
                     .refusal = ERR_SHUTTING_DOWN },
@@ -157,7 +158,32 @@ enum err serving_refusal(const struct node *node, enum gate gate)
     for (const struct serving_rule *rule = RULES; rule != RULES + N_RULES; rule++)
         if ((rule->closes & gate) != 0 && rule->applies(node))
             return rule->obstacle.refusal;
-    return OK;
+    return (gate & GATE_WAIT) != 0 && node->modes.has_lasting_fault ? ERR_SHUTTING_DOWN : OK;
+}
+
+/* Returns true if this node cannot serve, although another node probably can.  That is not so for
+ * a leader, which hands over as soon as another member is fit to lead.  Nor does the lack of a
+ * leader count, because the whole cluster may lack one. */
+static bool has_own_fault(const struct node *node)
+{
+    if (node->role == RAFT_LEADER)
+        return false;
+    for (const struct serving_rule *rule = RULES; rule != RULES + N_RULES; rule++) {
+        bool awaits_leader = rule->obstacle.is_waiting && node->leader == 0;
+        if (!awaits_leader && !rule->obstacle.is_permanent && rule->applies(node))
+            return true;
+    }
+    return false;
+}
+
+void serving_tick(struct node *node)
+{
+    if (!has_own_fault(node))
+        node->fault_since_ms = 0;
+    else if (node->fault_since_ms == 0)
+        node->fault_since_ms = node->now_ms;
+    node->modes.has_lasting_fault =
+        node->fault_since_ms != 0 && node->now_ms - node->fault_since_ms >= node_patience_ms(node);
 }
 
 void serving_obstacles(const struct node *node, struct obstacles *out)

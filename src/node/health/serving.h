@@ -30,11 +30,17 @@ enum gate {
     GATE_CLEANUP = 1 << 3,
     /* Checked for reads, writes and watches that were admitted earlier and are still pending. */
     GATE_IN_FLIGHT = 1 << 4,
+    /* Checked for whatever waits until this node applies more entries: a watch, a write with a
+     * condition, a client in a lock's queue, or a read that the node is too far behind for.  Any
+     * lasting fault of this node closes the gate, so that those clients move to another node. */
+    GATE_WAIT = 1 << 5,
 };
 
 /* Returns OK if `gate` is open, so that this node may serve the request now.  Otherwise returns the
  * error with which to refuse the request. */
 enum err serving_refusal(const struct node *node, enum gate gate);
+/* Notes for how long this node has had a fault of its own.  Call it periodically. */
+void serving_tick(struct node *node);
 /* Lists all reasons why this node cannot serve clients now. */
 void serving_obstacles(const struct node *node, struct obstacles *out);
 

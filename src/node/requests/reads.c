@@ -607,11 +607,12 @@ void reads_expire(struct node *node, uint64_t now_ms)
             node_wake(node);
         }
     }
-    bool stuck = space_is_stalled(node);
-    expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
     if (!expires_all)
         serve_caught_up(node);
-    expire(node, &r->behind, now_ms, waiting);
+    /* These reads wait for this node to apply entries.  If it cannot, fail them all. */
+    enum err stuck = space_is_stalled(node) ? ERR_NO_SPACE : serving_refusal(node, GATE_WAIT);
+    expire(node, &r->applying, stuck != OK ? UINT64_MAX : now_ms, stuck != OK ? stuck : waiting);
+    expire(node, &r->behind, stuck != OK ? UINT64_MAX : now_ms, stuck != OK ? stuck : waiting);
     expire(node, &r->cold, now_ms, waiting);
     expire_large(node, now_ms, waiting);
     evict_oldest_waiters(node);

@@ -42,9 +42,6 @@ enum {
      * periodic scans, watches_scan_soon schedules a scan to remove cancelled watches.  It delays
      * that scan by the estimated duration of one scan, so that scans do not run back to back. */
     SCANNED_PER_MS = 1000,
-    /* A watch that has `needs_leader` set fails once the node has been without a leader for
-     * NO_LEADER_RETRIES * node_retry_ms().  An ordinary election takes less time. */
-    NO_LEADER_RETRIES = 3,
     /* The processor time (in units of about 50 ns) that a new or newly woken watch may spend on
      * searching the history.  A longer search continues later, so that it does not hold up other
      * watches. */
@@ -363,7 +360,7 @@ void watches_submit(struct node *node, struct op *op)
     if (!op->watch.is_internal)
         all->n++;
     TAILQ_INSERT_TAIL(&all->ops, op, link);
-    enum err refusal = serving_refusal(node, GATE_DATA);
+    enum err refusal = serving_refusal(node, GATE_DATA | GATE_WAIT);
     if (refusal != OK || all->n > WATCHES_MAX) {
         done(node, op, refusal != OK ? refusal : ERR_OVERLOADED);
     } else if (is_gone || is_at_end(node, cursor)) {
@@ -429,7 +426,7 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
 static void update_no_leader_deadline(struct node *node, uint64_t now_ms)
 {
     struct watches *all = node->watches;
-    uint64_t timeout_ms = NO_LEADER_RETRIES * node_retry_ms(node);
+    uint64_t timeout_ms = node_patience_ms(node);
     bool is_first_check = all->no_leader_deadline_ms == 0;
     /* If this check is long overdue, for example because the process was paused, it is unknown how
      * long the leader has been missing.  So start the timeout afresh. */
@@ -444,6 +441,9 @@ void watches_scan(struct node *node, uint64_t now_ms)
     uint64_t version = statemachine_auth_version(node->sm);
     bool reauthorize = version != all->auth_version;
     struct op *op, *next;
+    enum err refusal = serving_refusal(node, GATE_WAIT);
+    if (refusal != OK)
+        watches_refuse_all(node, refusal);
     if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
     update_no_leader_deadline(node, now_ms);

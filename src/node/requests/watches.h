@@ -29,9 +29,9 @@ void watches_on_snapshot(struct node *node);
 /* Answers the watch requests that have new changes.  Stops when this task's budget of processor
  * time (node->work) is used up. */
 void watches_run(struct node *node);
-/* Ends the watches that have passed their deadline, were cancelled, or have lost their permission.
- * It may be called often, because it returns at once if no scan is due.  Passing UINT64_MAX for
- * `now_ms` ends all watches. */
+/* Ends the watches that have passed their deadline, were cancelled, or have lost their permission,
+ * and all watches if this node cannot serve them.  It may be called often, because it returns at
+ * once if no scan is due.  Passing UINT64_MAX for `now_ms` ends all watches. */
 void watches_scan(struct node *node, uint64_t now_ms);
 /* Makes watches_scan run its next check within milliseconds, so that cancelled watches end soon. */
 void watches_scan_soon(struct node *node);

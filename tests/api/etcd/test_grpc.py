@@ -227,7 +227,7 @@ class OneNode(WithChannels, SharedCluster):
             self.assertLess(private_bytes(node.process.pid) - before, 300 * MIB)
         while sum(stream.status is None for stream in streams) > 200: # which ones are refused depends on timeouts
             channel.read_frame()
-        self.assertTrue(any(code == 8 and "memory" in text for code, text in (each.status.args for each in streams if each.status)))
+        self.assertTrue(any(code == 14 and "memory" in text for code, text in (each.status.args for each in streams if each.status)))
         self.assertIn("header", self.connect().call(g.PUT, key=b"small"))
         channel.close()
         wait_for("large requests are served again", lambda: node.put("large", bytes(100_000)).status == 200)

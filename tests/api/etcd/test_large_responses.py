@@ -307,7 +307,7 @@ class Interruptions(Streaming):
         channel, unread = self.connect(window=NARROW), []
         while len(unread) < 200 and begun(stream := channel.start(g.RANGE, key=b"tail")).status is None:
             unread.append(stream)
-        self.assertEqual(stream.status and stream.status.args, (14, "etcdserver: too many requests"), "200 MiB were held")
+        self.assertEqual(stream.status and stream.status.args, (14, "too many requests"), "200 MiB were held")
         waiting = channel.start(g.RANGE, key=b"tail")
         self.assertIn("header", channel.call(g.PUT, key=b"small"))
         self.assertEqual((waiting.input, waiting.status), (b"", None))

@@ -116,7 +116,7 @@ class Maintenance(unittest.TestCase):
 
         survivor.kill()
         wait_for("it has restarted", survivor.start().status)
-        self.assertEqual(by_grpc(survivor, "Watch", admin[:20] + "A" * 43, LOCAL_CALLS["Watch"])[0], (14, "etcdserver: no leader"),
+        self.assertEqual(by_grpc(survivor, "Watch", admin[:20] + "A" * 43, LOCAL_CALLS["Watch"])[0], (14, "no leader"),
                          "a node that is behind cancels no watcher for a token that it does not know")
         path = "/snapshot?consistency=stale&timeout=1s"
         self.assertIn(b"use the root token",

@@ -3,6 +3,8 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
+#include <holdfast/command_header.h>
+#include <holdfast/command_program.h>
 #include <holdfast/log.h>
 
 #include <stdio.h>
@@ -124,4 +126,128 @@ TEST(a_follower_that_returns_from_a_partition_is_not_ready_before_it_has_caught_
     expect(follower, "lagging"); /* its snapshot takes ten seconds */
     cluster_run(cluster, 20 * 1000);
     expect(follower, "");
+}
+
+/* ---- clients that wait on a node */
+
+enum { HOUR_MS = 3600 * 1000 };
+enum { WATCH, POP, FUTURE_READ, WAITS };
+
+static struct wait {
+    struct op op;
+    bool has_ended;
+} waits[WAITS];
+
+static void on_wait_ended(struct op *op)
+{
+    ((struct wait *)op->user)->has_ended = true;
+    op_clear(op);
+}
+
+/* Submits one request of each kind that waits for a write, which never comes. */
+static void begin_waits(uint32_t node)
+{
+    static struct watch_cursor cursor;
+    const struct kv_op pop = { KV_POP, SCOPE_PREFIX, .key = slice_text("jobs/") };
+    struct blob *command = command_encode_program(&pop, 1);
+    uint64_t end_ms = cluster_now(cluster) + HOUR_MS;
+    cursor = (struct watch_cursor){ .lower = slice_text("x"),
+                                    .upper = slice_text("y"),
+                                    .next.revision = UINT32_MAX };
+    waits[WATCH].op = (struct op){ .type = OP_WATCH, .watch.cursor = &cursor };
+    waits[POP].op =
+        (struct op){ .type = OP_WRITE,
+                     .write = { .command = command_encode_must_be_ready(blob_slice(command), true),
+                                .wait_until_ms = end_ms,
+                                .attempt_ms = 5000 } };
+    waits[FUTURE_READ].op =
+        (struct op){ .type = OP_BARRIER,
+                     .read = { .consistency = CONSISTENCY_STALE, .min_revision = UINT32_MAX } };
+    blob_unref(command);
+    for (struct wait *wait = waits; wait != waits + WAITS; wait++) {
+        wait->has_ended = false;
+        wait->op.deadline_ms = end_ms;
+        wait->op.done = on_wait_ended;
+        wait->op.user = wait;
+        node_submit(cluster_node(cluster, node), &wait->op);
+    }
+    cluster_run(cluster, 100);
+}
+
+static int ended_waits(void)
+{
+    int n = 0;
+    for (struct wait *wait = waits; wait != waits + WAITS; wait++) {
+        ck_assert(!wait->has_ended || err_retryable(wait->op.err) || wait->op.err == ERR_NO_SPACE);
+        n += wait->has_ended;
+    }
+    return n;
+}
+
+enum fault { NO_SPACE, STALLED_DISK, MUTE, SLOW_SNAPSHOT, FAULTS };
+
+static void inflict(enum fault fault)
+{
+    if (fault == STALLED_DISK)
+        cluster_hold_disk(cluster, follower, true);
+    else if (fault == MUTE)
+        cluster_link(cluster, follower, leader, false);
+    else if (fault == SLOW_SNAPSHOT)
+        cluster_isolate(cluster, follower, true);
+    put_large_values(fault == NO_SPACE ? 600 : 100);
+    if (fault == SLOW_SNAPSHOT) {
+        cluster_run(cluster, NOTICE_MS);
+        cluster_isolate(cluster, follower, false);
+    }
+}
+
+static void repair(enum fault fault)
+{
+    cluster_hold_disk(cluster, follower, false);
+    cluster_link(cluster, follower, leader, true);
+    if (fault == NO_SPACE)
+        restart_follower(1 << 30);
+    cluster_run(cluster, 60 * 1000);
+}
+
+LOOP_TEST(a_lasting_fault_sends_waiting_clients_away, 0, FAULTS)
+{
+    start((struct cluster_options){ .n = 3,
+                                    .log_keep = _i == SLOW_SNAPSHOT ? 5 : 0,
+                                    .snapshot_chunk = 4096,
+                                    .snapshot_rate = 100 * 1000 });
+    restart_follower(_i == NO_SPACE ? 5 << 20 : 1 << 30);
+    begin_waits(follower);
+    ck_assert_int_eq(ended_waits(), 0);
+    inflict((enum fault)_i);
+    cluster_run(cluster, NOTICE_MS + 3000);
+    ck_assert_int_eq(ended_waits(), WAITS);
+    begin_waits(follower);
+    ck_assert(waits[WATCH].has_ended && waits[FUTURE_READ].has_ended);
+    repair((enum fault)_i);
+    begin_waits(follower);
+    ck_assert_int_eq(ended_waits(), 0);
+}
+
+TEST(a_pause_or_an_election_sends_nobody_away)
+{
+    start((struct cluster_options){ .n = 3 });
+    begin_waits(follower);
+    cluster_pause(cluster, follower, 60 * 1000);
+    put_large_values(100);
+    cluster_run(cluster, 70 * 1000);
+    ck_assert_int_eq(cluster_leader(cluster), (int)leader);
+    cluster_crash(cluster, leader, 0);
+    cluster_run(cluster, 2 * NOTICE_MS);
+    ck_assert_int_eq(ended_waits(), 0);
+}
+
+/* Only a client that asks for it (`needs_leader`) is sent away, as the waiting pop does. */
+TEST(a_watch_outlasts_the_lack_of_a_leader)
+{
+    start((struct cluster_options){ .n = 3 });
+    begin_waits(follower);
+    cluster_isolate(cluster, follower, true);
+    cluster_run(cluster, 4 * NOTICE_MS);
+    ck_assert(!waits[WATCH].has_ended && waits[POP].has_ended);
 }

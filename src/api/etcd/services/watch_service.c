@@ -455,7 +455,7 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
     } else if (err == ERR_UNAUTHENTICATED && is_new && !ignored_token) {
         response.cancel_reason = denial_text(auth_error, text);
     } else {
-        rpc_fail(watcher->stream, error_of(err, NULL));
+        rpc_fail(watcher->stream, rpc_error_of(watcher->stream, err, NULL));
         return;
     }
     cancel(watcher, response);
