@@ -19,7 +19,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/admission.h include/holdfast/http.h include/holdfast/http_client.h include/holdfast/lookup.h include/holdfast/json.h include/holdfast/json_tree.h include/holdfast/limits.h include/holdfast/lock_key.h include/holdfast/pattern.h include/holdfast/log.h include/holdfast/readonly.h \
 	include/holdfast/mapped_files.h include/holdfast/memory_limit.h include/holdfast/budget.h include/holdfast/overload.h \
 	include/holdfast/change_page.h \
-	include/holdfast/node.h include/holdfast/obstacle.h include/holdfast/op.h \
+	include/holdfast/node.h include/holdfast/obstacle.h include/holdfast/op.h include/holdfast/op_list.h include/holdfast/fair_queue.h \
 	include/holdfast/directory_advice.h include/holdfast/protections.h \
 	include/holdfast/etcd_settings.h include/holdfast/options.h include/holdfast/panic.h include/holdfast/peer.h \
 	include/holdfast/file_user.h include/holdfast/shortage.h include/holdfast/tcp.h include/holdfast/progress.h \

@@ -152,7 +152,7 @@ enum {
     /* The most reads that may wait for a revision that the node has not reached yet. */
     REVISION_WAITS_MAX = 1024,
     /* The most password logins that a node may have in progress at a time. */
-    LOGINS_MAX = 256,
+    LOGINS_MAX = 4096,
     /* The most backups that a node may be sending or have waiting to be sent. */
     BACKUPS_MAX = 64,
 

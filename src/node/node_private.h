@@ -20,7 +20,7 @@
 #define NODE_NODE_PRIVATE_H
 
 #include "mode_flags.h"
-#include "op_list.h"
+#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>

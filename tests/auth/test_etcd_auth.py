@@ -18,7 +18,7 @@ from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, ad
 from support.grpc_client import PUT, WATCH, Channel, Status
 
 LOGIN = TABLE["Authenticate"][0]._replace(response="LoginResponse")
-TOO_MANY = (8, "etcdserver: too many requests")
+TOO_MANY = (14, "too many requests") # not in etcd's form, after which clients end their watches
 
 # Commands of etcdctl; @NAME logs in with the password "pw".
 SCRIPT = """
@@ -192,13 +192,24 @@ class Auth(unittest.TestCase):
         for threads in 0, 1:
             node = start(self, 1, "--auth", f"--http-threads={threads}", "--storage=memory").nodes[0] # no disk delays the write
             channel = self.channel(node)
-            flood = [channel.start(LOGIN, name=b"root", password=b"pw") for _ in range(1000)]
+            flood = [channel.start(LOGIN, name=b"root", password=b"pw") for _ in range(4000)]
             while not any(one.status and one.status.args == TOO_MANY for one in flood):
                 channel.read_frame()
             channel.open(PUT, token=ROOT).send(**KEY).end().receive()
             self.assertTrue(any(one.status is None for one in flood), "the write did not wait")
             channel.close()
             self.assertEqual(node.stop(), 0)
+
+    def test_logins_wait_for_their_turn(self):
+        node = start(self, 1, "--auth").nodes[0]
+        channel = self.channel(node)
+        crowd = [channel.start(LOGIN, name=b"root", password=b"pw") for _ in range(1000)]
+        status_of(crowd[0].receive)
+        with contextlib.closing(Channel(("127.0.0.1", node.http_port), source="127.0.0.2")) as other:
+            self.assertEqual(status_of(lambda: other.call(LOGIN, name=b"root", password=b"wrong")), FAILED)
+        channel.open(PUT, token=ROOT).send(**KEY).end().receive()
+        self.assertNotIn(TOO_MANY, [login.status.args for login in crowd if login.status])
+        self.assertIsNone(crowd[-1].status, "a client at another address does not wait for the crowd")
 
     def test_password_guessing_is_rate_limited(self):
         channel = self.channel(start(self, 1, "--auth").nodes[0])

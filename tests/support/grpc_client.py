@@ -184,8 +184,8 @@ class Channel:
     """One connection.  A stream gets `window` bytes, and more only after `widen`.  The server's own
     windows are ignored, unless `flow_control` is set."""
 
-    def __init__(self, address, timeout=HANG_S, window=WIDE, tls=None, flow_control=False):
-        self.socket = socket.create_connection(address, timeout)
+    def __init__(self, address, timeout=HANG_S, window=WIDE, tls=None, flow_control=False, source=None):
+        self.socket = socket.create_connection(address, timeout, source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_hostname=address[0])

@@ -2,14 +2,17 @@
  * it is first needed.
  *
  * Only the node's main loop gives jobs to that thread.  So an HTTP request travels from its worker
- * thread to the main loop, from there to the hashing thread, and back the same way. */
+ * thread to the main loop, from there to the hashing thread, and back the same way.  The requests
+ * wait on the main loop, where clients take turns. */
 #include "password_hasher.h"
 
 #include "../task_queue.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/fair_queue.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/op.h>
 #include <holdfast/thread.h>
 
 #include <stdlib.h>
@@ -24,9 +27,10 @@ struct job {
 struct hasher {
     pthread_t thread;
     struct task_inbox done;
-    struct job_queue waiting;
-    /* The number of jobs that are queued or running.  Only the node's main loop uses it. */
-    unsigned n_jobs;
+    struct job_queue running; /* Passes one job at a time to the thread. */
+    /* Only the node's main loop uses the remaining fields. */
+    struct fair_queue waiting; /* Holds the `op` of each call that waits for its turn. */
+    unsigned n_jobs;           /* The number of jobs that are waiting or running. */
 };
 
 /* ---- The hashing thread */
@@ -36,10 +40,10 @@ static void *run(void *arg)
     struct hasher *hasher = arg;
     struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
     for (;;) {
-        struct job *job = job_queue_next(&hasher->waiting, &taken);
+        struct job *job = job_queue_next(&hasher->running, &taken);
         if (job == NULL)
             break;
-        if ((hasher->waiting.raised & QUEUE_CLOSED) == 0 && !job->call->op.cancelled)
+        if ((hasher->running.raised & QUEUE_CLOSED) == 0 && !job->call->op.cancelled)
             job->err = job->work(job->call);
         task_inbox_put(&hasher->done, &job->task);
     }
@@ -49,14 +53,15 @@ static void *run(void *arg)
 static void hasher_free(struct hasher *hasher)
 {
     task_inbox_fini(&hasher->done);
-    job_queue_fini(&hasher->waiting);
+    job_queue_fini(&hasher->running);
     free(hasher);
 }
 
 static struct hasher *hasher_new(struct event_base *base)
 {
     struct hasher *hasher = memory_new(sizeof *hasher);
-    job_queue_init(&hasher->waiting);
+    job_queue_init(&hasher->running);
+    fair_queue_init(&hasher->waiting);
     if (task_inbox_init(&hasher->done, base) &&
         thread_start(&hasher->thread, "hasher", run, hasher))
         return hasher;
@@ -70,7 +75,7 @@ void hasher_stop(struct api *api)
     api->hasher_stopped = true;
     if (hasher == NULL)
         return;
-    job_queue_raise(&hasher->waiting, QUEUE_CLOSED);
+    job_queue_raise(&hasher->running, QUEUE_CLOSED);
     pthread_join(hasher->thread, NULL);
     task_inbox_run(&hasher->done);
     hasher_free(hasher);
@@ -97,10 +102,26 @@ static void send_back(struct job *job)
     call_from_main(job->call, job->call->worker, on_returned);
 }
 
+/* Gives the next job to the thread, which must be idle.  After hasher_stop, fails all jobs. */
+static void run_next(struct api *api)
+{
+    for (struct op *op; (op = fair_queue_pop(&api->hasher->waiting)) != NULL;) {
+        const struct call *call = op->user;
+        struct job *job = call->ctx;
+        if (!api->hasher_stopped) {
+            job_queue_add(&api->hasher->running, &job->task.link);
+            return;
+        }
+        send_back(job);
+    }
+}
+
 static void on_done(struct task *task)
 {
     struct job *job = (struct job *)task;
-    job->call->worker->api->hasher->n_jobs--;
+    struct api *api = job->call->worker->api;
+    api->hasher->n_jobs--;
+    run_next(api);
     send_back(job);
 }
 
@@ -116,7 +137,9 @@ static void enqueue(struct call *call)
         return;
     }
     hasher->n_jobs++;
-    job_queue_add(&hasher->waiting, &job->task.link);
+    fair_queue_add(&hasher->waiting, &call->op, FAIR_LAST);
+    if (hasher->n_jobs == 1)
+        run_next(api);
 }
 
 void hasher_submit(struct call *call, enum err (*work)(struct call *),
@@ -125,6 +148,8 @@ void hasher_submit(struct call *call, enum err (*work)(struct call *),
     struct job *job = memory_new(sizeof *job);
     call->ctx = job;
     *job = (struct job){ .task.run = on_done, .call = call, .work = work, .err = ERR_OVERLOADED };
+    call->op.client = call->client_key;
+    call->op.user = call;
     call->finish = finish;
     call->submitted = true;
     call_to_main(call, call->worker, enqueue);

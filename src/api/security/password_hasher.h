@@ -2,7 +2,7 @@
  * would block an event loop for too long.
  *
  * The node has only one such thread.  So a flood of logins uses at most one processor, and the
- * memory for one hash. */
+ * memory for one hash.  Clients take turns, so the flood barely delays those at other addresses. */
 #ifndef API_SECURITY_PASSWORD_HASHER_H
 #define API_SECURITY_PASSWORD_HASHER_H
 

@@ -11,10 +11,10 @@
 #include "../health/leadership.h"
 #include "../health/member_health.h"
 #include "../modes.h"
-#include "../op_list.h"
 #include "../peers.h"
 #include "configs.h"
 #include "member_plan.h"
+#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>

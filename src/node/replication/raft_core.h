@@ -6,7 +6,7 @@
 #define NODE_REPLICATION_RAFT_CORE_H
 
 #include "../node_private.h"
-#include "../op_list.h"
+#include <holdfast/op_list.h>
 
 #include <holdfast/blob.h>
 #include <holdfast/configuration.h>

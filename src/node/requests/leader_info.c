@@ -10,8 +10,8 @@
 #include "../health/blocked_links.h"
 #include "../health/member_health.h"
 #include "../membership/configs.h"
-#include "../op_list.h"
 #include "../peers.h"
+#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

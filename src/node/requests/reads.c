@@ -19,15 +19,15 @@
 
 #include "../health/serving.h"
 #include "../modes.h"
-#include "../op_list.h"
 #include "../peers.h"
 #include "../replication/apply_log.h"
 #include "../replication/raft_core.h"
 #include "../space/space.h"
 #include "../timeouts.h"
 #include "access.h"
-#include "fair_queue.h"
 #include "queries.h"
+#include <holdfast/fair_queue.h>
+#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>

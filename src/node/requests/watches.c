@@ -12,12 +12,12 @@
 #include "watches.h"
 
 #include "../health/serving.h"
-#include "../op_list.h"
 #include "../timeouts.h"
 #include "access.h"
 #include "history_retention.h"
 #include "range_index.h"
 #include "watch_reads.h"
+#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>

@@ -21,7 +21,6 @@
 #include "../health/serving.h"
 #include "../membership/configs.h"
 #include "../modes.h"
-#include "../op_list.h"
 #include "../peers.h"
 #include "../replication/flush_policy.h"
 #include "../replication/log_writer.h"
@@ -32,8 +31,9 @@
 #include "../timeouts.h"
 #include "access.h"
 #include "batching.h"
-#include "fair_queue.h"
 #include "write_cost.h"
+#include <holdfast/fair_queue.h>
+#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/budget.h>

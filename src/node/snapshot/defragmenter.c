@@ -11,7 +11,6 @@
  *      unflushed changes. */
 #include "defragmenter.h"
 
-#include "../op_list.h"
 #include "../replication/apply_log.h"
 #include "../replication/log_compaction.h"
 #include "../replication/log_writer.h"
@@ -20,6 +19,7 @@
 #include "../space/space_sample.h"
 #include "snapshot_fetch.h"
 #include "snapshot_send.h"
+#include <holdfast/op_list.h>
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

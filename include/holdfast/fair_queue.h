@@ -3,10 +3,10 @@
  *
  * Example: if client A adds A1, A2 and A3, and then client B adds B1, the requests leave the queue
  * in the order A1, B1, A2, A3. */
-#ifndef NODE_REQUESTS_FAIR_QUEUE_H
-#define NODE_REQUESTS_FAIR_QUEUE_H
+#ifndef HOLDFAST_FAIR_QUEUE_H
+#define HOLDFAST_FAIR_QUEUE_H
 
-#include "../op_list.h"
+#include <holdfast/op_list.h>
 
 #include <holdfast/op.h>
 
