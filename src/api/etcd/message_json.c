@@ -6,8 +6,9 @@
  *
  *     {"key":"Zm9v","limit":"10","sort_order":"DESCEND"}
  *
- * A request may also have unquoted numbers, and member names in camel case.  Unknown members are
- * ignored. */
+ * A request may also use the other spellings of protobuf's JSON mapping: unquoted numbers, 1e3 or
+ * 30.0 for an integer, URL-safe or unpadded base64, and member names in camel case.  Unknown
+ * members are ignored. */
 #include "../json_scan.h"
 #include "../problem.h"
 #include "arena.h"
@@ -21,11 +22,14 @@
 
 #include <cjson/cJSON.h>
 #include <ctype.h>
+#include <float.h>
 #include <inttypes.h>
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { INTEGER_TEXT_MAX = 24 }; /* A sign, 20 digits and a NUL fit. */
 
 /* Returns the size of one value of this field in the C struct that protobuf-c generates. */
 static size_t size_of(const ProtobufCFieldDescriptor *field)
@@ -67,7 +71,7 @@ static void write_value(struct json *out, const char *name, const ProtobufCField
                         const void *value)
 {
     const ProtobufCEnumDescriptor *names = field->descriptor;
-    char digits[24];
+    char digits[INTEGER_TEXT_MAX];
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT64:
         snprintf(digits, sizeof digits, "%" PRId64, *(const int64_t *)value);
@@ -141,11 +145,34 @@ static bool read_enum(const ProtobufCEnumDescriptor *type, const char *text, uns
 static bool read_bytes(struct arena *arena, char *text, ProtobufCBinaryData *out)
 {
     size_t size = 0;
-    for (const char *c = text; *c != '\0'; c++)
-        if (*c != '\n' && *c != '\r')
+    for (const char *c = text; *c != '\0'; c++) {
+        if (*c == '+' || *c == '/')
+            text[size++] = *c == '+' ? '-' : '_';
+        else if (*c != '\n' && *c != '\r')
             text[size++] = *c;
+    }
+    bool is_padded = size >= 4 && size % 4 == 0 && text[size - 1] == '=';
+    if (is_padded)
+        size -= text[size - 2] == '=' ? 2 : 1;
     out->data = arena_take(arena, BASE64_DECODED_MAX(size));
-    return base64_decode(BASE64_STANDARD, slice_of(text, size), out->data, &out->len);
+    return base64_decode(BASE64_URL, slice_of(text, size), out->data, &out->len);
+}
+
+/* If `text` is an integer with a fraction or an exponent, such as 30.0 or 1e3, returns it in plain
+ * digits, stored in `digits`.  Returns any other text as it is, and "" for NULL. */
+static const char *plain_integer(const char *text, char digits[INTEGER_TEXT_MAX])
+{
+    char *end;
+    if (text == NULL || strpbrk(text, ".eE") == NULL || text[strspn(text, "0123456789+-.eE")] != 0)
+        return text != NULL ? text : "";
+    long double number = strtold(text, &end);
+    long double magnitude = number < 0 ? -number : number;
+    /* Above this size a floating-point number may have lost digits. */
+    const long double exact_max = LDBL_MANT_DIG >= 64 ? (long double)UINT64_MAX : 0x1p53L - 1;
+    if (*end != '\0' || magnitude > exact_max || magnitude > (long double)(uint64_t)magnitude)
+        return text;
+    snprintf(digits, INTEGER_TEXT_MAX, "%s%" PRIu64, number < 0 ? "-" : "", (uint64_t)magnitude);
+    return digits;
 }
 
 /* Stores the JSON value `item` in `out`, and returns NULL on success.  If the value does not suit
@@ -155,16 +182,19 @@ static const char *read_scalar(struct arena *arena, const ProtobufCFieldDescript
                                const cJSON *item, void *out)
 {
     char *text = cJSON_GetStringValue(item);
+    char digits[INTEGER_TEXT_MAX];
     switch (field->type) {
     case PROTOBUF_C_TYPE_BOOL:
         *(protobuf_c_boolean *)out = cJSON_IsTrue(item);
         return cJSON_IsBool(item) ? NULL : "true or false";
     case PROTOBUF_C_TYPE_INT64:
-        return text != NULL && json_read_signed(text, out) ? NULL : "a 64-bit integer";
+        return json_read_signed(plain_integer(text, digits), out) ? NULL : "a 64-bit integer";
     case PROTOBUF_C_TYPE_UINT64:
-        return text != NULL && slice_number(slice_text(text), out) ? NULL : "an unsigned integer";
+        return slice_number(slice_text(plain_integer(text, digits)), out) ? NULL
+                                                                          : "an unsigned integer";
     case PROTOBUF_C_TYPE_ENUM:
-        return text != NULL && read_enum(field->descriptor, text, out) ? NULL : "a valid enum name";
+        return read_enum(field->descriptor, plain_integer(text, digits), out) ? NULL
+                                                                              : "a valid enum name";
     case PROTOBUF_C_TYPE_BYTES:
         return text != NULL && read_bytes(arena, text, out) ? NULL : "base64";
     case PROTOBUF_C_TYPE_STRING:
