@@ -5,6 +5,9 @@
  * gets a struct http_request with that message as its body, and answers with the functions below
  * instead of http_reply.
  *
+ * A call ends with GRPC_DEADLINE_EXCEEDED when its `grpc-timeout` has passed.  To the handler, that
+ * looks as if the client had disconnected.
+ *
  * These functions never run a callback of the caller's, such as one set with grpc_listen, before
  * they return. */
 #ifndef HOLDFAST_GRPC_H
@@ -47,13 +50,16 @@ const char *grpc_header(const struct h2_stream *stream, const char *name);
  * Returns false if the client has already disconnected.  `on_close` then never runs, because the
  * disconnect was reported to the `cancel` callback of struct http_config. */
 bool grpc_listen(struct h2_stream *stream, const struct http_stream_events *events);
-/* Turns off the write timeout for this stream, so that the client may stop reading for any time. */
+/* Marks a stream that may stay open for good, such as a watch.  Its client may stop reading for any
+ * time, and the stream does not use up the connection's limit on concurrent calls. */
 void h2_stream_allow_pause(struct h2_stream *stream);
 
 /* Sets `message` to the call's next message, beginning with the first.  Returns false if no further
  * message is complete yet.  The bytes are valid until the caller returns to the event loop or calls
  * this function again. */
 bool grpc_receive(struct h2_stream *stream, struct slice *message);
+/* Returns how many bytes have arrived that grpc_receive has not returned yet. */
+size_t grpc_unread_bytes(const struct h2_stream *stream);
 /* Returns true if the client has finished sending.  Messages may still wait for grpc_receive. */
 bool grpc_input_ended(const struct h2_stream *stream);
 

@@ -163,7 +163,8 @@ enum {
     /* The total memory for buffered request bodies and responses.  Only bodies and responses larger
      * than 16 KiB count toward this limit. */
     HTTP_BUFFERED_MAX = 128 * 1024 * 1024,
-    GRPC_STREAMS_MAX = 4096, /* The number of concurrent gRPC calls on one connection. */
+    /* The number of concurrent calls on one HTTP/2 connection.  Watches raise it (h2_stream.c). */
+    GRPC_STREAMS_MAX = 4096,
     /* The most connections to --http-plain, the port without TLS for health probes. */
     PROBE_CONNECTIONS_MAX = 256,
     /* The maximum number of incoming message streams from one other node.  It is small because each

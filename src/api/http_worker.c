@@ -12,6 +12,7 @@
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/grpc.h>
 #include <holdfast/op.h>
 #include <holdfast/panic.h>
 #include <holdfast/slice.h>
@@ -60,8 +61,10 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     call->hung_up = call->hung_up || why == HTTP_HUNG_UP;
     const struct op *op = &call->op;
     bool may_end;
+    /* A client of HTTP/1 that seems to have hung up may still be waiting for the response. */
+    bool has_given_up = why == HTTP_HUNG_UP && grpc_stream_of(request) != NULL;
     if (op_is_write(op))
-        may_end = why == HTTP_CONNECTION_NEEDED || op_waits_for_condition(op);
+        may_end = why == HTTP_CONNECTION_NEEDED || has_given_up || op_waits_for_condition(op);
     else if (op->type == OP_BACKUP_OPEN || op->type == OP_DEFRAG)
         may_end = call->hung_up;
     else

@@ -225,7 +225,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
     struct connection *connection = arg;
     (void)fd, (void)what;
-    if (!connection->is_stranger) {
+    if (!connection->is_stranger && !connection->was_costly) {
         read_socket(connection);
         return;
     }
@@ -267,6 +267,7 @@ void connection_read_queued(void *arg)
         connection->stranger_reads++;
         connection->stranger_since_ms += connection->server->now_ms - connection->queued_ms;
     }
+    connection->was_costly = false;
     event_add(connection->readable, NULL);
     read_socket(connection);
 }

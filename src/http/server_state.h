@@ -75,6 +75,8 @@ struct connection {
      * connections, their sockets are read only when the queue `server->strangers` gives them a turn
      * (stranger_queue.h). */
     bool is_stranger;
+    /* True if the last input took long to parse.  The next read then waits in that queue too. */
+    bool was_costly;
     struct stranger stranger;
     /* How often this connection has had its turn to be read from the queue `server->strangers`,
      * capped at STRANGER_GRACE_READS.  Until the count reaches that cap, time spent in the queue

@@ -5,6 +5,7 @@ import json
 import os
 import socket
 import ssl
+import struct
 import unittest
 
 from support import grpc_client as g
@@ -27,6 +28,10 @@ def begin_with_large_headers(channel, n, before=b""):
     head = g.head("/livez", {":method": "GET", "content-type": None})
     channel.write(g.HEADERS, g.END_HEADERS | g.END_STREAM, stream.id, head + before + first + b"\xbe" * (n - 1))
     return stream
+
+
+def window_setting(size):
+    return g.SETTINGS, 0, 0, struct.pack(">HI", 4, size)
 
 
 def finish(stream):
@@ -140,6 +145,36 @@ class Http2(unittest.TestCase):
         wait_for("the watch is counted", lambda: series(metrics(self.node))["holdfast_watches"] == 1)
         watch.cancel()
         wait_for("the watch ends with its stream", lambda: series(metrics(self.node))["holdfast_watches"] == 0)
+
+    def test_responses_take_turns(self):
+        self.assertEqual(self.node.put("large", bytes(1_000_000)).status, 200)
+        channel = self.connect(window=0)
+        streams = [begin(channel, "GET", path).end() for path in ["/kv/large?raw"] * 3 + ["/livez"]]
+        while not all(stream.headers for stream in streams):
+            channel.read_frame()
+        channel.write(*window_setting(g.WIDE))
+        self.assertEqual(finish(streams.pop())[0], 200)
+        self.assertLess(sum(len(stream.input) for stream in streams), 200_000)
+
+    def test_a_burst_of_settings_is_limited(self):
+        channel = self.connect()
+        for _ in range(3):
+            self.assertEqual(ask(channel, "GET", "/livez")[0], 200)
+            channel.socket.sendall(g.frame(*window_setting(70_000)) * 8)
+        self.assertEqual(ask(channel, "GET", "/livez")[0], 200)
+        channel.socket.sendall(g.frame(*window_setting(70_000)) * 9)
+        with self.assertRaises(ConnectionError):
+            ask(channel, "GET", "/livez")
+
+    def test_the_memory_for_an_unfinished_header_is_counted(self):
+        """A few bytes that announce a long header make nghttp2 allocate the space for it."""
+        def buffered():
+            return series(metrics(self.node))["holdfast_http_held_bytes"]
+        before, channel = buffered(), self.connect()
+        channel.write(g.HEADERS, 0, 1, b"\x00\x01x\xff" + g.varint(65_000 - 127))
+        wait_for("it counts against the memory limit", lambda: buffered() > before + 20_000)
+        channel.close()
+        wait_for("it is released", lambda: buffered() <= before)
 
     def test_a_backup_is_complete_and_vanishing_clients_are_tolerated(self):
         for path in "/snapshot", "/watch?prefix=", "/kv?prefix=":

@@ -195,6 +195,7 @@ class Channel:
         self.streams, self.next_id, self.going_away = {}, 1, False
         self.flow_control, self.credit, self.initial_window = flow_control, 65535, 65535
         self.received = 0 # of the connection's window
+        self.streams_max = WIDE # the server's limit, which this client does not enforce
         self.inflater = ctypes.c_void_p()
         NGHTTP2.nghttp2_hd_inflate_new(ctypes.byref(self.inflater))
 
@@ -254,7 +255,8 @@ class Channel:
             self.write(WINDOW_UPDATE, 0, 0, struct.pack(">I", self.received))
             self.received = 0
         if kind == SETTINGS:
-            self.initial_window = dict(struct.iter_unpack(">HI", payload)).get(4, self.initial_window)
+            settings = dict(struct.iter_unpack(">HI", payload))
+            self.streams_max, self.initial_window = settings.get(3, self.streams_max), settings.get(4, self.initial_window)
         if kind == WINDOW_UPDATE and (number == 0 or stream is not None):
             (stream or self).credit += int.from_bytes(payload, "big")
         if kind in (SETTINGS, PING) and not flags & ACK:

@@ -11,6 +11,7 @@
 #include "h2_state.h"
 #include "h2_stream.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
@@ -182,10 +183,9 @@ static void refuse_memory_limit(struct h2_stream *stream)
 
 static void add_input(struct h2_stream *stream, struct slice bytes)
 {
-    size_t waiting = evbuffer_get_length(stream->input) - stream->delivered;
     /* Bound the input that a handler has not read yet.  The limit allows two messages of the
      * largest size: a complete one, and the next one that is still arriving. */
-    if (waiting > 2 * h2_server_of(stream)->config.grpc_message_max)
+    if (grpc_unread_bytes(stream) > 2 * h2_server_of(stream)->config.grpc_message_max)
         refuse_memory_limit(stream);
     else
         h2_stream_add_input(stream, bytes);
@@ -226,6 +226,11 @@ bool grpc_receive(struct h2_stream *stream, struct slice *message)
     return true;
 }
 
+size_t grpc_unread_bytes(const struct h2_stream *stream)
+{
+    return evbuffer_get_length(stream->input) - stream->delivered;
+}
+
 bool grpc_input_ended(const struct h2_stream *stream)
 {
     return stream->input_ended;
@@ -254,12 +259,57 @@ static bool starts_early(const struct h2_stream *stream)
            config->grpc_starts_early(stream);
 }
 
+static void on_deadline(evutil_socket_t fd, short what, void *arg)
+{
+    struct h2_stream *stream = arg;
+    (void)fd, (void)what;
+    end(stream, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
+    h2_stream_set_pending(stream);
+}
+
+/* Parses the header grpc-timeout: up to eight digits and a unit, such as "100m" for 100 ms (gRPC's
+ * PROTOCOL-HTTP2.md). */
+static bool parse_timeout(const char *text, struct timeval *out)
+{
+    enum { DIGITS_MAX = 8, MILLION = 1000 * 1000 };
+    static const char units[] = "HMSmun";
+    static const uint64_t unit_us[] = { 3600ULL * MILLION, 60 * MILLION, MILLION, 1000, 1, 0 };
+    size_t n_digits = strspn(text, "0123456789");
+    const char *unit = strlen(text) == n_digits + 1 ? strchr(units, text[n_digits]) : NULL;
+    uint64_t number;
+    if (unit == NULL || n_digits > DIGITS_MAX || !slice_number(slice_of(text, n_digits), &number))
+        return false;
+    uint64_t us = *unit == 'n' ? number / 1000 : number * unit_us[unit - units];
+    *out = (struct timeval){ (time_t)min_u64(us / MILLION, INT32_MAX / 2),
+                             (suseconds_t)(us % MILLION) };
+    return true;
+}
+
+/* Starts the timer for the call's deadline, unless it runs already.  Returns false if the header is
+ * malformed. */
+static bool start_deadline(struct h2_stream *stream)
+{
+    const struct http_server *server = h2_server_of(stream);
+    const char *text = stream->deadline == NULL ? grpc_header(stream, "grpc-timeout") : NULL;
+    struct timeval timeout;
+    if (text == NULL)
+        return true;
+    if (!parse_timeout(text, &timeout))
+        return false;
+    stream->deadline = http_event_new(server->base, server->priority, -1, 0, on_deadline, stream);
+    require_memory(event_add(stream->deadline, &timeout) == 0);
+    return true;
+}
+
 static void start_call(struct h2_stream *stream)
 {
     struct slice body = slice_of("", 0);
     const char *path = grpc_header(stream, ":path");
     if (stream->header_status != 0 || path == NULL) {
         refuse_call(stream, GRPC_INVALID_ARGUMENT, "the headers are invalid or too large");
+    } else if (!start_deadline(stream)) {
+        refuse_call(stream, GRPC_INTERNAL,
+                    "malformed grpc-timeout: it takes up to 8 digits and one of H M S m u n");
     } else if (peek(stream, &body) || starts_early(stream)) {
         h2_stream_call_handler(stream, request_new(stream->h2->connection, HTTP_POST, path, NULL),
                                body);

@@ -13,11 +13,14 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
+#include <holdfast/clock.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
+#include <malloc.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {
@@ -36,16 +39,50 @@ enum {
     /* After this many writes in a row, the connection waits for the next loop iteration, so that
      * other connections get their turn. */
     WRITES_MAX = 8,
-    /* The maximum number of unsent frames.  A connection that exceeds it is closed.  That stops a
-     * client that sends requests but never reads. */
-    FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
+    /* A connection is closed if it has more unsent frames than this for each stream that it may
+     * open.  That stops a client that sends requests but never reads. */
+    FRAMES_QUEUED_PER_STREAM = 2,
     /* A client that is over its memory budget and is not reading is disconnected sooner: when more
      * frames than this wait to be sent. */
     OVER_BUDGET_FRAMES_QUEUED_MAX = 16,
     /* The number of stream resets per second that nghttp2 allows a client to send.  The limit is
      * high because a client sends a reset for each gRPC call that it cancels. */
     RESETS_PER_S = 100 * 1000,
+    /* For a SETTINGS or GOAWAY frame of a few bytes, nghttp2 may visit every stream.  A client has
+     * no use for more than this many in one read, and is disconnected if it sends more. */
+    COSTLY_FRAMES_MAX = 8,
+    /* If nghttp2 takes longer than this for one batch of input, the connection is read next through
+     * the queue for strangers, which limits its share of the time. */
+    COSTLY_BATCH_US = 500,
 };
+
+/* ---- nghttp2's memory */
+
+static void release(void *block, void *arg)
+{
+    struct h2 *h2 = arg;
+    h2->library_bytes -= malloc_usable_size(block);
+    free(block);
+}
+
+static void *reallocate(void *block, size_t size, void *arg)
+{
+    struct h2 *h2 = arg;
+    h2->library_bytes -= malloc_usable_size(block);
+    block = memory_grow(block, 1, MAX(size, 1));
+    h2->library_bytes += malloc_usable_size(block);
+    return block;
+}
+
+static void *allocate(size_t size, void *h2)
+{
+    return reallocate(NULL, size, h2);
+}
+
+static void *allocate_zeros(size_t n, size_t size, void *h2)
+{
+    return memset(allocate(n * size, h2), 0, n * size);
+}
 
 /* ---- the size of a write */
 
@@ -107,8 +144,13 @@ static bool ends_stream(const nghttp2_frame *frame)
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
 {
     int32_t id = frame->hd.stream_id;
-    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST)
-        nghttp2_session_set_stream_user_data(session, id, h2_stream_new(h2, id));
+    /* The streams take turns, one frame each, whatever the client asks for.  By default nghttp2
+     * sends one whole response after the other, so a keepalive would wait for all earlier lists. */
+    const nghttp2_extpri in_turns = { NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1 };
+    if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+        return 0;
+    nghttp2_session_set_stream_user_data(session, id, h2_stream_new(h2, id));
+    nghttp2_session_change_extpri_stream_priority(session, id, &in_turns, true);
     return 0;
 }
 
@@ -132,10 +174,14 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     return 0;
 }
 
-static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
+static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *arg)
 {
+    struct h2 *h2 = arg;
     struct h2_stream *stream = stream_of(session, frame->hd.stream_id);
-    (void)h2;
+    bool is_settings = frame->hd.type == NGHTTP2_SETTINGS && !(frame->hd.flags & NGHTTP2_FLAG_ACK);
+    h2->n_costly_frames += is_settings || frame->hd.type == NGHTTP2_GOAWAY;
+    if (h2->n_costly_frames > COSTLY_FRAMES_MAX)
+        return NGHTTP2_ERR_CALLBACK_FAILURE;
     if (stream == NULL || (frame->hd.type != NGHTTP2_HEADERS && !ends_stream(frame)))
         return 0;
     stream->protocol = stream->is_grpc ? &grpc_protocol : &h2_http_protocol;
@@ -253,6 +299,8 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
     dispatch_pending(h2);
     h2->is_scheduled = false;
     h2_flush(h2->connection);
+    if (h2->counted_library_bytes > 0)
+        h2_count_library_memory(h2);
     if (!nghttp2_session_want_read(h2->session) && !nghttp2_session_want_write(h2->session))
         connection_close_gracefully(h2->connection);
 }
@@ -264,7 +312,7 @@ static bool is_flooding(const struct h2 *h2)
     const struct http_server *server = h2->connection->server;
     size_t queued = nghttp2_session_get_outbound_queue_size(h2->session);
     bool is_not_reading = connection_unsent(h2->connection) > 0;
-    if (queued > FRAMES_QUEUED_MAX)
+    if (queued > FRAMES_QUEUED_PER_STREAM * (size_t)h2->streams_max)
         return true;
     if (!is_not_reading || queued <= OVER_BUDGET_FRAMES_QUEUED_MAX)
         return false;
@@ -280,14 +328,18 @@ static void on_read(struct bufferevent *bev, void *arg)
     struct h2 *h2 = ((struct connection *)arg)->h2;
     struct evbuffer *input = bufferevent_get_input(bev);
     struct evbuffer_iovec part;
+    h2->n_costly_frames = 0;
     while (evbuffer_get_length(input) > 0) {
         evbuffer_peek(input, -1, NULL, &part, 1);
         size_t size = MIN(part.iov_len, (size_t)INPUT_BATCH_MAX);
+        uint64_t began_us = clock_monotonic_us();
         ssize_t used = nghttp2_session_mem_recv(h2->session, part.iov_base, size);
+        if (clock_monotonic_us() - began_us > COSTLY_BATCH_US)
+            h2->connection->was_costly = true;
         evbuffer_drain(input, size);
         if (!TAILQ_EMPTY(&h2->pending))
             h2->last_active_ms = h2->connection->server->now_ms;
-        if (used < 0 || is_flooding(h2)) {
+        if (used < 0 || !h2_count_library_memory(h2) || is_flooding(h2)) {
             h2->connection->server->stats.rejected_requests++;
             connection_abort(h2->connection);
             return;
@@ -373,12 +425,13 @@ void h2_tick(struct connection *connection)
 static void open_session(struct h2 *h2)
 {
     const nghttp2_settings_entry settings[] = {
-        { NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPC_STREAMS_MAX },
+        { NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, h2->streams_max },
         { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RECEIVE_WINDOW },
         { NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1 },
     };
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option = NULL;
+    nghttp2_mem memory = { h2, allocate, release, allocate_zeros, reallocate };
     require_memory(nghttp2_session_callbacks_new(&callbacks) == 0 &&
                    nghttp2_option_new(&option) == 0);
     nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
@@ -393,7 +446,7 @@ static void open_session(struct h2 *h2)
     nghttp2_option_set_no_http_messaging(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
     nghttp2_option_set_stream_reset_rate_limit(option, RESETS_PER_S, RESETS_PER_S);
-    require_memory(nghttp2_session_server_new2(&h2->session, callbacks, h2, option) == 0 &&
+    require_memory(nghttp2_session_server_new3(&h2->session, callbacks, h2, option, &memory) == 0 &&
                    nghttp2_submit_settings(h2->session, 0, settings,
                                            sizeof settings / sizeof *settings) == 0 &&
                    nghttp2_session_set_local_window_size(h2->session, 0, 0, RECEIVE_WINDOW) == 0);
@@ -412,6 +465,7 @@ bool h2_start_if_preface(struct connection *connection, struct slice head)
     connection->h2 = h2;
     h2->connection = connection;
     h2->last_active_ms = server->now_ms;
+    h2->streams_max = GRPC_STREAMS_MAX;
     TAILQ_INIT(&h2->streams);
     TAILQ_INIT(&h2->pending);
     h2->run_event = http_event_new(server->base, server->priority, -1, 0, run_pending, h2);

@@ -59,7 +59,15 @@ struct h2 {
     bool has_large_output;
     /* The bytes of the connection's output that count against the memory limit (h2.c). */
     size_t counted_output;
-    size_t bytes; /* The memory that all streams of the connection use, plus `counted_output`. */
+    /* The memory that nghttp2 holds for the connection, and the part of it that counts against the
+     * memory limit. */
+    size_t library_bytes, counted_library_bytes;
+    size_t bytes; /* The memory that all streams use, plus the two counted amounts above. */
+    /* The number of streams, and of those that have `may_pause` set. */
+    uint32_t n_streams, n_lasting;
+    uint32_t streams_max; /* The limit on concurrent streams that the client has been told. */
+    /* How many frames of the current read have made nghttp2 visit every stream. */
+    unsigned n_costly_frames;
     /* How many of the current streams were refused because of the memory limit
      * (`is_over_limit`). */
     unsigned refusals;
@@ -68,6 +76,7 @@ struct h2 {
     /* The time at which frames were last added to the connection's output.  The write timeout
      * counts from here. */
     uint64_t written_ms;
+    uint64_t data_ms; /* The time at which any stream's output last made progress. */
 };
 
 /* One request or gRPC call.  The struct is freed when nghttp2 has closed the stream and the handler
@@ -122,6 +131,8 @@ struct h2_stream {
     /* True if the handler has given up in the middle of the response.  The stream is reset once its
      * queued output is sent. */
     bool aborted;
+    /* Ends a gRPC call at its `grpc-timeout`.  NULL if the call has none, or is over. */
+    struct event *deadline;
     /* The final status of a gRPC call (grpc.c). */
     enum grpc_code code;
     char *message; /* The percent-encoded error text for the grpc-message trailer, or NULL. */

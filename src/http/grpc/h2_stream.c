@@ -13,9 +13,11 @@
 #include "../evict.h"
 #include "../request/header_list.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
@@ -28,6 +30,10 @@ enum {
     /* When a stream has more than this many bytes of output queued, its handler must stop sending.
      * It may continue once the queue has shrunk to half of that. */
     OUTPUT_QUEUED_MAX = 128 * 1024,
+    /* What nghttp2 normally needs at most: for its buffers and header tables, and for a stream with
+     * a queued response.  The latter is part of STREAM_OVERHEAD_BYTES. */
+    LIBRARY_SESSION_BYTES = 64 * 1024,
+    LIBRARY_STREAM_BYTES = 1024,
 };
 
 void h2_wake(struct h2 *h2)
@@ -60,6 +66,16 @@ void h2_set_counted_output(struct h2 *h2, size_t bytes)
 {
     if (bytes != h2->counted_output)
         count_part(h2, &h2->counted_output, bytes);
+}
+
+bool h2_count_library_memory(struct h2 *h2)
+{
+    size_t usual = LIBRARY_SESSION_BYTES + (size_t)h2->n_streams * LIBRARY_STREAM_BYTES;
+    size_t excess = saturating_sub(h2->library_bytes, usual);
+    bool has_grown = excess > h2->counted_library_bytes;
+    if (excess != h2->counted_library_bytes)
+        count_part(h2, &h2->counted_library_bytes, excess);
+    return !has_grown || h2->bytes <= UNCOUNTED_BYTES || evict_for_bytes(h2->connection, 0);
 }
 
 static void set_counted_bytes(struct h2_stream *stream, size_t bytes)
@@ -104,16 +120,27 @@ struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id)
     require_memory(stream->input != NULL && stream->output != NULL);
     stream->input_ms = h2_server_of(stream)->now_ms;
     TAILQ_INSERT_TAIL(&h2->streams, stream, link);
+    h2->n_streams++;
     return stream;
+}
+
+static void cancel_deadline(struct h2_stream *stream)
+{
+    if (stream->deadline != NULL)
+        event_free(stream->deadline);
+    stream->deadline = NULL;
 }
 
 void h2_stream_free(struct h2_stream *stream)
 {
+    cancel_deadline(stream);
     set_counted_bytes(stream, 0);
     if (stream->h2 != NULL && stream->is_pending)
         TAILQ_REMOVE(&stream->h2->pending, stream, pending_link);
     if (stream->h2 != NULL) {
         TAILQ_REMOVE(&stream->h2->streams, stream, link);
+        stream->h2->n_streams--;
+        stream->h2->n_lasting -= stream->may_pause;
         if (stream->is_over_limit)
             stream->h2->refusals--;
     }
@@ -181,7 +208,7 @@ void h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size)
 {
     int taken = evbuffer_remove(stream->output, out, size);
     ASSERT(taken == (int)size);
-    stream->output_ms = h2_server_of(stream)->now_ms;
+    stream->output_ms = stream->h2->data_ms = h2_server_of(stream)->now_ms;
     h2_stream_recount(stream);
     if (stream->behind && evbuffer_get_length(stream->output) <= OUTPUT_QUEUED_MAX / 2) {
         stream->behind = false;
@@ -222,6 +249,8 @@ void h2_stream_dispatch(struct h2_stream *stream)
     if (!stream->closed && !stream->ended && stream->counted > before && !h2_stream_fits(stream, 0))
         stream->protocol->refuse_memory_limit(stream);
     bool over = stream->closed || stream->ended;
+    if (over)
+        cancel_deadline(stream);
     if (stream->request != NULL && over)
         report_disconnect(stream);
     else if (stream->request != NULL && stream->events.ready != NULL)
@@ -234,7 +263,29 @@ void h2_stream_dispatch(struct h2_stream *stream)
 
 void h2_stream_allow_pause(struct h2_stream *stream)
 {
+    struct h2 *h2 = stream->h2;
+    if (h2 == NULL || stream->may_pause)
+        return;
     stream->may_pause = true;
+    h2->n_lasting++;
+    /* A client at the limit waits until a stream ends, which these may never do.  So raise the
+     * limit as they accumulate.  The memory limit bounds their number. */
+    if (h2->streams_max - h2->n_lasting >= GRPC_STREAMS_MAX / 2)
+        return;
+    h2->streams_max += GRPC_STREAMS_MAX / 2;
+    const nghttp2_settings_entry limit = { NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
+                                           h2->streams_max };
+    require_memory(nghttp2_submit_settings(h2->session, 0, &limit, 1) == 0);
+    h2_wake(h2);
+}
+
+/* Returns the time from which the stream's write timeout counts.  A stream that merely waits for
+ * its turn on a busy connection is not stalled. */
+static uint64_t stalled_since_ms(const struct h2_stream *stream)
+{
+    bool has_window =
+        nghttp2_session_get_stream_remote_window_size(stream->h2->session, stream->id) > 0;
+    return has_window ? max_u64(stream->output_ms, stream->h2->data_ms) : stream->output_ms;
 }
 
 uint64_t h2_stream_tick(struct h2_stream *stream)
@@ -261,7 +312,7 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
          * request body.  Reset `input_ms`, so that the pause does not count toward the body
          * timeout. */
         stream->input_ms = server->now_ms;
-    } else if (server->now_ms - since_ms > timeout_ms) {
+    } else if (server->now_ms - (sends ? stalled_since_ms(stream) : since_ms) > timeout_ms) {
         server->stats.timeouts++;
         nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_INTERNAL_ERROR);
         h2_wake(stream->h2);
