@@ -446,13 +446,24 @@ void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
     submit_with(call, &latest, finish);
 }
 
+static void submit_barrier(struct call *call, enum consistency consistency,
+                           void (*finish)(struct call *))
+{
+    const struct parameters parameters = { .timeout_ms = call->parameters.timeout_ms,
+                                           .consistency = consistency,
+                                           .max_stale_ms = UINT64_MAX };
+    call_prepare(call, OP_BARRIER);
+    submit_with(call, &parameters, finish);
+}
+
 void call_catch_up_if_possible(struct call *call, void (*finish)(struct call *))
 {
-    const struct parameters available = { .timeout_ms = call->parameters.timeout_ms,
-                                          .consistency = CONSISTENCY_AVAILABLE,
-                                          .max_stale_ms = UINT64_MAX };
-    call_prepare(call, OP_BARRIER);
-    submit_with(call, &available, finish);
+    submit_barrier(call, CONSISTENCY_AVAILABLE, finish);
+}
+
+void call_catch_up_locally(struct call *call, void (*finish)(struct call *))
+{
+    submit_barrier(call, CONSISTENCY_SERIALIZABLE, finish);
 }
 
 void call_submit_again(struct call *call)

@@ -272,6 +272,9 @@ void call_submit(struct call *call, enum op_type type, void (*finish)(struct cal
 /* Waits until this node has applied all committed writes, like a linearizable read.  But if there
  * is no leader, does not fail: the call continues with this node's local state. */
 void call_catch_up_if_possible(struct call *call, void (*finish)(struct call *));
+/* Waits until this node has applied all that it has ever shown to a client, like a serializable
+ * read.  That normally takes no time, and no message to the leader. */
+void call_catch_up_locally(struct call *call, void (*finish)(struct call *));
 /* Submits an encoded command as a write, and takes over the caller's reference to `command`.  One
  * call may submit several writes in turn. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));

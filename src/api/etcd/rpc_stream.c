@@ -66,6 +66,9 @@ struct rpc_stream {
     bool first_is_pending;
     bool input_ended;  /* True once stream_receive has found that no more messages will come. */
     unsigned received; /* The number of messages received in this loop iteration. */
+    /* The size of the input that stream_receive has returned, and of the input that had arrived at
+     * the last stream_mark_input. */
+    uint64_t received_bytes, marked_bytes;
     bool closing;
     struct rpc_error error;
 };
@@ -103,6 +106,11 @@ struct call *stream_child(struct call *call, size_t ctx_size)
     child->ctx = memory_new(ctx_size);
     TAILQ_INSERT_TAIL(&call->rpc->stream->children, child, link);
     return child;
+}
+
+struct call *stream_oldest_child(const struct call *call)
+{
+    return TAILQ_FIRST(&call->rpc->stream->children);
 }
 
 static void cancel(struct call *call)
@@ -241,6 +249,22 @@ static bool is_within_limits(struct call *call)
     return false;
 }
 
+static size_t unread_bytes(const struct rpc *rpc)
+{
+    return rpc->grpc != NULL ? grpc_unread_bytes(rpc->grpc) : rpc->unread_json.size;
+}
+
+void stream_mark_input(struct call *call)
+{
+    call->rpc->stream->marked_bytes = call->rpc->stream->received_bytes + unread_bytes(call->rpc);
+}
+
+bool stream_is_marked(const struct call *call)
+{
+    const struct rpc_stream *stream = call->rpc->stream;
+    return stream->marked_bytes > 0 && stream->received_bytes <= stream->marked_bytes;
+}
+
 void *stream_receive(struct call *call)
 {
     struct rpc *rpc = call->rpc;
@@ -259,8 +283,10 @@ void *stream_receive(struct call *call)
         stream_wake(call);
         return NULL;
     }
-    if (rpc->grpc != NULL || rpc->unread_json.size > 0)
+    size_t unread = unread_bytes(rpc);
+    if (unread > 0 || rpc->grpc != NULL)
         message = rpc_decode(call, &stream->input, &problem);
+    stream->received_bytes += unread - unread_bytes(rpc);
     stream->input_ended = message == NULL && (rpc->grpc == NULL || grpc_input_ended(rpc->grpc));
     if (problem.err != OK)
         call_fail(call, &problem);

@@ -45,6 +45,10 @@ void *stream_receive(struct call *call);
 /* Returns true if the client has finished sending, and stream_receive has returned all of its
  * messages. */
 bool stream_input_ended(const struct call *call);
+/* Marks the messages that have arrived so far.  stream_is_marked then returns true if the latest
+ * result of stream_receive is one of them. */
+void stream_mark_input(struct call *call);
+bool stream_is_marked(const struct call *call);
 /* Sends one complete message.  Closes the stream with an error if there is no memory for it. */
 void stream_send(struct call *call, const void *message);
 /* Returns true if the client has too much unread output, if the stream is waiting for memory, or if
@@ -70,6 +74,8 @@ void stream_encode_close(struct encoder *encoder);
  * once.  The child has the stream's credential, but no HTTP request.  child->ctx points to
  * `ctx_size` zeroed bytes. */
 struct call *stream_child(struct call *call, size_t ctx_size);
+/* Returns the child that was created first, or NULL if there is none. */
+struct call *stream_oldest_child(const struct call *call);
 /* Cancels the child's request to the node, if one is in flight, and frees the child. */
 void stream_end_child(struct call *call, struct call *child);
 /* Returns true if one of the stream's child calls has a watch in flight.  Such a watch counts

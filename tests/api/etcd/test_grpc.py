@@ -206,6 +206,44 @@ class OneNode(WithChannels, SharedCluster):
                 written.receive()
         self.assertEqual(channel.call(g.RANGE, key=b"gone")["kvs"][0]["version"], 30)
 
+    def test_a_half_closed_watch_stream_ends_with_its_last_watcher(self):
+        stream = self.watch(self.connect(), {"key": b"a"}, {"key": b"b"})
+        stream.send(cancel_request={"watch_id": 0}).send(cancel_request={"watch_id": 1}).end()
+        self.assertEqual([stream.receive()["canceled"] for _ in range(2)], [1, 1])
+        self.assert_ends(stream, 0, "")
+
+    def test_open_watch_streams_leave_room_for_other_calls(self):
+        channel = self.connect()
+        for _ in range(50):
+            self.assertGreater(channel.streams_max - len(channel.streams), 2000)
+            for stream in [channel.open(g.WATCH).send(create_request={"key": b"quiet"}) for _ in range(100)]:
+                self.assertTrue(stream.receive()["created"])
+        self.assertIn("header", channel.call(g.PUT, key=b"a"))
+
+    def test_a_call_ends_at_its_deadline(self):
+        channel = self.connect()
+        for timeout in "0S", "1n", "20000u", "20m":
+            self.assert_ends(channel.open(g.WATCH, **{"grpc-timeout": timeout}), 4, "context deadline exceeded")
+        for timeout in "", "S", "1", "1s", "-1S", "1.5S", "100000000S", "1SS":
+            self.assert_ends(channel.open(g.WATCH, **{"grpc-timeout": timeout}), 13, "malformed grpc-timeout")
+        for timeout in "99999999H", "5M", "99999999S":
+            self.assertIn("header", channel.open(g.PUT, **{"grpc-timeout": timeout}).send(key=b"a").end().receive())
+
+    def test_the_gateway_reads_each_spelling_of_protobufs_json(self):
+        def post(path, text):
+            return self.cluster.nodes[0].request("POST", "/v3/" + path, text)
+        for spelling, number in (("30.0", 30), ("1e3", 1000), ('"1.5E+1"', 15), ("-2500e-2", -25),
+                                 ("9007199254740991.0", 2 ** 53 - 1)):
+            self.assertEqual(post("lease/timetolive", '{"ID":%s}' % spelling).json()["ID"], str(number))
+        for spelling in "1.5", "1e19", "1e-1", "1e999999", '"1e"', '"."', '"0x1e"', '"NaN"':
+            self.assertEqual(post("lease/timetolive", '{"ID":%s}' % spelling).status, 400, spelling)
+        self.assertEqual(post("kv/range", '{"key":"aw==","sort_order":2.0}').status, 200)
+        post("kv/put", '{"key":"+/+/aw=="}')
+        for spelling in "+/+/aw", "-_-_aw", "-_-_aw==":
+            self.assertEqual(post("kv/range", '{"key":"%s"}' % spelling).json()["kvs"][0]["key"], "+/+/aw==")
+        for spelling in "a", "aw=", "a===", "====", "aw==aw==":
+            self.assertEqual(post("kv/range", '{"key":"%s"}' % spelling).status, 400, spelling)
+
     def test_previous_values_cost_little_more_than_events(self):
         channel, costs = self.connect(), []
         puts = [{"request_put": {"key": b"v/%d" % i, "value": b"1"}} for i in range(1000)]
@@ -238,6 +276,37 @@ class WithThreads(OneNode):
     def start(cls):
         cls.cluster.extra = ["--http-threads=8"]
         cls.cluster.start()
+
+
+class AtAFollower(WithChannels):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(3, "--http-threads=2", environment=PATIENT))
+        self.leader = self.cluster.wait_ready()
+        self.follower = self.cluster.followers()[0]
+        self.channel = self.connect(self.follower)
+
+    def read_rounds(self):
+        return series(metrics(self.follower))["holdfast_read_rounds_total"]
+
+    def test_streams_need_few_messages_to_the_leader_and_keep_their_order(self):
+        revision = self.channel.call(g.PUT, key=b"a")["header"]["revision"]
+        for start, rounds_max in (revision, 0), (0, 2):
+            before, stream = self.read_rounds(), self.channel.open(g.WATCH)
+            stream.send_bytes(g.prefixed(g.encode("WatchRequest", {"create_request": {"key": b"b", "start_revision": start}})) * 500)
+            self.assertEqual({stream.receive()["header"]["revision"] for _ in range(500)}, {revision})
+            self.assertLessEqual(self.read_rounds() - before, rounds_max)
+
+        leases = [self.channel.call(g.GRANT, TTL=600)["ID"], 0, 404] * 20
+        stream = self.channel.open(g.KEEP)
+        for lease in leases:
+            stream.send(ID=lease)
+        self.assertEqual([stream.receive().get("ID", 0) for _ in leases], leases)
+
+    def test_a_serializable_read_sees_a_write_of_another_connection(self):
+        readers = [self.connect(self.follower) for _ in range(4)]
+        for reader in readers * 25:
+            revision = self.channel.call(g.PUT, key=b"a")["header"]["revision"]
+            self.assertEqual(reader.call(g.RANGE, key=b"a", serializable=1)["kvs"][0]["mod_revision"], revision)
 
 
 class Termination(WithChannels):

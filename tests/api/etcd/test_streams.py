@@ -159,6 +159,57 @@ def keepalives(channel):
     yield receive(stream.send(ID=7)), receive(stream.end())
 
 
+def watch_requests_in_flight(channel):
+    chance, stream, start = random.Random(SEED), channel.open(g.WATCH), put(channel, b"quiet")
+    for watch_id in range(1, STEPS):
+        stream.send(create_request={"key": b"never", "watch_id": watch_id, "start_revision": chance.choice([0, start])})
+        stream.send(create_request={"key": b"b", "range_end": b"a"}) # is refused
+        if watch_id % 3 == 0:
+            stream.send(cancel_request={"watch_id": watch_id - 1})
+    yield [receive(stream) for _ in range(2 * (STEPS - 1) + (STEPS - 1) // 3)]
+    yield create(stream, key=b"quiet", watch_id=STEPS)
+    stream.end()
+    put(channel, b"quiet")
+    yield receive(stream)
+
+
+def keepalives_in_flight(channel):
+    chance, stream = random.Random(SEED), channel.open(g.KEEP)
+    for lease in 11, 12:
+        channel.call(g.GRANT, ID=lease, TTL=50 * lease)
+    for _ in range(STEPS):
+        stream.send(ID=chance.choice([0, 11, 12, 13]))
+    stream.end()
+    yield [receive(stream) for _ in range(STEPS + 1)]
+
+
+def calls_in_flight(channel):
+    calls = [channel.start(g.PUT, key=b"crowd") for _ in range(STEPS)]
+    yield sorted(receive(call)["header"] for call in calls)
+
+
+def abandoned_calls(channel):
+    """A call ends by a cancel or by its deadline.  That frees its place in a lock's queue, and disturbs no other call."""
+    queue = channel.open(g.WATCH)
+    yield create(queue, key=b"lock/", range_end=b"lock0")
+    for lease in 21, 22, 23, 24:
+        channel.call(g.GRANT, ID=lease, TTL=600)
+    key = channel.call(g.LOCK, name=b"lock", lease=21)["key"]
+    yield receive(queue)
+    cancelled = channel.start(g.LOCK, name=b"lock", lease=22)
+    yield receive(queue)
+    cancelled.cancel()
+    yield receive(queue)
+    late = channel.open(g.LOCK, **{"grpc-timeout": "3S"}).send(name=b"lock", lease=23).end()
+    yield receive(queue), receive(queue), isinstance(receive(late), tuple)
+    patient = channel.open(g.LOCK, **{"grpc-timeout": "99999999H"}).send(name=b"lock", lease=24).end()
+    yield receive(queue)
+    channel.call(g.UNLOCK, key=key)
+    yield receive(queue), patient.receive()["key"]
+    for method in g.WATCH, g.KEEP:
+        yield isinstance(receive(channel.open(method, **{"grpc-timeout": "50m"})), tuple)
+
+
 def authentication(channel):
     for name in b"root", b"user", b"changed", b"deleted":
         administer(channel, "UserAdd", name=name, password=b"pw")
@@ -232,6 +283,18 @@ class Streams(Pair):
 
     def test_keepalives_get_the_same_responses(self):
         self.compare(keepalives)
+
+    def test_many_watch_requests_are_answered_in_order_and_watchers_outlast_a_half_close(self):
+        self.compare(watch_requests_in_flight, since_3_5=True)
+
+    def test_many_keepalives_are_answered_in_order_before_a_half_close_ends_the_stream(self):
+        self.compare(keepalives_in_flight)
+
+    def test_many_calls_in_flight_get_the_same_revisions(self):
+        self.compare(calls_in_flight)
+
+    def test_cancels_and_deadlines_end_only_their_call(self):
+        self.compare(abandoned_calls)
 
     def test_watchers_without_an_identity_or_permission_are_cancelled_in_their_stream(self):
         self.compare(authentication)

@@ -77,11 +77,12 @@ void etcd_lease_revoke(struct call *call)
 }
 
 /* ---- LeaseKeepAlive.  A client renews all its leases on one stream.  Each renewal runs in a child
- * call, and rpc->state counts the renewals in flight. */
+ * call, and rpc->state counts them.  The responses go out in the order of the requests. */
 
 struct renewal {
     struct call *stream;
     int64_t id;
+    bool is_done;
 };
 
 /* Sends the response to one keepalive.  A `ttl_ms` of 0 means that the lease no longer exists. */
@@ -95,13 +96,12 @@ static void send_renewal(struct call *call, int64_t id, uint64_t ttl_ms)
     stream_send(call, &response);
 }
 
-static void on_renewed(struct call *child)
+static void respond_to_renewal(struct call *call, struct call *child)
 {
     const struct renewal *renewal = child->ctx;
     const struct op *op = &child->op;
-    struct call *call = renewal->stream;
     unsigned *in_flight = call->rpc->state;
-    call->node_status = child->node_status;
+    call->node_status = *call_node_status(child);
     call->has_node_status = true;
     call->op.credential.is_confirmed |= op->credential.is_confirmed;
     if (op->err == OK)
@@ -118,6 +118,15 @@ static void on_renewed(struct call *child)
     stream_end_child(call, child);
 }
 
+static void on_renewed(struct call *child)
+{
+    struct renewal *renewal = child->ctx;
+    struct call *call = renewal->stream;
+    renewal->is_done = true;
+    while ((child = stream_oldest_child(call)) != NULL && ((struct renewal *)child->ctx)->is_done)
+        respond_to_renewal(call, child);
+}
+
 static void receive_keepalives(struct call *call)
 {
     unsigned *in_flight = call->rpc->state;
@@ -125,14 +134,15 @@ static void receive_keepalives(struct call *call)
         const Etcd__Lease *lease = stream_receive(call);
         if (lease == NULL)
             break;
-        if (lease->id == 0) {
-            send_renewal(call, 0, 0);
-            continue;
-        }
         struct call *child = stream_child(call, sizeof(struct renewal));
-        *(struct renewal *)child->ctx = (struct renewal){ call, lease->id };
+        *(struct renewal *)child->ctx = (struct renewal){ call, .id = lease->id };
         *in_flight += 1;
-        call_keepalive(child, (uint64_t)lease->id, on_renewed);
+        if (lease->id != 0) {
+            call_keepalive(child, (uint64_t)lease->id, on_renewed);
+        } else {
+            child->op.err = ERR_NO_LEASE;
+            on_renewed(child);
+        }
     }
     if (*in_flight == 0 && stream_input_ended(call))
         stream_finish(call);

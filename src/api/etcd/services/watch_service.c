@@ -420,6 +420,7 @@ static void drop(struct watcher *watcher)
     move_to_list(watcher, NULL);
     RB_REMOVE(watcher_tree, &watching_of(watcher)->all, watcher);
     rpc_release(watcher->stream, watcher->reserved_bytes);
+    stream_wake(watcher->stream); /* The stream may end with its last watcher. */
     stream_end_child(watcher->stream, watcher->call);
 }
 
@@ -744,6 +745,9 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
      * password invalidates the old token: existing watchers keep running, but new ones must be
      * refused. */
     child->op.credential.is_confirmed = false;
+    /* Leave that check to the first read of changes.  Unlike the local barrier before it, that read
+     * waits for a lagging node to catch up before it refuses a token. */
+    child->op.need.identity = false;
     watcher->stream = call;
     watcher->call = child;
     watcher->reserved_bytes = size + sizeof *child;
@@ -779,6 +783,19 @@ static const char *why_refused(struct watching *watching, const Etcd__WatchCreat
     return NULL;
 }
 
+/* Calls `finish` when `call` has learned the cluster's latest revision.  A watcher that names no
+ * start needs it, or it would get changes from before its creation, and so does a progress
+ * response. One question to the leader serves all requests that have arrived by then. */
+static void catch_up(struct call *stream, struct call *call, void (*finish)(struct call *))
+{
+    if (stream_is_marked(stream)) {
+        call_catch_up_locally(call, finish);
+    } else {
+        stream_mark_input(stream);
+        call_catch_up_if_possible(call, finish);
+    }
+}
+
 static void create(struct call *call, const Etcd__WatchCreate *request)
 {
     struct watching *watching = call->rpc->state;
@@ -794,10 +811,12 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     watcher->format.watch_id = watcher->client_chose_id ? request->watch_id : watching->next_id;
     RB_INSERT(watcher_tree, &watching->all, watcher);
     watching->busy = true;
-    if (rpc_reserve(call, watcher->reserved_bytes))
-        call_catch_up_if_possible(watcher->call, read_first);
-    else
+    if (!rpc_reserve(call, watcher->reserved_bytes))
         fail(watcher, ERR_OVERLOADED, true);
+    else if (request->start_revision != 0)
+        call_catch_up_locally(watcher->call, read_first);
+    else
+        catch_up(call, watcher->call, read_first);
 }
 
 /* ---- Progress responses that the client has requested */
@@ -868,7 +887,7 @@ static void serve(struct call *call, const Etcd__WatchRequest *request)
             cancel(watcher, (Etcd__WatchResponse){ 0 });
     } else if (request->progress_request != NULL && !RB_EMPTY(&watching->all)) {
         watching->busy = true;
-        call_catch_up_if_possible(call, begin_progress);
+        catch_up(call, call, begin_progress);
     }
 }
 
@@ -898,6 +917,9 @@ static void on_ready(struct call *call)
             break;
         serve(call, request);
     }
+    /* etcd would keep such a stream for ever.  Its Java client leaves one behind for each watch. */
+    if (stream_input_ended(call) && RB_EMPTY(&watching->all) && !watching->busy)
+        stream_finish(call);
 }
 
 static void on_closed(struct call *call)
@@ -927,6 +949,8 @@ static void refuse_all(struct call *call)
      * memory, so close the stream. */
     if (call->rpc->reserved > 0)
         rpc_fail(call, watching->auth_error);
+    else if (stream_input_ended(call))
+        stream_finish(call);
 }
 
 void etcd_watch(struct call *call)
