@@ -1,6 +1,7 @@
 """Clusters to be measured: processes on free ports of this machine, in a directory of their own."""
 import contextlib
 import fnmatch
+import functools
 import json
 import os
 import re
@@ -8,6 +9,7 @@ import shlex
 import shutil
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -75,6 +77,25 @@ def process_cpu_seconds(pid):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+class Certificates:
+    """The files of an authority, and of one certificate that all nodes and clients use.  So do this module's own requests."""
+
+    def __init__(self):
+        self.folder = tempfile.TemporaryDirectory(prefix="bench-certificates-")
+        self.ca, ca_key, self.cert, self.key = (f"{self.folder.name}/{name}.pem" for name in ("ca", "ca-key", "cert", "key"))
+        new = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes"]
+        subprocess.run([*new, "-keyout", ca_key, "-out", self.ca, "-subj", "/CN=ca"], check=True, capture_output=True)
+        subprocess.run([*new, "-keyout", self.key, "-out", self.cert, "-subj", "/CN=node", "-CA", self.ca, "-CAkey", ca_key,
+                        "-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1",
+                        "-addext", "extendedKeyUsage=serverAuth,clientAuth"], check=True, capture_output=True)
+        context = ssl.create_default_context(cafile=self.ca)
+        context.load_cert_chain(self.cert, self.key)
+        urllib.request.install_opener(urllib.request.build_opener(urllib.request.HTTPSHandler(context=context)))
+
+
+certificates = functools.cache(Certificates)
+
+
 class Location:
     """An address, and what goes before a command to run it there."""
 
@@ -87,6 +108,7 @@ LOCALHOST = Location("127.0.0.1")
 
 class Cluster:
     """Processes that are started together; `with` ends them and removes their files."""
+    tls = None
 
     def __init__(self, locations, directory):
         """`locations`: where each node is, or how many there are to be here."""
@@ -98,6 +120,12 @@ class Cluster:
         self.directory, self.locations, self.processes = directory, locations, [None] * len(locations)
         self.raft = [f"{location.host}:{port}" for location, port in zip(locations, ports)]
         self.urls = [f"http://{location.host}:{port}" for location, port in zip(locations, ports[len(locations):])]
+
+    def secured(self):
+        """Call before the start.  Clients then need a certificate, and the nodes use TLS with each other."""
+        self.tls = certificates()
+        self.urls = [url.replace("http:", "https:") for url in self.urls]
+        return self
 
     def __enter__(self):
         for i in range(len(self.processes)):
@@ -167,6 +195,23 @@ class Cluster:
                 pass
             time.sleep(0.5)
 
+    def followers(self):
+        leader = self.await_leader()
+        return [url for i, url in enumerate(self.urls) if i != leader]
+
+    def revision(self):
+        """The latest revision.  Every node is asked, so this also waits until each of them serves."""
+        revisions = {}
+
+        def all_answer():
+            for url in self.urls:
+                with contextlib.suppress(OSError):
+                    revisions[url] = int(post_json(f"{url}/v3/kv/range", {"key": "AA=="})["header"]["revision"])
+            return len(revisions) == len(self.urls)
+
+        wait_until("a read at each node", all_answer, seconds=60, every=0.1)
+        return max(revisions.values())
+
     def cpu_seconds(self):
         return sum(process_cpu_seconds(process.pid) for process in self.running())
 
@@ -208,11 +253,13 @@ class Holdfast(Cluster):
     def where(self, i):
         """The flags that identify node i."""
         peers = ",".join(address for k, address in enumerate(self.raft) if k != i)
-        return [f"--id=node{i + 1}", f"--raft-addr={self.raft[i]}", f"--http-addr={self.urls[i][7:]}",
+        return [f"--id=node{i + 1}", f"--raft-addr={self.raft[i]}", f"--http-addr={self.urls[i].split('//')[1]}",
                 f"--data-dir={self.directory}/data", f"--peers={peers}"]
 
     def command(self, i):
-        return [self.program, "server", *self.where(i), *self.flags]
+        tls = self.tls and [f"--tls-cert={self.tls.cert}", f"--tls-key={self.tls.key}", f"--tls-client-ca={self.tls.ca}", "--tls-client-required",
+                            f"--peer-cert={self.tls.cert}", f"--peer-key={self.tls.key}", f"--peer-ca={self.tls.ca}"]
+        return [self.program, "server", *self.where(i), *(tls or []), *self.flags]
 
     def restore_command(self):
         return [self.program, "restore"]
@@ -280,12 +327,14 @@ class Etcd(Cluster):
         return self.member_command(self.raft, i, self.urls[i], f"{self.directory}/n{i}", "new")
 
     def member_command(self, members, i, url, directory, state):
-        peer = [f"http://{address}" for address in members]
+        peer = [f"{'https' if self.tls else 'http'}://{address}" for address in members]
+        tls = self.tls and [f"--{side}{flag}" for side in ("", "peer-") for flag in (
+            f"cert-file={self.tls.cert}", f"key-file={self.tls.key}", f"trusted-ca-file={self.tls.ca}", "client-cert-auth")]
         everyone = ",".join(f"n{k}={address}" for k, address in enumerate(peer))
         return ["etcd", "--name", f"n{i}", "--data-dir", directory, "--listen-peer-urls", peer[i],
                 "--initial-advertise-peer-urls", peer[i], "--listen-client-urls", url,
                 "--advertise-client-urls", url, "--initial-cluster", everyone, "--initial-cluster-state", state,
-                "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error", *self.flags]
+                "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error", *(tls or []), *self.flags]
 
     @staticmethod
     def restore_command():

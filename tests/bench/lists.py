@@ -4,12 +4,11 @@ Each cluster is filled once, and grows from size to size. At each size, kubernet
 during 1,000 updates a second. A system's series ends at the first size at which it fails, or a list takes longer than --limit."""
 import argparse
 import json
-import subprocess
 import time
 
 from clusters import BenchError, add_flags, progress, run, systems
 from go_loads import add_go_flags, run_kubernetes_load
-from report import render
+from report import plot, render
 
 SETTLE_SECONDS = 2 # by then, both systems have written to disk what the filling has left in memory
 
@@ -26,18 +25,6 @@ def measure(cluster, args, sizes):
             return
         progress(f"{cluster.name:9} {pods:9,} pods {result['p50_us'] / 1e6:8.2f} s")
         yield pods, result["p50_us"] / 1e6
-
-
-def plot(results, args):
-    script = ["set terminal pngcairo size 800,450 font 'sans,11'", f"set output '{args.plot}'",
-              f"set title 'A list of all pods in pages of 500, during {args.rate:,} updates a second'",
-              "set xlabel 'pods of 3 kB'", "set ylabel 'seconds'", "set xrange [0:*]", "set yrange [0:*]",
-              "set grid ytics", "set key top left",
-              "plot " + ", ".join(f"'-' with linespoints lw 2 pt 7 title '{system.replace('holdfast', 'Holdfast')}'"
-                                  for system in results)]
-    for seconds_by_pods in results.values():
-        script += [*(f"{pods} {seconds}" for pods, seconds in seconds_by_pods.items()), "e"]
-    subprocess.run(["gnuplot"], input="\n".join(script), text=True, check=True)
 
 
 def main():
@@ -60,7 +47,9 @@ def main():
         with open(args.json, "w", encoding="utf-8") as file:
             json.dump(results, file, indent=1)
     if args.plot:
-        plot(results, args)
+        plot(args.plot, f"A list of all pods in pages of 500, during {args.rate:,} updates a second", "pods of 3 kB", "seconds",
+             [(system, "linespoints lw 2 pt 7", series.items()) for system, series in results.items()],
+             "set xrange [0:*]", "set yrange [0:*]", "set key top left")
 
 
 if __name__ == "__main__":

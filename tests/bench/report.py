@@ -1,5 +1,6 @@
-"""Results as a table, for people, or in Markdown."""
+"""Results as a table, for people or in Markdown, and as a plot."""
 import statistics
+import subprocess
 
 from rows import title
 
@@ -60,3 +61,13 @@ def render(lines, markdown):
         if n == 0 and markdown:
             out.append("|" + "|".join("---" if i < 2 else "--:" for i in range(len(cells))) + "|")
     return "\n".join(out)
+
+
+def plot(path, heading, x_label, y_label, series, *settings):
+    """Writes a PNG file.  Each of the `series` is a name, a style of gnuplot's, and a list of points."""
+    script = ["set terminal pngcairo size 800,450 font 'sans,11'", f"set output '{path}'", f"set title '{heading}'",
+              f"set xlabel '{x_label}'", f"set ylabel '{y_label}'", "set grid ytics", *settings,
+              "plot " + ", ".join(f"'-' with {style} title '{name.replace('holdfast', 'Holdfast')}'" for name, style, _ in series)]
+    for _, _, points in series:
+        script += [*(f"{x} {y}" for x, y in points), "e"]
+    subprocess.run(["gnuplot"], input="\n".join(script), text=True, check=True)
