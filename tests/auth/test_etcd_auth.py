@@ -188,6 +188,18 @@ class Auth(unittest.TestCase):
         self.assertEqual((ask("u", "Put"), ask("unknown", "Range"), ask("u", "Put", ROOT)),
                          (DENIED, DENIED, OK))
 
+    def test_a_follower_refuses_a_watch_with_a_token_that_was_just_revoked(self):
+        cluster = start(self, 3, "--auth")
+        leader, follower = cluster.wait_ready(), cluster.followers()[0]
+        add_user(leader, b"u")
+        call(leader, "UserGrantRole", ROOT, user=b"u", role=b"root")
+        for start_revision in 0, 1, 1, 1:
+            token = login(follower, b"u", b"pw")
+            stream = self.channel(follower).open(WATCH, token=token)
+            call(leader, "UserChangePassword", ROOT, name=b"u", password=b"pw")
+            response = stream.send(create_request={**KEY, "start_revision": start_revision}).receive()
+            self.assertIn(BAD_TOKEN[1].encode(), response.get("cancel_reason", b""))
+
     def test_a_flood_of_logins_does_not_block_writes(self):
         for threads in 0, 1:
             node = start(self, 1, "--auth", f"--http-threads={threads}", "--storage=memory").nodes[0] # no disk delays the write

@@ -261,8 +261,7 @@ void stream_mark_input(struct call *call)
 
 bool stream_is_marked(const struct call *call)
 {
-    const struct rpc_stream *stream = call->rpc->stream;
-    return stream->marked_bytes > 0 && stream->received_bytes <= stream->marked_bytes;
+    return call->rpc->stream->received_bytes <= call->rpc->stream->marked_bytes;
 }
 
 void *stream_receive(struct call *call)

@@ -242,16 +242,18 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Gives a request a second try if its credential was checked against this node's local state alone.
- * Waits until the node has caught up with the leader, and then checks the credential again.
- * Returns true if it has started the second try.
+/* Gives an etcd Watch a second try after its credential was rejected: waits until this node has
+ * caught up with the leader, and then checks the credential again.  Returns true if it has started
+ * the second try.
  *
- * A lagging node may not know a new token yet, and so deny access.  Clients take that denial as
- * final, and etcd's end their watches and leases. */
+ * A lagging node may not know a new user yet, and so deny access.  Most clients retry after such a
+ * denial, but etcd's clients give up on a Watch. */
 static bool retry_with_latest_state(struct call *call)
 {
-    bool was_checked_locally = call->op.type == OP_STATUS && call->finish == on_authorized;
-    if (!was_checked_locally || lacks_credential(call) || is_locked_out(call))
+    /* Watch is the only etcd method whose route makes the credential optional. */
+    bool is_etcd_watch = call->rpc != NULL && call->route->needs == NEEDS_OPTIONAL;
+    bool was_checked_locally = call->op.type == OP_STATUS;
+    if (!is_etcd_watch || !was_checked_locally || is_locked_out(call))
         return false;
     call_catch_up_if_possible(call, call->finish);
     return true;

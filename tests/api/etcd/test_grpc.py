@@ -290,7 +290,7 @@ class AtAFollower(WithChannels):
 
     def test_streams_need_few_messages_to_the_leader_and_keep_their_order(self):
         revision = self.channel.call(g.PUT, key=b"a")["header"]["revision"]
-        for start, rounds_max in (revision, 0), (0, 2):
+        for start, rounds_max in (revision, 1), (0, 2):
             before, stream = self.read_rounds(), self.channel.open(g.WATCH)
             stream.send_bytes(g.prefixed(g.encode("WatchRequest", {"create_request": {"key": b"b", "start_revision": start}})) * 500)
             self.assertEqual({stream.receive()["header"]["revision"] for _ in range(500)}, {revision})

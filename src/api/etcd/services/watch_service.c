@@ -110,6 +110,7 @@ struct watching {
     /* True while the stream handles a client's request to create a watcher or to report progress.
      * The client's next request waits meanwhile. */
     bool busy;
+    bool has_asked_leader;  /* True once `catch_up` has requested a read index. */
     uint64_t sent_revision; /* The highest revision in the header of any response so far. */
     /* The revision that the pending progress response will report, or 0 if none is pending.  A
      * progress response confirms to the client that all events up to that revision have been
@@ -745,9 +746,6 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
      * password invalidates the old token: existing watchers keep running, but new ones must be
      * refused. */
     child->op.credential.is_confirmed = false;
-    /* Leave that check to the first read of changes.  Unlike the local barrier before it, that read
-     * waits for a lagging node to catch up before it refuses a token. */
-    child->op.need.identity = false;
     watcher->stream = call;
     watcher->call = child;
     watcher->reserved_bytes = size + sizeof *child;
@@ -783,17 +781,23 @@ static const char *why_refused(struct watching *watching, const Etcd__WatchCreat
     return NULL;
 }
 
-/* Calls `finish` when `call` has learned the cluster's latest revision.  A watcher that names no
- * start needs it, or it would get changes from before its creation, and so does a progress
- * response. One question to the leader serves all requests that have arrived by then. */
-static void catch_up(struct call *stream, struct call *call, void (*finish)(struct call *))
+/* Calls `finish` when this node's state is recent enough for the stream's current request.  Asking
+ * the leader takes a round trip, so one read index serves as many requests as it can.
+ *
+ * A request that `needs_latest` must see all writes from before its arrival: a progress request, or
+ * a watcher that starts now.  Any other must see those from before the stream's first request,
+ * which may have revoked the client's token. */
+static void catch_up(struct call *stream, struct call *call, bool needs_latest,
+                     void (*finish)(struct call *))
 {
-    if (stream_is_marked(stream)) {
+    struct watching *watching = stream->rpc->state;
+    if (watching->has_asked_leader && (!needs_latest || stream_is_marked(stream))) {
         call_catch_up_locally(call, finish);
-    } else {
-        stream_mark_input(stream);
-        call_catch_up_if_possible(call, finish);
+        return;
     }
+    watching->has_asked_leader = true;
+    stream_mark_input(stream);
+    call_catch_up_if_possible(call, finish);
 }
 
 static void create(struct call *call, const Etcd__WatchCreate *request)
@@ -811,12 +815,10 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     watcher->format.watch_id = watcher->client_chose_id ? request->watch_id : watching->next_id;
     RB_INSERT(watcher_tree, &watching->all, watcher);
     watching->busy = true;
-    if (!rpc_reserve(call, watcher->reserved_bytes))
-        fail(watcher, ERR_OVERLOADED, true);
-    else if (request->start_revision != 0)
-        call_catch_up_locally(watcher->call, read_first);
+    if (rpc_reserve(call, watcher->reserved_bytes))
+        catch_up(call, watcher->call, request->start_revision == 0, read_first);
     else
-        catch_up(call, watcher->call, read_first);
+        fail(watcher, ERR_OVERLOADED, true);
 }
 
 /* ---- Progress responses that the client has requested */
@@ -887,7 +889,7 @@ static void serve(struct call *call, const Etcd__WatchRequest *request)
             cancel(watcher, (Etcd__WatchResponse){ 0 });
     } else if (request->progress_request != NULL && !RB_EMPTY(&watching->all)) {
         watching->busy = true;
-        catch_up(call, call, begin_progress);
+        catch_up(call, call, true, begin_progress);
     }
 }
 
