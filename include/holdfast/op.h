@@ -211,8 +211,9 @@ enum consistency {
      * older than results that this node returned before the restart. */
     CONSISTENCY_STALE,
     /* Like CONSISTENCY_STALE, but the result is never older than an earlier result from this node,
-     * including that of a write.  A restart can set the node's state back.  So after a restart, the
-     * read is done as a linearizable read until the node has caught up with the cluster. */
+     * including that of a write while the node can reach a majority.  A restart can set the node's
+     * state back.  So after a restart, the read is done as a linearizable read until the node has
+     * caught up with the cluster. */
     CONSISTENCY_SERIALIZABLE,
     /* The read is linearizable while a leader is known. Without a leader, it is treated as
      * CONSISTENCY_SERIALIZABLE instead of failing. */

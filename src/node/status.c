@@ -154,9 +154,7 @@ void node_status(const struct node *node, struct node_status *out)
     if (node->role != RAFT_LEADER)
         out->leader_silence_ms =
             node->leader_contact_ms == 0 ? UINT64_MAX : now_ms - node->leader_contact_ms;
-    uint64_t elected_by_ms = node->leader_lost_ms + node_election_ms(node);
-    if (node->leader == 0 && node->leader_lost_ms != 0 && elected_by_ms > now_ms)
-        out->election_due_ms = elected_by_ms - now_ms;
+    out->election_due_ms = node_election_due_ms(node, now_ms);
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
     out->compacted_early = retention_compacted_early(node);

@@ -32,6 +32,15 @@ static inline uint64_t node_election_ms(const struct node *node)
     return 2 * node_retry_ms(node);
 }
 
+/* Returns the time within which an election should give this node the leader that it has just lost.
+ * Returns 0 if it has a leader, has never had one, or has waited longer. */
+static inline uint64_t node_election_due_ms(const struct node *node, uint64_t now_ms)
+{
+    if (node->leader != 0 || node->leader_lost_ms == 0)
+        return 0;
+    return saturating_sub(node->leader_lost_ms + node_election_ms(node), now_ms);
+}
+
 /* Returns how long a node that cannot serve keeps the clients that are waiting on it.  Ordinary
  * interruptions, such as an election or catching up after a pause, take less time. */
 static inline uint64_t node_patience_ms(const struct node *node)

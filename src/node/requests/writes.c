@@ -13,9 +13,9 @@
  * names the write as its `origin`.
  *
  * If the leader fails, the log decides.  Terms never decrease along the log.  So once a node has
- * applied an entry of a later term without meeting its write, that write will never be applied, and
- * the node sends it again.  Before that, a timeout must report an unknown outcome, not a failure
- * (pitfall B48 in docs/internals/TESTING.md). */
+ * applied an entry of a later term without having seen the write's entry, that write will never be
+ * applied, and the node sends it again.  Before that, a timeout must report an unknown outcome, not
+ * a failure (pitfall B48 in docs/internals/TESTING.md). */
 #include "writes.h"
 
 #include "../health/serving.h"
@@ -156,7 +156,7 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
     release_reservations(node, op);
-    /* A keepalive is sent again although an earlier copy may have renewed the lease. */
+    /* An earlier copy of a forwarded keepalive may have renewed the lease. */
     if (err_retryable(err) && op->write.forwarded.request != 0 && is_keepalive(op))
         outcome = OUTCOME_UNKNOWN;
     if (err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_OVERLOADED)
@@ -918,9 +918,23 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
         done(node, op, err, outcome);
 }
 
+/* Only the log shows what has become of a write from an earlier term.  If this node cannot apply
+ * the log, the client had better go to another node than wait for its deadline. */
+static void abandon_earlier_terms(struct node *node, enum err err)
+{
+    struct op_list *proposed = &node->writes->proposed, *forwarded = &node->writes->forwarded;
+    while (!TAILQ_EMPTY(proposed) && TAILQ_FIRST(proposed)->write.proposed.term < node->term)
+        done(node, op_list_pop(proposed), err, OUTCOME_UNKNOWN);
+    while (!TAILQ_EMPTY(forwarded) && TAILQ_FIRST(forwarded)->write.forwarded.term < node->term)
+        done(node, op_list_pop(forwarded), err, OUTCOME_UNKNOWN);
+}
+
 void writes_expire(struct node *node, uint64_t now_ms)
 {
     struct writes *w = node->writes;
+    enum err refusal = serving_refusal(node, GATE_WAIT);
+    if (refusal != OK)
+        abandon_earlier_terms(node, refusal);
     for (int i = 0; i < QUEUES; i++)
         expire(node, &w->queues[i], now_ms, OUTCOME_NOT_APPLIED);
     for (int i = 0; i < NOT_EXPENSIVE; i++) {

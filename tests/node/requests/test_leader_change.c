@@ -214,21 +214,55 @@ TEST(a_serializable_read_shows_the_last_write_even_if_the_others_are_gone)
     cluster_free(cluster);
 }
 
-TEST(a_serializable_read_waits_until_a_lagging_follower_has_its_write)
+/* Makes the follower answer a write that it cannot get itself: it drops appends once too many of
+ * them wait for its disk. */
+static void put_past_stalled_follower(void)
 {
-    struct client_op op;
-    start(0);
-    /* A follower drops appends once too many of them wait for its disk. */
     cluster_hold_disk(cluster, follower, true);
     do
         put(follower, "k", "old");
     while (cluster_node(cluster, follower)->commit == cluster_node(cluster, leader)->commit);
     put(follower, "k", "new");
+}
+
+TEST(a_serializable_read_waits_until_a_lagging_follower_has_its_write)
+{
+    struct client_op op;
+    start(0);
+    put_past_stalled_follower();
     client_get(cluster, follower, &op, "k", CONSISTENCY_SERIALIZABLE, HOUR_MS);
     ck_assert(!op.done);
     cluster_hold_disk(cluster, follower, false);
     must_succeed(&op);
     ck_assert_str_eq(op.value, "new");
+    cluster_free(cluster);
+}
+
+TEST(a_serializable_read_does_not_wait_for_a_majority_that_is_lost)
+{
+    struct client_op op;
+    start(0);
+    put_past_stalled_follower();
+    cluster_isolate(cluster, follower, true);
+    cluster_hold_disk(cluster, follower, false);
+    cluster_run(cluster, 60 * 1000);
+    client_get(cluster, follower, &op, "k", CONSISTENCY_SERIALIZABLE, HOUR_MS);
+    ck_assert(op.done && op.err == OK);
+    ck_assert_str_eq(op.value, "old");
+    cluster_free(cluster);
+}
+
+TEST(a_node_that_cannot_follow_the_log_gives_up_on_the_writes_of_a_former_leader)
+{
+    struct client_op op;
+    start(0);
+    put_past_stalled_follower();
+    cluster_run(cluster, 20 * 1000);
+    cluster_link(cluster, leader, follower, false);
+    client_put(cluster, follower, &op, "k", "newer", HOUR_MS);
+    inflict(HAND_OVER);
+    client_wait(&op);
+    ck_assert(op.err == ERR_SHUTTING_DOWN && op.outcome == OUTCOME_UNKNOWN);
     cluster_free(cluster);
 }
 
