@@ -6,9 +6,8 @@
 #ifndef HOLDFAST_FAIR_QUEUE_H
 #define HOLDFAST_FAIR_QUEUE_H
 
-#include <holdfast/op_list.h>
-
 #include <holdfast/op.h>
+#include <holdfast/op_list.h>
 
 #include <bsd/sys/tree.h>
 

@@ -52,7 +52,7 @@ const char *grpc_header(const struct h2_stream *stream, const char *name);
 bool grpc_listen(struct h2_stream *stream, const struct http_stream_events *events);
 /* Marks a stream that may stay open for good, such as a watch.  Its client may stop reading for any
  * time, and the stream does not use up the connection's limit on concurrent calls. */
-void h2_stream_allow_pause(struct h2_stream *stream);
+void h2_stream_mark_lasting(struct h2_stream *stream);
 
 /* Sets `message` to the call's next message, beginning with the first.  Returns false if no further
  * message is complete yet.  The bytes are valid until the caller returns to the event loop or calls

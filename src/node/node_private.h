@@ -20,7 +20,6 @@
 #define NODE_NODE_PRIVATE_H
 
 #include "mode_flags.h"
-#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>
@@ -28,6 +27,7 @@
 #include <holdfast/member_report.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
+#include <holdfast/op_list.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 #include <holdfast/state_store.h>

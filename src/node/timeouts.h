@@ -43,7 +43,7 @@ static inline uint64_t node_election_due_ms(const struct node *node, uint64_t no
 
 /* Returns how long a node that cannot serve keeps the clients that are waiting on it.  Ordinary
  * interruptions, such as an election or catching up after a pause, take less time. */
-static inline uint64_t node_patience_ms(const struct node *node)
+static inline uint64_t node_fault_grace_ms(const struct node *node)
 {
     return 3 * node_retry_ms(node);
 }

@@ -47,10 +47,10 @@ struct rpc_error error_of(enum err err, const char *message)
 
 struct rpc_error error_for_retry(struct rpc_error error)
 {
-    bool may_pass = error.code == GRPC_UNAVAILABLE || error.code == GRPC_RESOURCE_EXHAUSTED ||
-                    error.code == GRPC_DATA_LOSS;
+    bool is_transient = error.code == GRPC_UNAVAILABLE || error.code == GRPC_RESOURCE_EXHAUSTED ||
+                        error.code == GRPC_DATA_LOSS;
     bool has_prefix = strncmp(error.text, ETCD_PREFIX, strlen(ETCD_PREFIX)) == 0;
-    if (!may_pass)
+    if (!is_transient)
         return error;
     return (struct rpc_error){ GRPC_UNAVAILABLE,
                                error.text + (has_prefix ? strlen(ETCD_PREFIX) : 0) };

@@ -29,9 +29,9 @@ struct rpc_error {
 /* Translates a Holdfast error to etcd's.  If etcd has no equivalent, the result has `message` as
  * its text, or the standard text of `err` if `message` is NULL. */
 struct rpc_error error_of(enum err err, const char *message);
-/* If `error` reports trouble that may pass, returns it in the form after which etcd's Go client
- * goes on with a watch.  The code is then UNAVAILABLE, and the text is none that the client knows.
- * Any other error is returned as it is. */
+/* Returns a transient error in the form after which etcd's Go client tries again, and keeps its
+ * watches: the code UNAVAILABLE, with a text that the client does not recognize.  Returns any other
+ * error as it is. */
 struct rpc_error error_for_retry(struct rpc_error error);
 int error_http_status(struct rpc_error error);
 /* Writes an error in the JSON format of etcd's HTTP gateway.  With `in_stream`, the error is the

@@ -22,12 +22,14 @@
 
 #include <cjson/cJSON.h>
 #include <ctype.h>
-#include <float.h>
 #include <inttypes.h>
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* From this size on, a double may have lost digits, and so may the client that has written one. */
+#define EXACT_LIMIT 0x1p53
 
 enum { INTEGER_TEXT_MAX = 24 }; /* A sign, 20 digits and a NUL fit. */
 
@@ -165,11 +167,9 @@ static const char *plain_integer(const char *text, char digits[INTEGER_TEXT_MAX]
     char *end;
     if (text == NULL || strpbrk(text, ".eE") == NULL || text[strspn(text, "0123456789+-.eE")] != 0)
         return text != NULL ? text : "";
-    long double number = strtold(text, &end);
-    long double magnitude = number < 0 ? -number : number;
-    /* Above this size a floating-point number may have lost digits. */
-    const long double exact_max = LDBL_MANT_DIG >= 64 ? (long double)UINT64_MAX : 0x1p53L - 1;
-    if (*end != '\0' || magnitude > exact_max || magnitude > (long double)(uint64_t)magnitude)
+    double number = strtod(text, &end);
+    double magnitude = number < 0 ? -number : number;
+    if (*end != '\0' || magnitude >= EXACT_LIMIT || magnitude > (double)(uint64_t)magnitude)
         return text;
     snprintf(digits, INTEGER_TEXT_MAX, "%s%" PRIu64, number < 0 ? "-" : "", (uint64_t)magnitude);
     return digits;

@@ -147,9 +147,9 @@ bool etcd_match_route(struct call *call)
     if (found != NULL) {
         call->rpc->counts = &call->worker->methods[found - methods];
         call->rpc->counts->started++;
-        call->rpc->is_resumed = found->handle == etcd_watch ||
-                                found->handle == etcd_lease_keepalive ||
-                                found->handle == etcd_observe || found->handle == etcd_login;
+        call->rpc->client_retries = found->handle == etcd_watch ||
+                                    found->handle == etcd_lease_keepalive ||
+                                    found->handle == etcd_observe || found->handle == etcd_login;
     }
     call->route = found != NULL ? &found->route : NULL;
     return true;

@@ -120,7 +120,7 @@ struct rpc_error rpc_public_error(const struct call *call, struct rpc_error erro
     const struct rpc *rpc = call->rpc;
     if (rpc->has_changed_keys && error.code != GRPC_OK)
         return error_of(ERR_TIMEOUT, NULL);
-    if (!rpc->is_resumed)
+    if (!rpc->client_retries)
         return error;
     /* A client that sends `hasleader` wants its watches to end when there is no leader. */
     bool is_wanted =

@@ -49,7 +49,7 @@ struct rpc {
     bool needs_leader;
     /* True if etcd's clients repeat the call by themselves to keep a watch or a lease going.  That
      * includes the login, which they repeat for each new stream. */
-    bool is_resumed;
+    bool client_retries;
     /* The client's first request message, decoded.  It stays NULL if the handler of a streaming
      * method was started before that message arrived. */
     void *request;
@@ -148,8 +148,8 @@ struct rpc_error rpc_error_of(struct call *call, enum err err, const char *messa
 struct rpc_error rpc_identity_error(const struct call *call);
 /* Returns the error to send to the client in place of `error`.  If the call has already changed
  * keys, the client must not conclude that nothing happened.  So any error then becomes a timeout,
- * which etcd's clients treat as an unknown outcome.  A call that `is_resumed` reports passing
- * trouble in the one form after which those clients try again (error_for_retry). */
+ * which etcd's clients treat as an unknown outcome.  A call with `client_retries` reports a
+ * transient error in the one form after which those clients try again (error_for_retry). */
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);
 
 #endif

@@ -388,7 +388,7 @@ static void check_memory(struct call *call)
     if (has_memory(call, stream->wanted_bytes))
         stream->wanted_bytes = 0;
     else if (call_now_ms(call) - stream->waiting_since_ms > call->parameters.timeout_ms)
-        close_soon(call, error_of(ERR_OVERLOADED, NULL));
+        close_soon(call, error_for_retry(error_of(ERR_OVERLOADED, NULL)));
     else
         evtimer_add(stream->run_event, &(struct timeval){ .tv_usec = MEMORY_RETRY_MS * 1000 });
 }
@@ -440,7 +440,7 @@ static bool respond(struct call *call)
     call_record_response(call, 200, 0);
     call_take_request(call);
     if (rpc->stream->events->may_pause)
-        h2_stream_allow_pause(rpc->grpc);
+        h2_stream_mark_lasting(rpc->grpc);
     return grpc_listen(rpc->grpc, &events);
 }
 

@@ -261,7 +261,7 @@ void h2_stream_dispatch(struct h2_stream *stream)
         stream->protocol->start(stream);
 }
 
-void h2_stream_allow_pause(struct h2_stream *stream)
+void h2_stream_mark_lasting(struct h2_stream *stream)
 {
     struct h2 *h2 = stream->h2;
     if (h2 == NULL || stream->may_pause)

@@ -128,7 +128,7 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
 void http_stream_allow_pause(struct http_stream *stream)
 {
     if (stream->h2 != NULL)
-        h2_stream_allow_pause(stream->h2);
+        h2_stream_mark_lasting(stream->h2);
     else
         stream->request->connection->may_pause = true;
 }

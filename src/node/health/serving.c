@@ -183,7 +183,8 @@ void serving_tick(struct node *node)
     else if (node->fault_since_ms == 0)
         node->fault_since_ms = node->now_ms;
     node->modes.has_lasting_fault =
-        node->fault_since_ms != 0 && node->now_ms - node->fault_since_ms >= node_patience_ms(node);
+        node->fault_since_ms != 0 &&
+        node->now_ms - node->fault_since_ms >= node_fault_grace_ms(node);
 }
 
 void serving_obstacles(const struct node *node, struct obstacles *out)

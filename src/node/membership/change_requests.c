@@ -14,7 +14,6 @@
 #include "../peers.h"
 #include "configs.h"
 #include "member_plan.h"
-#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
@@ -24,6 +23,7 @@
 #include <holdfast/err.h>
 #include <holdfast/member_change.h>
 #include <holdfast/member_report.h>
+#include <holdfast/op_list.h>
 #include <holdfast/peer.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>

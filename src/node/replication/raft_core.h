@@ -6,11 +6,11 @@
 #define NODE_REPLICATION_RAFT_CORE_H
 
 #include "../node_private.h"
-#include <holdfast/op_list.h>
 
 #include <holdfast/blob.h>
 #include <holdfast/configuration.h>
 #include <holdfast/log_record.h>
+#include <holdfast/op_list.h>
 #include <holdfast/raft.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/slice.h>

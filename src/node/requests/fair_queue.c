@@ -1,8 +1,8 @@
 /* fair_queue.c - keeps a list of requests for each client, and serves those lists round-robin. A
  * tree finds the list of a client. */
-#include <holdfast/fair_queue.h>
 
 #include <holdfast/blob.h>
+#include <holdfast/fair_queue.h>
 #include <holdfast/rb_tree.h>
 
 #include <stdlib.h>

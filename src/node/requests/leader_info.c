@@ -11,7 +11,6 @@
 #include "../health/member_health.h"
 #include "../membership/configs.h"
 #include "../peers.h"
-#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
@@ -20,6 +19,7 @@
 #include <holdfast/leader_view.h>
 #include <holdfast/limits.h>
 #include <holdfast/member_report.h>
+#include <holdfast/op_list.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 

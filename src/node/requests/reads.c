@@ -26,13 +26,13 @@
 #include "../timeouts.h"
 #include "access.h"
 #include "queries.h"
-#include <holdfast/fair_queue.h>
-#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/fair_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/op_list.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_compaction.h>

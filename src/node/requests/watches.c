@@ -17,7 +17,6 @@
 #include "history_retention.h"
 #include "range_index.h"
 #include "watch_reads.h"
-#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
@@ -25,6 +24,7 @@
 #include <holdfast/change_page.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/op_list.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
@@ -426,7 +426,7 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
 static void update_no_leader_deadline(struct node *node, uint64_t now_ms)
 {
     struct watches *all = node->watches;
-    uint64_t timeout_ms = node_patience_ms(node);
+    uint64_t timeout_ms = node_fault_grace_ms(node);
     bool is_first_check = all->no_leader_deadline_ms == 0;
     /* If this check is long overdue, for example because the process was paused, it is unknown how
      * long the leader has been missing.  So start the timeout afresh. */

@@ -32,17 +32,17 @@
 #include "access.h"
 #include "batching.h"
 #include "write_cost.h"
-#include <holdfast/fair_queue.h>
-#include <holdfast/op_list.h>
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/budget.h>
 #include <holdfast/command.h>
 #include <holdfast/command_header.h>
 #include <holdfast/command_program.h>
+#include <holdfast/fair_queue.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/op_list.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>

@@ -19,12 +19,12 @@
 #include "../space/space_sample.h"
 #include "snapshot_fetch.h"
 #include "snapshot_send.h"
-#include <holdfast/op_list.h>
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/meta_table.h>
+#include <holdfast/op_list.h>
 #include <holdfast/panic.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>

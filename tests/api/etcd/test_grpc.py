@@ -235,7 +235,7 @@ class OneNode(WithChannels, SharedCluster):
         for spelling, number in (("30.0", 30), ("1e3", 1000), ('"1.5E+1"', 15), ("-2500e-2", -25),
                                  ("9007199254740991.0", 2 ** 53 - 1)):
             self.assertEqual(post("lease/timetolive", '{"ID":%s}' % spelling).json()["ID"], str(number))
-        for spelling in "1.5", "1e19", "1e-1", "1e999999", '"1e"', '"."', '"0x1e"', '"NaN"':
+        for spelling in "1.5", "9007199254740993.0", "1e-1", "1e999999", '"1e"', '"."', '"0x1e"', '"NaN"':
             self.assertEqual(post("lease/timetolive", '{"ID":%s}' % spelling).status, 400, spelling)
         self.assertEqual(post("kv/range", '{"key":"aw==","sort_order":2.0}').status, 200)
         post("kv/put", '{"key":"+/+/aw=="}')

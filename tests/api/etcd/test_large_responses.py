@@ -298,7 +298,8 @@ class Interruptions(Streaming):
             with self.assertRaises((g.Status, ConnectionError)) as ended:
                 widened(stream).receive()
             if isinstance(ended.exception, g.Status):
-                self.assertEqual(ended.exception.args, (14, "etcdserver: " + ("request timed out" if stream is delete else "server stopped")))
+                self.assertEqual(ended.exception.args, (14, {listing: "etcdserver: server stopped", watch: "server stopped",
+                                                             delete: "etcdserver: request timed out"}[stream]))
         self.assertEqual(self.cluster.nodes[0].process.wait(HANG_S), 0)
 
     def test_without_memory_a_response_waits_until_its_deadline(self):
