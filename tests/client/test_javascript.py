@@ -166,6 +166,26 @@ for test_name in TEST_NAMES:
         setattr(Runtimes, f"test_chromium_{test_name}", lambda self, name=test_name: self.in_chromium(name))
 
 
+class Failover(unittest.TestCase):
+    def test_watches_go_on_when_their_node_ends_them(self):
+        need("node")
+        with Cluster(3) as cluster:
+            cluster.wait_ready()
+            stopped, other = cluster.followers()
+            output = run_script(f"""
+                const connect = endpoints => new holdfast.Client(endpoints, {{ followLeader: false }});
+                const clients = Array.from({{ length: 16 }}, () => connect("{stopped.http_addr},{other.http_addr}"));
+                const watches = await Promise.all(clients.map(client => client.watch("w/")));
+                const changes = watches.map(async watch => {{ for await (const change of watch) return change.events[0].key; }});
+                process.kill({stopped.process.pid}, "SIGTERM");
+                while (await fetch("{stopped.url}/livez").then(() => true, () => false));
+                await clients[0].put("w/after", "");
+                console.log((await Promise.all(changes)).join(" "));
+                clients.forEach(client => client.close());""")
+            self.assertEqual(output.split(), ["w/after"] * 16)
+            self.assertEqual(stopped.stop(), 0)
+
+
 class Security(unittest.TestCase):
     def test_https_tokens_and_certificates_work(self):
         need("node")

@@ -33,7 +33,8 @@ function newTransport(tls) {
       const length = body || method === "PUT" || method === "POST" ? { "Content-Length": body?.length ?? 0 } : {};
       const options = { method, path: target, headers: { ...headers, ...length }, agent: needsNewConnection ? false : pool };
       const request = isSecure ? https.request(node, { ...options, ...tls }) : http.request(node, options);
-      signal.addEventListener("abort", () => request.destroy(signal.reason), { once: true });
+      // `destroy` gets no error.  If the response has just ended, Node.js would emit it on a socket that has no listener.
+      signal.addEventListener("abort", () => { reject(signal.reason); request.destroy(); }, { once: true });
       request.on("socket", (/** @type {any} */ socket) => {
         if (socket.connecting) socket.once(isSecure ? "secureConnect" : "connect", () => { progress.maybeSent = true; });
         else progress.maybeSent ||= request.reusedSocket || !socket.destroyed;
