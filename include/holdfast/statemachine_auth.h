@@ -70,7 +70,7 @@ struct auth_list {
     struct slice user;
     uint32_t n_roles, n_tokens;
     /* The roles are sorted by name, and the tokens by id. */
-    struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX];
+    struct blob **roles, **tokens;
 };
 /* Fills `list` with all roles and tokens.  If the caller has set list->own, lists just one token
  * and its roles: that of the user list->user if there is one, and otherwise the token with the id

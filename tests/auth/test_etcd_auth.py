@@ -12,10 +12,11 @@ import concurrent.futures
 
 from etcd_permission_table import KEY
 from support.auth import ROOT, expect_status, make_token, set_role
-from support.cluster import PATIENT, PROGRAM, Cluster, main, wait_for
+from support.cluster import PATIENT, PROGRAM, SANITIZED, Cluster, main, wait_for
 from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, by_grpc, call, login,
                                start)
 from support.grpc_client import PUT, WATCH, Channel, Status
+from support.hostile import MIB, private_bytes
 
 LOGIN = TABLE["Authenticate"][0]._replace(response="LoginResponse")
 TOO_MANY = (14, "too many requests") # not in etcd's form, after which clients end their watches
@@ -214,13 +215,15 @@ class Auth(unittest.TestCase):
 
     def test_logins_wait_for_their_turn(self):
         node = start(self, 1, "--auth").nodes[0]
-        channel = self.channel(node)
+        channel, before = self.channel(node), private_bytes(node.process.pid)
         crowd = [channel.start(LOGIN, name=b"root", password=b"pw") for _ in range(1000)]
         status_of(crowd[0].receive)
         with contextlib.closing(Channel(("127.0.0.1", node.http_port), source="127.0.0.2")) as other:
             self.assertEqual(status_of(lambda: other.call(LOGIN, name=b"root", password=b"wrong")), FAILED)
         channel.open(PUT, token=ROOT).send(**KEY).end().receive()
         self.assertNotIn(TOO_MANY, [login.status.args for login in crowd if login.status])
+        if not SANITIZED:
+            self.assertLess(private_bytes(node.process.pid) - before, 40 * MIB, "one hash takes 16 MiB")
         self.assertIsNone(crowd[-1].status, "a client at another address does not wait for the crowd")
 
     def test_password_guessing_is_rate_limited(self):

@@ -738,6 +738,10 @@ void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struc
     if (own == NULL)
         own = token_by_id(all, token);
     list->n_roles = list->n_tokens = 0;
+    /* Thousands of logins may each hold a list, so it takes no more space than it needs. */
+    list->roles =
+        memory_new_array(list->own ? TOKEN_ROLES_MAX : all->n_roles + 1, sizeof *list->roles);
+    list->tokens = memory_new_array(list->own ? 1 : all->n_tokens + 1, sizeof *list->tokens);
     for (uint32_t i = 0; !list->own && i < all->n_tokens; i++)
         list->tokens[list->n_tokens++] = blob_ref(all->tokens[i]->row);
     for (uint32_t i = 0; !list->own && i < all->n_roles; i++)
@@ -759,7 +763,9 @@ void auth_list_clear(struct auth_list *list)
         blob_unref(list->roles[i]);
     for (uint32_t i = 0; i < list->n_tokens; i++)
         blob_unref(list->tokens[i]);
-    list->n_roles = list->n_tokens = 0;
+    free(list->roles);
+    free(list->tokens);
+    *list = (struct auth_list){ 0 };
 }
 
 /* ---- loading and freeing */
