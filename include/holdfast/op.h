@@ -111,6 +111,9 @@ struct write_op {
     /* If not 0, this node proposes the write as the leader of this term, or fails it with
      * ERR_NO_LEADER.  It neither forwards the write, nor keeps it for a later term. */
     raft_term only_term;
+    /* True if the submitter must read this node's state after the write.  A node that cannot apply
+     * entries then refuses the write, although the leader could execute it. */
+    bool precedes_read;
     struct origin origin; /* Set if a follower has forwarded the write to this node. */
     /* True if the write cleans up after a request that failed halfway, for example by releasing a
      * lock that the request had already taken.  A node accepts such a write even while it is

@@ -503,6 +503,12 @@ void call_write(struct call *call, struct blob *command, void (*finish)(struct c
     call_submit_op(call, finish);
 }
 
+void call_write_before_read(struct call *call, struct blob *command, void (*finish)(struct call *))
+{
+    prepare_write(call, command)->precedes_read = true;
+    call_submit_op(call, finish);
+}
+
 void call_write_when_ready(struct call *call, struct blob *program, void (*finish)(struct call *))
 {
     struct write_op *write =

@@ -278,6 +278,8 @@ void call_catch_up_locally(struct call *call, void (*finish)(struct call *));
 /* Submits an encoded command as a write, and takes over the caller's reference to `command`.  One
  * call may submit several writes in turn. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
+/* Like call_write, for a call that needs to read this node's state afterwards. */
+void call_write_before_read(struct call *call, struct blob *command, void (*finish)(struct call *));
 /* Like call_write, but the node delays the transaction `program` until it is ready: its comparisons
  * are true, or the queues that it pops from are not empty (command_program.h).  The delay lasts at
  * most call->parameters.wait_ms.  Then the transaction runs as an ordinary one.  `program` must not

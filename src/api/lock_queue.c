@@ -424,7 +424,10 @@ static void find_predecessor(struct call *call)
     struct lock_waiter *waiter = call->ctx;
     waiter->found_own_key = waiter->needs_scan = false;
     waiter->n_ahead = waiter->n_deleted = 0;
-    waiter->watch = (struct watch_cursor){ .keys_only = true };
+    /* Without a leader, a REST waiter ends when it fails to renew its lease.  A client of etcd's
+     * API renews the lease itself, perhaps at another node, so it must be told. */
+    waiter->watch =
+        (struct watch_cursor){ .keys_only = true, .needs_leader = waiter->uses_etcd_api };
     lock_queue_scan(call, examine_key, on_scanned);
 }
 
@@ -458,10 +461,10 @@ void lock_queue_enter(struct call *call, struct slice value)
         /* The key's name contains a lease id that the client chose, so the name may already be in
          * use for other data.  The guards keep us from overwriting that data.  If they skip the
          * put, the wait ends with LOCK_REMOVED. */
-        call_write(call, command_encode_program(ops, 3), on_entered);
+        call_write_before_read(call, command_encode_program(ops, 3), on_entered);
     } else {
         /* The key's name contains a lease id that the node generated for this request, so only an
          * earlier attempt of this request can have written the key.  No guards are needed. */
-        call_write(call, command_encode_program(&put, 1), on_entered);
+        call_write_before_read(call, command_encode_program(&put, 1), on_entered);
     }
 }

@@ -607,6 +607,15 @@ static bool only_deletes(const struct call *call)
     return command.type == COMMAND_PROGRAM || command.type == COMMAND_END_LEASE;
 }
 
+/* Returns true if the request has failed because it had to wait for this node to apply entries, as
+ * any request with ?wait= does. */
+static bool failed_for_own_space(const struct call *call)
+{
+    const struct obstacle *fault = obstacles_first_fault(&call->node_status.obstacles);
+    bool waits = !op_is_write(&call->op) || op_waits_for_condition(&call->op);
+    return waits && fault != NULL && fault->part == PART_DISK;
+}
+
 void call_explain_no_space(const struct call *call, struct problem *problem)
 {
     const struct node_status *status = &call->node_status;
@@ -615,7 +624,7 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
                     "delete keys, or raise --quota on all nodes; reads and deletes still work; "
                     "to see what takes the space: holdfast usage",
                     "the data would exceed its quota of %" PRIu64 " bytes", status->quota);
-    else if (call->is_read && !call->is_write)
+    else if ((call->is_read && !call->is_write) || failed_for_own_space(call))
         problem_set(problem, ERR_NO_SPACE, "ask another node, or read with ?consistency=stale",
                     "no space left: this node cannot store the newest data");
     else if (status->role == RAFT_LEADER && status->pinned_by != 0)
@@ -670,7 +679,8 @@ const char *call_error_text(struct call *call, enum err err)
 {
     const struct obstacle *fault =
         obstacles_first_fault(&worker_node_status(call->worker)->obstacles);
-    return err == ERR_SHUTTING_DOWN && fault != NULL ? fault->why : err_text(err);
+    bool is_from_fault = err == ERR_SHUTTING_DOWN || err == ERR_NO_SPACE;
+    return is_from_fault && fault != NULL ? fault->why : err_text(err);
 }
 
 void call_fail_op(struct call *call)

@@ -128,15 +128,23 @@ struct rpc_error rpc_public_error(const struct call *call, struct rpc_error erro
     return is_wanted ? error : error_for_retry(error);
 }
 
+static bool is_from_go_client(const struct rpc *rpc)
+{
+    const char *agent = rpc->grpc != NULL ? grpc_header(rpc->grpc, "user-agent") : NULL;
+    return agent != NULL && strstr(agent, "grpc-go") != NULL;
+}
+
 struct rpc_error rpc_error_of(struct call *call, enum err err, const char *message)
 {
     bool is_stopping = call->worker->stopping || worker_node_status(call->worker)->stopping;
-    bool is_own_fault = err == ERR_NO_SPACE || err == ERR_STATE_DIFFERS ||
-                        (err == ERR_SHUTTING_DOWN && !is_stopping);
-    if (is_own_fault && !call->is_write && (call->is_read || call->rpc->stream != NULL))
-        return (struct rpc_error){ GRPC_UNAVAILABLE,
-                                   message != NULL ? message : call_error_text(call, err) };
-    return error_of(err, message);
+    bool turns_away = err == ERR_SHUTTING_DOWN && !is_stopping;
+    bool only_reads = !call->is_write && (call->is_read || call->rpc->stream != NULL);
+    if (!turns_away && !(only_reads && (err == ERR_NO_SPACE || err == ERR_STATE_DIFFERS)))
+        return error_of(err, message);
+    if (call->is_write && is_from_go_client(call->rpc))
+        return ETCD_WRITE_ELSEWHERE;
+    return (struct rpc_error){ GRPC_UNAVAILABLE,
+                               message != NULL ? message : call_error_text(call, err) };
 }
 
 void rpc_fail(struct call *call, struct rpc_error error)

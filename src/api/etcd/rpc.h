@@ -140,8 +140,8 @@ void rpc_count_end(struct call *call, enum grpc_code code);
 /* Fails the call with this error.  A unary call ends at once, so do not use `call` afterwards.  A
  * streaming call sends the error and closes in a later iteration of the event loop. */
 void rpc_fail(struct call *call, struct rpc_error error);
-/* Like error_of.  But if a read has failed for a fault of this node alone, returns UNAVAILABLE with
- * the reason, so that the client asks another node. */
+/* Like error_of, for a request that had no effect.  But if it has failed for a fault of this node
+ * alone, returns UNAVAILABLE with the reason, so that the client asks another node. */
 struct rpc_error rpc_error_of(struct call *call, enum err err, const char *message);
 /* Returns the error that etcd sends to an unauthenticated client.  It depends on whether the
  * request had a client certificate, a token, or no credential at all. */

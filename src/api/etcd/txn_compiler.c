@@ -42,6 +42,7 @@
 
 static void emit(struct program *program, struct kv_op op)
 {
+    program->has_read = program->has_read || op.type == KV_GET;
     MESSAGE_ADD(program->arena, program, ops, op);
     program->needs_latest = program->needs_latest || kv_op_writes(&op);
 }

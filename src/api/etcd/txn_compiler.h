@@ -19,6 +19,7 @@ struct program {
     /* True if the request contains a write or a linearizable Range, so that it must run on the
      * latest state. */
     bool needs_latest;
+    bool has_read;     /* True if the request contains a Range, or asks for previous values. */
     bool writes_twice; /* True if the request may change one key twice, which etcd refuses. */
 };
 

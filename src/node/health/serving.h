@@ -31,8 +31,9 @@ enum gate {
     /* Checked for reads, writes and watches that were admitted earlier and are still pending. */
     GATE_IN_FLIGHT = 1 << 4,
     /* Checked for whatever waits until this node applies more entries: a watch, a write with a
-     * condition, a client in a lock's queue, or a read that the node is too far behind for.  Any
-     * lasting fault of this node closes the gate, so that those clients move to another node. */
+     * condition, a client in a lock's queue, or a read that the node is too far behind for.  Also
+     * checked for a keepalive, and a write with `precedes_read`.  Any lasting fault of this node
+     * closes the gate, so that those clients move to another node. */
     GATE_WAIT = 1 << 5,
 };
 

@@ -177,7 +177,12 @@ static uint64_t in_flight(const struct node *node)
 
 static enum err refusal_of(const struct node *node, const struct op *op)
 {
-    return serving_refusal(node, op->write.is_cleanup ? GATE_CLEANUP : GATE_DATA);
+    if (op->write.is_cleanup)
+        return serving_refusal(node, GATE_CLEANUP);
+    /* A client that can renew its lease here but cannot watch would keep its place in a lock's
+     * queue, and never learn that it has the lock. */
+    bool needs_own_state = op->write.precedes_read || is_keepalive(op);
+    return serving_refusal(node, needs_own_state ? GATE_DATA | GATE_WAIT : GATE_DATA);
 }
 
 static bool is_own_limits_command(const struct op *op)

@@ -331,8 +331,12 @@ class Termination(WithChannels):
             cluster.wait_applied()
             channel = self.connect(cluster.nodes[0])
             watch = self.watch(channel, {"key": b"a"}, hasleader="true")
+            channel.call(g.LOCK, name=b"l")
+            waiter = channel.start(g.LOCK, name=b"l")
+            wait_for("the lock has a waiter", lambda: channel.call(g.RANGE, **under(b"l"))["count"] == 2)
             for node in cluster.nodes[1:]:
                 node.kill()
+            self.assert_ends(waiter, 14, "")
             self.assert_ends(watch, 14, "etcdserver: no leader")
             self.assert_ends(channel.open(g.PUT, hasleader="true").send(key=b"a"), 14, "no leader")
             self.assertEqual(channel.call(g.RANGE, key=b"ready", serializable=1)["count"], 1)

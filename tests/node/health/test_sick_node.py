@@ -3,15 +3,18 @@
 test_serving.c tries each kind of fault.  Here the leader has too little space for what the others can store."""
 import contextlib
 import json
+import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from support import grpc_client as g, ram_disk
-from support.cluster import Cluster, ask, main, wait_for
+from support.cluster import HANG_S, Cluster, ask, main, wait_for
 from support.etcd_channels import WithChannels, under
 from support.members import lead
 from support.watcher import Watch
 
 WHY = "too full for the writes that are committed"
+POP = json.dumps({"operations": [{"type": "pop", "prefix": "jobs/"}]})
 
 setUpModule = ram_disk.use_in_module
 
@@ -49,7 +52,7 @@ class SickNode(WithChannels):
 
             requests = [pool.submit(sick.request, *request) for request in (
                 ("POST", "/locks/rest?ttl=10m&wait=10m"),
-                ("POST", "/batch?wait=10m", json.dumps({"operations": [{"type": "pop", "prefix": "jobs/"}]})))]
+                ("POST", "/batch?wait=10m", POP))]
             streams = [self.watch(at_sick, {"key": b"a"}), self.watch(at_sick, {"key": b"a"}, hasleader="true"),
                        at_sick.start(g.OBSERVE, name=b"election")]
             locking = at_sick.start(g.LOCK, name=b"etcd", lease=leases[1])
@@ -61,11 +64,21 @@ class SickNode(WithChannels):
                 self.assert_sent_away(request.result())
             for stream in streams:
                 self.assert_ends(stream, 14, WHY)
-            self.assert_ends(locking, 14, "")
+            self.assert_ends(locking, 14, WHY)
 
             self.assert_sent_away(sick.request("GET", "/watch?key=a&consistency=stale"))
             self.assert_ends(at_sick.start(g.RANGE, key=b"a"), 14, "this node")
-            self.assertEqual(at_sick.start(g.KEEP, ID=leases[1]).receive()["TTL"], 600, "the leader answers that")
+            self.assert_ends(at_sick.start(g.KEEP, ID=leases[1]), 14, WHY)
+            self.assert_sent_away(sick.request("POST", "/locks/free?wait=1s"))
+            pop = sick.request("POST", "/batch?wait=1s", POP)
+            self.assertEqual((pop.status, pop.json()["error"]["hint"][:16]), (503, "ask another node"))
+            self.assert_ends(at_sick.start(g.PUT, key=b"refused", prev_kv=1), 14, WHY)
+            self.assertNotIn("kvs", at_healthy.call(g.RANGE, key=b"refused"))
+            self.assertIn("header", at_sick.call(g.PUT, key=b"plain"), "the leader answers that")
+            if shutil.which("etcdctl"):
+                for _ in range(6): # the client takes the nodes in turn
+                    subprocess.run(["etcdctl", f"--endpoints={sick.url},{healthy.url}", f"--command-timeout={HANG_S}s", "lock", "free", "true"],
+                                   check=True, capture_output=True, timeout=HANG_S)
 
             ask(healthy, "DELETE", f"/locks/rest?lease={holder['lease']}")
             at_healthy.call(g.UNLOCK, key=held)

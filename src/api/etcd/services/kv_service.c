@@ -173,8 +173,11 @@ static void run(struct call *call, Etcd__RequestOp request)
     }
     if (program->has_serializable && !program->needs_latest)
         call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
-    call_write(call, command_encode_program(program->ops, (uint32_t)program->n_ops),
-               on_program_result);
+    struct blob *command = command_encode_program(program->ops, (uint32_t)program->n_ops);
+    if (program->has_read)
+        call_write_before_read(call, command, on_program_result);
+    else
+        call_write(call, command, on_program_result);
 }
 
 void etcd_txn(struct call *call)
