@@ -263,6 +263,9 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg)
 {
     struct h2_stream *stream = arg;
     (void)fd, (void)what;
+    /* The status would have to wait for output that the client may never read. */
+    if (!stream->ended && !stream->closed && evbuffer_get_length(stream->output) > 0)
+        nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_CANCEL);
     end(stream, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     h2_stream_set_pending(stream);
 }
@@ -308,7 +311,7 @@ static void start_call(struct h2_stream *stream)
     if (stream->header_status != 0 || path == NULL) {
         refuse_call(stream, GRPC_INVALID_ARGUMENT, "the headers are invalid or too large");
     } else if (!start_deadline(stream)) {
-        refuse_call(stream, GRPC_INTERNAL,
+        refuse_call(stream, GRPC_INVALID_ARGUMENT,
                     "malformed grpc-timeout: it takes up to 8 digits and one of H M S m u n");
     } else if (peek(stream, &body) || starts_early(stream)) {
         h2_stream_call_handler(stream, request_new(stream->h2->connection, HTTP_POST, path, NULL),

@@ -224,8 +224,10 @@ class OneNode(WithChannels, SharedCluster):
         channel = self.connect()
         for timeout in "0S", "1n", "20000u", "20m":
             self.assert_ends(channel.open(g.WATCH, **{"grpc-timeout": timeout}), 4, "context deadline exceeded")
+        unread = self.connect(window=0).open(g.WATCH, **{"grpc-timeout": "1S"}).send(create_request={"key": b"a"})
+        self.assertRaises(g.Status, unread.receive)
         for timeout in "", "S", "1", "1s", "-1S", "1.5S", "100000000S", "1SS":
-            self.assert_ends(channel.open(g.WATCH, **{"grpc-timeout": timeout}), 13, "malformed grpc-timeout")
+            self.assert_ends(channel.open(g.WATCH, **{"grpc-timeout": timeout}), 3, "malformed grpc-timeout")
         for timeout in "99999999H", "5M", "99999999S":
             self.assertIn("header", channel.open(g.PUT, **{"grpc-timeout": timeout}).send(key=b"a").end().receive())
 

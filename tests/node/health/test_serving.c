@@ -130,7 +130,7 @@ TEST(a_follower_that_returns_from_a_partition_is_not_ready_before_it_has_caught_
 
 /* ---- clients that wait on a node */
 
-enum { HOUR_MS = 3600 * 1000 };
+enum { HOUR_MS = 3600 * 1000, ATTEMPT_MS = 1000 };
 enum { WATCH, POP, FUTURE_READ, WAITS };
 
 static struct wait {
@@ -159,14 +159,14 @@ static void begin_waits(uint32_t node)
         (struct op){ .type = OP_WRITE,
                      .write = { .command = command_encode_must_be_ready(blob_slice(command), true),
                                 .wait_until_ms = end_ms,
-                                .attempt_ms = 5000 } };
+                                .attempt_ms = ATTEMPT_MS } };
     waits[FUTURE_READ].op =
         (struct op){ .type = OP_BARRIER,
                      .read = { .consistency = CONSISTENCY_STALE, .min_revision = UINT32_MAX } };
     blob_unref(command);
     for (struct wait *wait = waits; wait != waits + WAITS; wait++) {
         wait->has_ended = false;
-        wait->op.deadline_ms = end_ms;
+        wait->op.deadline_ms = wait == &waits[POP] ? cluster_now(cluster) + ATTEMPT_MS : end_ms;
         wait->op.done = on_wait_ended;
         wait->op.user = wait;
         node_submit(cluster_node(cluster, node), &wait->op);
@@ -224,6 +224,8 @@ LOOP_TEST(a_lasting_fault_sends_waiting_clients_away, 0, FAULTS)
     ck_assert_int_eq(ended_waits(), WAITS);
     begin_waits(follower);
     ck_assert(waits[WATCH].has_ended && waits[FUTURE_READ].has_ended);
+    cluster_run(cluster, ATTEMPT_MS);
+    ck_assert_int_eq(ended_waits(), WAITS);
     repair((enum fault)_i);
     begin_waits(follower);
     ck_assert_int_eq(ended_waits(), 0);

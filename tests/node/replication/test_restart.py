@@ -22,7 +22,7 @@ class Restart(unittest.TestCase):
         for stream in streams:
             with self.assertRaises(grpc_client.Status) as refusal:
                 stream.receive()
-            self.assertEqual(refusal.exception.args, (14, "etcdserver: no leader"))
+            self.assertEqual(refusal.exception.args, (14, "no leader" if stream.method is WATCH else "etcdserver: no leader"))
 
     def crash_with_unflushed_writes(self, cluster):
         """Kills all nodes, and starts one.  Returns it and the revision that it has shown."""

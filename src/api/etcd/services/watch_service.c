@@ -893,6 +893,16 @@ static void serve(struct call *call, const Etcd__WatchRequest *request)
     }
 }
 
+/* Ends a gRPC stream that has no watchers, and can get no more.  etcd's Java client leaves one
+ * behind for each watch.  In the JSON gateway, the input of every stream has ended. */
+static void end_if_unused(struct call *call)
+{
+    const struct watching *watching = call->rpc->state;
+    if (call->rpc->grpc != NULL && stream_input_ended(call) && RB_EMPTY(&watching->all) &&
+        !watching->busy)
+        stream_finish(call);
+}
+
 static void on_ready(struct call *call)
 {
     struct watching *watching = call->rpc->state;
@@ -919,9 +929,7 @@ static void on_ready(struct call *call)
             break;
         serve(call, request);
     }
-    /* etcd would keep such a stream for ever.  Its Java client leaves one behind for each watch. */
-    if (stream_input_ended(call) && RB_EMPTY(&watching->all) && !watching->busy)
-        stream_finish(call);
+    end_if_unused(call);
 }
 
 static void on_closed(struct call *call)
@@ -951,8 +959,7 @@ static void refuse_all(struct call *call)
      * memory, so close the stream. */
     if (call->rpc->reserved > 0)
         rpc_fail(call, watching->auth_error);
-    else if (stream_input_ended(call))
-        stream_finish(call);
+    end_if_unused(call);
 }
 
 void etcd_watch(struct call *call)
