@@ -12,7 +12,6 @@
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
-#include <holdfast/limits.h>
 #include <holdfast/permission_checks.h>
 #include <holdfast/slice.h>
 

@@ -25,7 +25,8 @@ struct rpc_error {
 #define ETCD_VIEW_CHANGED                                                                          \
     ((struct rpc_error){ GRPC_UNAVAILABLE, "the data became unreadable while it was sent: retry" })
 /* etcd's Go client repeats a write at another node only after this text (isSafeRetryMutableRPC). */
-#define ETCD_WRITE_ELSEWHERE ((struct rpc_error){ GRPC_UNAVAILABLE, "there is no connection available" })
+#define ETCD_WRITE_ELSEWHERE \
+    ((struct rpc_error){ GRPC_UNAVAILABLE, "there is no connection available" })
 #define ETCD_TOO_LARGE ((struct rpc_error){ GRPC_INVALID_ARGUMENT, ETCD_TOO_LARGE_TEXT })
 
 /* Translates a Holdfast error to etcd's.  If etcd has no equivalent, the result has `message` as

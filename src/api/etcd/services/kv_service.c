@@ -14,6 +14,7 @@
 #include "../txn_compiler.h"
 #include "services.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_program.h>
 #include <holdfast/err.h>
