@@ -287,7 +287,8 @@ TEST(json_fields_must_be_known_unique_and_well_typed)
         { "{\"text\":\"\",\"text\":\"\"}", "\"text\" is given twice" },
         { "{\"text\":\"\",\"te\\u0078t\":\"\"}", "\"text\" is given twice" },
         { "{\"text\":1}", "\"text\" is a number; it must be a string" },
-        { "{\"text\":null}", "\"text\" is null; it must be a string" },
+        { "{\"text\":null,\"text\":\"\"}", "\"text\" is given twice" },
+        { "{\"txt\":null}", "unknown member \"txt\"" },
         { "{\"text\":{\"a\":1}}", "\"text\" is an object; it must be a string" },
         { "{\"bytes\":\"*\"}", "\"bytes\" is not base64" },
         { "{\"count\":-1}", "\"count\" must be a whole number" },
@@ -334,7 +335,7 @@ static void expect_put_value(const char *body, struct slice expected)
     struct cJSON *tree;
     struct slice value;
     struct problem problem;
-    bool accepted = json_read_value(slice_text(body), &tree, &value, &problem);
+    bool accepted = json_read_value(slice_text(body), false, &tree, &value, &problem);
     ck_assert_msg(accepted == (expected.data != NULL), "%s: %s", accepted ? "accepted" : "refused",
                   body);
     ck_assert_msg(!accepted || slice_equal(value, expected), "wrong value from %s", body);

@@ -27,7 +27,7 @@ static void fuzz_value(struct slice body)
     struct problem problem = { .err = OK };
     struct cJSON *tree;
     struct slice value;
-    if (json_read_value(body, &tree, &value, &problem)) {
+    if (json_read_value(body, false, &tree, &value, &problem)) {
         FUZZ_MUST(value.size <= body.size);
         FUZZ_MUST(json_looks_like_object(body));
         struct buffer text = { NULL, 0, 0, false };
@@ -36,7 +36,8 @@ static void fuzz_value(struct slice body)
         buffer_json_bytes(&text, "value", holdfast_bytes(value.data, value.size));
         text.data[0] = '{'; /* instead of the comma */
         buffer_text(&text, "}");
-        FUZZ_MUST(json_read_value(slice_of(text.data, text.size), &again_tree, &again, &problem));
+        FUZZ_MUST(
+            json_read_value(slice_of(text.data, text.size), false, &again_tree, &again, &problem));
         FUZZ_MUST(slice_equal(again, value));
         cJSON_Delete(again_tree);
         buffer_free(&text);

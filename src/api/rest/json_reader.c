@@ -144,10 +144,12 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
             return problem_set(problem, ERR_BAD_REQUEST, known, "%sunknown member %s", where,
                                problem_quote(slice_text(node->string)).text);
         }
-        if (values[i].present)
+        if (values[i].is_named)
             return problem_invalid(problem, "%smember \"%s\" is given twice", where, specs[i].name);
-        values[i].present = true;
-        if (!read_member(node, specs[i].type, where, &values[i], problem))
+        values[i].is_named = true;
+        /* The usual JSON libraries of Java and Go write null for a field that is not set. */
+        values[i].present = !cJSON_IsNull(node);
+        if (values[i].present && !read_member(node, specs[i].type, where, &values[i], problem))
             return false;
     }
     return true;
@@ -176,7 +178,7 @@ bool json_looks_like_object(struct slice body)
     return json_scan_char(&s, '{');
 }
 
-bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
+bool json_read_value(struct slice body, bool is_optional, struct cJSON **tree, struct slice *value,
                      struct problem *problem)
 {
     static const struct json_member_spec specs[] = {
@@ -188,6 +190,8 @@ bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value
     *tree = json_parse(body, problem);
     if (*tree == NULL || !json_read_object(*tree, specs, 2, "", values, problem))
         return false;
+    if (is_optional && !values[0].present && !values[1].present)
+        return true;
     if (values[0].present == values[1].present)
         return problem_invalid(
             problem, values[0].present ? "both \"value\" and \"value_b64\" are given; use only one"

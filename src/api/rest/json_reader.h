@@ -30,7 +30,8 @@ struct json_member_spec {
 /* The value of one member of a JSON object.  The `type` in the member's json_member_spec decides
  * which field is set. */
 struct json_value {
-    bool present;
+    bool present;  /* False if the member is missing or null. */
+    bool is_named; /* True for a null too. */
     /* The text of a JSON_STRING, or the decoded bytes of a JSON_BASE64.  Points into the cJSON
      * tree. */
     struct slice text;
@@ -73,8 +74,9 @@ bool json_read_text(const struct cJSON *element, const char *where, struct slice
                     struct problem *problem);
 
 /* Parses the body of a PUT: {"value": text} or {"value_b64": base64}.  *value points into *tree,
- * which the caller frees with cJSON_Delete even after a failure. */
-bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
+ * which the caller frees with cJSON_Delete even after a failure.  If the value `is_optional` and
+ * absent, *value stays as it is. */
+bool json_read_value(struct slice body, bool is_optional, struct cJSON **tree, struct slice *value,
                      struct problem *problem);
 
 /* Returns true if the body begins with '{', apart from white space. */

@@ -240,7 +240,7 @@ static bool read_value(struct call *call, struct cJSON **tree, struct slice *val
                               "with Content-Type: application/octet-stream");
         hint_put_example(call, problem);
         return false;
-    } else if (!json_read_value(body, tree, value, problem)) {
+    } else if (!json_read_value(body, false, tree, value, problem)) {
         if (problem->hint[0] == '\0')
             hint_put_example(call, problem);
         return false;

@@ -308,7 +308,7 @@ void lock_take(struct call *call)
     struct lock_request *lock = lock_request_new(call, parameters->holders);
     if (lock == NULL)
         return;
-    if ((body.size > 0 && !json_read_value(body, &tree, &value, &problem)) ||
+    if ((body.size > 0 && !json_read_value(body, true, &tree, &value, &problem)) ||
         !kv_request_fits(call, "the value has", value.size, &problem)) {
         call_fail(call, &problem);
     } else {

@@ -35,6 +35,23 @@ class Queues(SharedCluster):
         self.assertEqual((raised.exception.code, raised.exception.outcome), (code, "not_applied"))
         self.assertIn(text, raised.exception.message)
 
+    def test_members_that_are_null_count_as_absent(self):
+        self.assertIn("token", self.db.request("POST", "/locks/without-value", {"value": None}))
+        unset = dict.fromkeys(("key", "prefix", "value", "value_b64", "ttl", "lease", "to", "if_revision", "limit"))
+        done = self.db.request("POST", "/txn", {
+            "if": [{"key": "null", "exists": False, "value": None, "revision": None}], "else": None,
+            "then": [{**unset, "type": "append", "prefix": "null/", "value": "job"}, {**unset, "type": "pop", "prefix": "null/"}]})
+        self.assertEqual(done["results"][1]["value"], "job")
+        for body in {"if": [{"key": "null", "revision": None}]}, {"then": [{**unset, "type": "delete_prefix"}]}:
+            self.assertEqual(self.node.request("POST", "/txn", json.dumps(body)).status, 400)
+
+    def test_a_pop_passes_over_the_keys_of_locks(self):
+        with self.db.lock("both", ttl=600) as lock, self.db.lock("both/inner", ttl=600):
+            for claim in {}, {"to": "both claims/", "ttl": 600}:
+                self.assertIsNone(self.db.pop("both/", wait=0.1, **claim))
+                self.assertEqual(self.db.append("both/", "job"), self.db.pop("both/", **claim).key)
+            self.assertEqual(self.db.get(lock.key).create_revision, lock.token)
+
     def test_keys_are_popped_in_the_order_of_their_appends(self):
         batch = self.db.batch([op.append("fifo/", "a"), op.append("fifo/", b"\xff")])
         keys = [result.key for result in batch.results] + [self.db.append("fifo/", "x" * 100_000)]

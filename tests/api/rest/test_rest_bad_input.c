@@ -123,7 +123,7 @@ TEST(invalid_json_is_refused)
         { "{\"value\":\"a\",\"value_b64\":\"YQ==\"}", "both \"value\" and \"value_b64\"" },
         { "{}", "\"value\" (or \"value_b64\") is missing" },
         { "{\"value\":1}", "\"value\" is a number; it must be a string" },
-        { "{\"value\":null}", "\"value\" is null; it must be a string" },
+        { "{\"value\":null}", "\"value\" (or \"value_b64\") is missing" },
         { "{\"value\":[\"a\"]}", "\"value\" is an array; it must be a string" },
         { "{\"Value\":\"a\"}", "unknown member \"Value\"" },
         { "{\"value\":\"a\",\"ttl\":5}", "unknown member \"ttl\"" },
