@@ -27,6 +27,7 @@
 #include <holdfast/auth.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/lock_key.h>
 #include <holdfast/log_record.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
@@ -803,33 +804,38 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     return OK;
 }
 
-/* Counts one available job of a queue, for a KV_POP with `dry_run`.  Makes mvcc_list stop once
- * the count reaches op->number, the number of jobs that the client wants. */
-static void count_available_job(const struct step *step, enum list_choice *choice)
+/* Returns true if `key` stands for a client that holds or awaits a lock.  The lock "jobs" keeps
+ * such keys under "jobs/", but they are not jobs. */
+static bool belongs_to_lock(const struct step *step, struct slice key,
+                            const struct version *version)
 {
-    step->run->available_jobs++;
-    *choice = step->run->available_jobs >= step->op->number ? LIST_STOP : LIST_SKIP;
-    /* The cache of claimed jobs records ranges of keys in which every job is claimed.  This job is
-     * unclaimed, but the scan continues past it on LIST_SKIP.  Turn the cache off for the rest of
-     * the scan, or the recorded range would include this job, and later pops would miss it. */
-    step->run->uses_claim_cache = false;
+    return leases_is_lock_key(step->sm, key) &&
+           (version->row.lease == lock_key_lease(key) || lock_key_is_unambiguous(key));
 }
 
-/* A filter for mvcc_list that counts the jobs in a queue, and lists none. */
-static enum err on_job_to_count(const void *arg, struct slice job, struct version *version,
-                                enum list_choice *choice)
+/* Handles a key of the queue that has no claim.  A pop ends its scan there.  With `dry_run`, it
+ * only counts the job, and ends the scan at op->number jobs. */
+static enum err on_unclaimed_key(const struct step *step, struct slice key,
+                                 const struct version *version, enum list_choice *choice)
 {
-    enum err err = on_listed_key(arg, job, version, choice);
-    if (*choice == LIST_ADD)
-        count_available_job(arg, choice);
-    return err;
+    struct program_run *run = step->run;
+    /* The cache records ranges in which every key is claimed, so it must not go past this one. */
+    run->uses_claim_cache = false;
+    *choice = LIST_SKIP;
+    if (belongs_to_lock(step, key, version))
+        return OK;
+    if (step->op->dry_run)
+        run->available_jobs++;
+    else
+        kv_page_add(&run->page.items, &(struct kv_item){ .key = key });
+    if (!step->op->dry_run || run->available_jobs >= step->op->number)
+        *choice = LIST_STOP;
+    return OK;
 }
 
-/* A filter for mvcc_list that searches a queue for a free job, one that no worker has claimed.
- * Adds the first free job to the listing's result, and stops the listing.  If the operation is a
- * `dry_run`, counts free jobs instead, up to the operation's `number`. */
-static enum err on_claimable_job(const void *arg, struct slice job, struct version *version,
-                                 enum list_choice *choice)
+/* The filter with which a pop searches its queue for a job that no worker has claimed. */
+static enum err on_queue_key(const void *arg, struct slice job, struct version *version,
+                             enum list_choice *choice)
 {
     const struct step *step = arg;
     struct program_run *run = step->run;
@@ -846,16 +852,14 @@ static enum err on_claimable_job(const void *arg, struct slice job, struct versi
         return count_read(step, counted);
     }
     int64_t read_left_before = run->read_left;
-    bool is_free = false;
     enum err err = on_listed_key(step, job, version, choice);
-    if (err == OK && *choice == LIST_ADD)
+    bool is_free = *choice == LIST_ADD;
+    if (err == OK && is_free && step->op->to.size > 0)
         err = check_claim(step, job, &is_free);
-    *choice = is_free ? LIST_STOP : LIST_SKIP;
-    if (is_free && step->op->dry_run)
-        count_available_job(step, choice);
-    else if (is_free)
-        kv_page_add(&run->page.items, &(struct kv_item){ .key = job });
-    else if (err == OK && uses_cache)
+    if (err == OK && is_free)
+        return on_unclaimed_key(step, job, version, choice);
+    *choice = LIST_SKIP;
+    if (err == OK && uses_cache)
         claim_scan_record(&step->sm->mvcc.claims, &run->claim_scan, step->op->key, step->op->to,
                           job, (uint64_t)(read_left_before - run->read_left));
     return err;
@@ -917,10 +921,8 @@ static enum err pop(const struct step *step)
         run->uses_claim_cache = claims && sees_latest_keys(step);
     if (!run->is_range_unfinished && run->uses_claim_cache)
         run->claim_scan = claim_scan_begin(&step->sm->mvcc.claims, op->key, op->to);
-    list_filter_fn *without_claims = op->dry_run ? on_job_to_count : on_first_key;
     run->jump_to = slice_of(NULL, 0);
-    enum err err =
-        list_filtered(step, list_query_of(op), claims ? on_claimable_job : without_claims);
+    enum err err = list_filtered(step, list_query_of(op), on_queue_key);
     if (err == OK && run->jump_to.size > 0) {
         list_result_set_last(&run->page, run->jump_to);
         list_result_continue(&run->page);

@@ -458,11 +458,19 @@ static enum err run_append(struct run *run, const struct kv_op *op, struct kv_pa
     }
 }
 
+static bool is_job(const struct run *run, const struct kv_op *op, const struct kv_item *item)
+{
+    if (item == NULL || !in_scope(op, item->key))
+        return false;
+    const struct lease_info *named = find_lease(run->model, lock_key_lease(item->key));
+    return named == NULL || named->single || (item->lease != named->id && named->id <= UINT32_MAX);
+}
+
 static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page *items)
 {
     for (size_t i = 0; i < run->model->n_keys; i++) {
         const struct kv_item *found = item_at(run->model, run->now, i);
-        if (found == NULL || !in_scope(op, found->key))
+        if (!is_job(run, op, found))
             continue;
         const struct kv_item item = *found;
         enum err err = op->to.size > 0 ? create(run, op, op->to, item.key, items) : OK;
@@ -483,7 +491,7 @@ static bool has_free_jobs(const struct run *run, const struct kv_op *op)
     uint64_t n = 0;
     for (size_t i = 0; i < run->model->n_keys; i++) {
         const struct kv_item *job = item_at(run->model, run->now, i);
-        if (job == NULL || !in_scope(op, job->key))
+        if (!is_job(run, op, job))
             continue;
         struct slice claim = slice_of(name, op->to.size + job->key.size);
         slice_copy(slice_copy(name, op->to), job->key);
