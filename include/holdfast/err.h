@@ -64,6 +64,9 @@ enum err {
     /* A blocking write cannot run yet, for example because it pops from an empty queue.  The node
      * keeps the write waiting, so clients never see this error. */
     ERR_NOT_READY,
+    /* A request has met a key whose time to live has run out, but that is not deleted yet.  The
+     * node runs the request again after the deletion, so clients never see this error. */
+    ERR_OVERDUE,
     /* The remaining errors come from the storage and from start-up.  Clients never see them. */
     ERR_NOT_FOUND, /* A stored record, a file or a directory does not exist. */
     ERR_LOCKED,    /* Another process has locked the data directory. */

@@ -60,6 +60,10 @@ struct record {
      * and empty for RAFT_NOOP. */
     struct slice payload;
     enum write_cost cost;
+    /* True if an earlier entry of this write has failed with ERR_OVERDUE, and all keys that were
+     * overdue then are deleted.  The write's ranges then accept overdue keys.  Otherwise a range in
+     * which keys expire all the time could never be read. */
+    bool has_awaited_expiry;
     /* How long after the previous entry the leader appended this entry to its log.  The time is
      * measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.  Every node
      * adds up these times to get the clock by which leases expire (statemachine_lease_clock). */

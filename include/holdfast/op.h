@@ -174,6 +174,8 @@ struct write_op {
      * many operations.  A write that exceeds a limit changes nothing, and is proposed again in a
      * class with higher limits. */
     enum write_cost cost;
+    /* The lease clock at which the write first failed with ERR_OVERDUE, or 0. */
+    uint64_t met_overdue_ms;
     /* The budget in which the write's size is currently counted, or NULL.  The leader has one queue
      * for each cost class above NOT_EXPENSIVE.  Each queue has a budget (budget.h), which limits
      * how many bytes a client may have queued. */
@@ -296,6 +298,11 @@ struct read_point {
     /* OP_GET and OP_LIST read the state as it was at this position in the history.  The position is
      * chosen when the read begins.  Until then, `view.revision` is 0. */
     struct kv_position view;
+    /* The lease clock when the read first ran, or 0.  The read waits for the keys that were overdue
+     * then, but not for later ones, which could keep it waiting for ever. */
+    uint64_t lease_clock_ms;
+    /* `lease_clock_ms` while any key is overdue by that clock, and otherwise 0. */
+    uint64_t overdue_ms;
     /* The request's original deadline, saved while `stage` is READ_AUTH_RECHECK.  In that stage, a
      * request that failed the permission check waits, with a shorter deadline, for this node to
      * catch up, because an unapplied log entry might grant the permission. */

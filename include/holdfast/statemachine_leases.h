@@ -99,6 +99,10 @@ struct key_lease {
  * LEASE_TTL_UNKNOWN_MS.  Fails only with an error of the store. */
 MUST_CHECK enum err statemachine_key_lease(struct statemachine *sm, uint64_t id,
                                            struct key_lease *out);
+/* Returns ERR_OVERDUE if `id` is a single-key lease that has run out by `clock_ms`, a time on the
+ * lease clock.  Returns OK if `clock_ms` is 0. */
+MUST_CHECK enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_t id,
+                                                uint64_t clock_ms);
 /* Like statemachine_key_lease, for the item `listed`, which was read at a past revision.  *out
  * describes:
  *   - the lease `listed->lease`, if that lease still exists.  Often it does not, because each put

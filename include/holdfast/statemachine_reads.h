@@ -93,6 +93,9 @@ struct list_query {
      * NAME/LEASE, where LEASE is the id of an existing lease (lock_key.h).  If this is set,
      * `filter` is ignored. */
     bool locks_only;
+    /* If not 0, the list fails with ERR_OVERDUE at a key whose own time to live has run out by this
+     * time on the lease clock.  It replaces `filter`, and `locks_only` takes precedence. */
+    uint64_t overdue_ms;
     uint32_t limit; /* The most items to return, or 0 for no limit. */
     /* The most bytes of encoded items to return, or 0 for PAGE_BYTES_MAX.  The first item is
      * returned even if it is larger. */
@@ -244,8 +247,8 @@ struct program_run *program_run_new(void);
 void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */
 /* Sets the current time, from which the transaction computes each key's remaining time to live.
  * `clock_ms` is on the same clock as statemachine_lease_clock.  The default is that clock's value
- * at the last applied entry. */
-void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms);
+ * at the last applied entry.  `overdue_ms` is as in struct list_query. */
+void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms, uint64_t overdue_ms);
 /* Runs the read-only transaction `command` until it finishes or the time budget `*work` is spent
  * (in units of about 50 ns).  Until *done is set, call the function again with a new budget and
  * otherwise the same arguments.

@@ -64,6 +64,7 @@ static const struct {
     [ERR_TIMEOUT] = { "timeout", "the request did not finish in time", 504, true },
     [ERR_INTERNAL] = { "internal", "the node failed to serve the request", 500, false },
     [ERR_NOT_READY] = { "not_ready", "the awaited condition does not hold yet", 500, false },
+    [ERR_OVERDUE] = { "overdue", "an expired key is not deleted yet", 500, false },
     [ERR_NOT_FOUND] = { "not_found", "there is no such record", 500, false },
     [ERR_LOCKED] = { "in_use", "another process holds the data directory", 500, false },
     [ERR_FOREIGN] = { "foreign", "the data directory is not this node's", 500, false },

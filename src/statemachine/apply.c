@@ -92,8 +92,17 @@ static enum err run_program(struct statemachine *sm, const struct record *entry,
     mvcc_set_time(&sm->mvcc, entry->time_ms);
     sm->run->cost = entry->cost;
     sm->run->lease_clock_ms = sm->entry_clock_ms;
+    bool is_any_key_due = statemachine_next_key_expiry(sm) <= sm->entry_clock_ms;
+    sm->run->key_overdue_ms = is_any_key_due ? sm->entry_clock_ms : 0;
+    sm->run->range_overdue_ms = entry->has_awaited_expiry ? 0 : sm->run->key_overdue_ms;
     enum err err = program_continue(sm, sm->run, command, work, result);
     if (err != OK || is_running(sm))
+        return err;
+    /* The entry deletes the overdue key instead, so that the write's next entry gets past that key
+     * even if a million others are due before it. */
+    if (result->err == ERR_OVERDUE)
+        err = leases_expire_overdue(sm, sm->run->overdue_lease, work);
+    if (err != OK)
         return err;
     mvcc_commit(&sm->mvcc);
     if (command->type == COMMAND_END_LEASE && result->err == OK)

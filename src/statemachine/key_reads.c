@@ -113,16 +113,34 @@ static enum err skip_unless_lock_key(const void *sm, struct slice key, struct ve
     return OK;
 }
 
+struct overdue_check {
+    struct statemachine *sm;
+    uint64_t clock_ms;
+    uint64_t *work;
+};
+
+static enum err fail_if_overdue(const void *arg, struct slice key, struct version *version,
+                                enum list_choice *choice)
+{
+    const struct overdue_check *check = arg;
+    (void)key, (void)choice;
+    return leases_refuse_overdue(check->sm, version->row.lease, check->clock_ms, check->work);
+}
+
 enum err statemachine_list(struct statemachine *sm, struct kv_position view,
                            const struct list_query *query, struct list_result *result,
                            uint64_t *work)
 {
     struct list_query filtered = *query;
+    const struct overdue_check check = { sm, query->overdue_ms, work };
     if (list_query_is_plain_count(query))
         return end_read(sm, mvcc_count(&sm->mvcc, view, query, result, work));
     if (query->locks_only) {
         filtered.filter = skip_unless_lock_key;
         filtered.arg = sm;
+    } else if (query->overdue_ms != 0) {
+        filtered.filter = fail_if_overdue;
+        filtered.arg = &check;
     }
     return end_read(sm, mvcc_list(&sm->mvcc, view, &filtered, result, work));
 }
@@ -163,6 +181,11 @@ enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key
                                .single = lease.info.single,
                                .has_ended = err == ERR_NO_LEASE };
     return err == ERR_NO_LEASE ? OK : err;
+}
+
+enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_t id, uint64_t clock_ms)
+{
+    return end_read(sm, leases_refuse_overdue(sm, id, clock_ms, &(uint64_t){ 0 }));
 }
 
 enum err statemachine_listed_lease(struct statemachine *sm, const struct kv_item *listed,

@@ -47,6 +47,7 @@ static const struct {
     { ERR_NOT_FINALIZED, 37 },
     { ERR_MEMBER_OUTDATED, 38 },
     { ERR_NOT_READY, 39 },
+    { ERR_OVERDUE, 40 },
 };
 
 enum { CODES = sizeof codes / sizeof codes[0], CODE_INTERNAL = 16 };

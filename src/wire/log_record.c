@@ -18,7 +18,8 @@
 #include <holdfast/panic.h>
 
 enum { CHECKSUM_SIZE = 8, CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - CHECKSUM_SIZE };
-enum { HAS_STEP = 0x80, HAS_ORIGIN = 0x40 }; /* These flags are in the byte of the cost. */
+/* These flags are in the byte of the cost. */
+enum { HAS_STEP = 0x80, HAS_ORIGIN = 0x40, HAS_AWAITED_EXPIRY = 0x20 };
 
 static uint64_t record_checksum(const struct record *record, const unsigned char *header)
 {
@@ -40,7 +41,8 @@ void record_encode_header(const struct record *record, unsigned char *out)
     write_u64(&writer, record->term);
     write_u8(&writer, (uint8_t)record->kind);
     write_u8(&writer, (uint8_t)(record->cost | flag_if(record_is_step(record), HAS_STEP) |
-                                flag_if(record->origin.follower != 0, HAS_ORIGIN)));
+                                flag_if(record->origin.follower != 0, HAS_ORIGIN) |
+                                flag_if(record->has_awaited_expiry, HAS_AWAITED_EXPIRY)));
     write_u32(&writer, (uint32_t)record->elapsed_ms);
     write_u16(&writer, (uint16_t)(record->elapsed_ms >> 32));
     write_u64(&writer, record->time_ms);
@@ -67,7 +69,8 @@ static struct record read_record(raft_index index, struct reader *reader, uint64
     struct record record = { .index = index, .term = read_u64(reader) };
     record.kind = (enum raft_kind)read_u8(reader);
     uint8_t cost = read_u8(reader);
-    record.cost = (enum write_cost)(cost & ~(HAS_STEP | HAS_ORIGIN));
+    record.cost = (enum write_cost)(cost & ~(HAS_STEP | HAS_ORIGIN | HAS_AWAITED_EXPIRY));
+    record.has_awaited_expiry = (cost & HAS_AWAITED_EXPIRY) != 0;
     record.elapsed_ms = read_u32(reader);
     record.elapsed_ms |= (uint64_t)read_u16(reader) << 32;
     record.time_ms = read_u64(reader);

@@ -267,8 +267,8 @@ TEST(an_expiry_that_names_a_key_deletes_it_only_if_it_is_due)
     set(&m, "permanent", "1");
     put_expiring(&m, 3, 5000);
     ck_assert(!expire_named_after(&m, 5005, "k0"));
-    ck_assert(expire_named_after(&m, 1, "k0"));
     ck_assert_int_eq(machine_apply(&m, program_of(touch("k1", 5000)))->err, OK);
+    ck_assert(expire_named_after(&m, 1, "k0"));
     const char *const spared[] = { "k0", "k1", "granted", "permanent", "missing" };
     for (size_t i = 0; i < sizeof spared / sizeof *spared; i++)
         ck_assert(!expire_named_after(&m, 0, spared[i]));

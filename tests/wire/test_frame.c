@@ -216,7 +216,7 @@ TEST(local_disk_errors_are_sent_as_internal_errors)
         frame.forward_reply.err = err;
         struct blob *blob = frame_encode(&frame);
         ck_assert_int_eq(decode_one(blob, &back), OK);
-        bool is_sent = err <= ERR_INTERNAL || err == ERR_NOT_READY;
+        bool is_sent = err <= ERR_INTERNAL || err == ERR_NOT_READY || err == ERR_OVERDUE;
         ck_assert_int_eq(back.forward_reply.err, is_sent ? err : ERR_INTERNAL);
         blob_unref(blob);
     }

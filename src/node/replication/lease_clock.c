@@ -15,6 +15,7 @@ struct lease_clock {
      * entries it can be an estimate.  So a new leader does not use this value to expire leases
      * until it has applied an entry of its own term. */
     uint64_t applied_entry_ms;
+    raft_term applied_term;
 };
 
 void lease_clock_start(struct node *node)
@@ -53,14 +54,18 @@ void lease_clock_on_new_state(struct node *node)
 void lease_clock_on_applied(struct node *node, const struct record *record)
 {
     struct lease_clock *clock = node->lease_clock;
-    if (record->index == raft_last_index(node->raft))
-        clock->applied_entry_ms = clock->last_entry_ms;
-    else if (node->role == RAFT_LEADER && record->index == node->term_first_index)
+    /* A new leader that has restarted does not know how long the cluster was without a leader, so
+     * its first entry's `elapsed_ms` can be too short. */
+    bool begins_term = record->term != clock->applied_term;
+    clock->applied_term = record->term;
+    if (node->role == RAFT_LEADER && record->index == node->term_first_index)
         clock->applied_entry_ms = node->led_since_ms;
+    else if (record->index == raft_last_index(node->raft) || begins_term)
+        clock->applied_entry_ms = clock->last_entry_ms;
     else
-        /* This node remembers when it appended the two entries above, but not when it appended
-         * `record`.  Estimate that time: take the previous entry's time, and add the gap that the
-         * leader measured between the two entries (`elapsed_ms`). */
+        /* This node does not remember when it appended `record`.  Estimate that time: take the
+         * previous entry's time, and add the gap that the leader measured between the two entries
+         * (`elapsed_ms`). */
         clock->applied_entry_ms =
             min_u64(clock->applied_entry_ms + record->elapsed_ms, clock->last_entry_ms);
 }

@@ -22,6 +22,7 @@
 #include <holdfast/meta_table.h>
 #include <holdfast/op.h>
 #include <holdfast/panic.h>
+#include <holdfast/statemachine_leases.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -62,7 +63,8 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
 
 /* Encodes one log entry for each client write in `ops`. All entries point into one shared buffer,
  * so a batch needs a single allocation. */
-static void encode_proposal(struct log_job *job, const struct op_list *ops, struct record record)
+static void encode_proposal(const struct node *node, struct log_job *job, const struct op_list *ops,
+                            struct record record)
 {
     size_t size = record_header_size(&record) - RECORD_HEADER_SIZE;
     const struct op *op;
@@ -75,6 +77,9 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
     TAILQ_FOREACH (op, ops, link) {
         record.payload = blob_slice(op->write.command);
         record.cost = op->write.cost;
+        record.has_awaited_expiry =
+            op->write.met_overdue_ms != 0 &&
+            op->write.met_overdue_ms < statemachine_next_key_expiry(node->sm);
         record.origin = op->write.origin;
         record_encode_header(&record, at);
         memcpy(at + record_header_size(&record), op->write.command->data, op->write.command->size);
@@ -145,7 +150,7 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
         encode_members(node, job, source->configuration, record);
     } else if (source->ops != NULL) {
         record.kind = RAFT_DATA;
-        encode_proposal(job, source->ops, record);
+        encode_proposal(node, job, source->ops, record);
     } else {
         take_received(node, job, source);
     }

@@ -110,6 +110,32 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
     return true;
 }
 
+/* Sets `read->overdue_ms`, when a read begins or begins again.  Only a linearizable read of the
+ * present must not see overdue keys. */
+static enum err choose_overdue_time(struct node *node, struct read_point *read)
+{
+    bool is_stale =
+        read->consistency == CONSISTENCY_STALE || read->consistency == CONSISTENCY_SERIALIZABLE;
+    read->overdue_ms = 0;
+    if (is_stale || read->revision != 0 || read->at.kind != WHEN_NOW)
+        return OK;
+    if (read->lease_clock_ms == 0)
+        read->lease_clock_ms = lease_clock_at(node, node->now_ms);
+    if (statemachine_next_key_expiry(node->sm) > read->lease_clock_ms)
+        return OK;
+    /* The time of the next expiry is cached, and may be that of a key that is gone. */
+    enum err err = statemachine_find_next_key_expiry(node->sm, &node->work);
+    if (statemachine_next_key_expiry(node->sm) <= read->lease_clock_ms)
+        read->overdue_ms = read->lease_clock_ms;
+    return err;
+}
+
+bool query_has_overdue_keys(struct node *node, struct op *op)
+{
+    /* After an error of the store, the read begins again, and then fails with that error. */
+    return choose_overdue_time(node, &op->read) == OK && op->read.overdue_ms != 0;
+}
+
 /* Chooses the revision at which the request reads, and stores it in `read->view`, unless an earlier
  * call has done so.  Sets `*err` if the requested revision cannot be read, for example because it
  * is compacted.
@@ -128,7 +154,7 @@ static bool choose_view(struct node *node, struct read_point *read, uint64_t *wo
         return true;
     read->view = (struct kv_position){ read->seen_revision + 1, read->sub };
     bool is_gone = !read->resumed && read->seen_revision < statemachine_compacted(node->sm);
-    *err = is_gone ? ERR_COMPACTED : OK;
+    *err = is_gone ? ERR_COMPACTED : choose_overdue_time(node, read);
     return true;
 }
 
@@ -145,6 +171,8 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     node->state->no_wait = work == NULL && op->read.page_waits < PAGE_WAITS_MAX;
     *err = statemachine_get(node->sm, op->read.view, get->key,
                             work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);
+    if (*err == OK)
+        *err = statemachine_refuse_overdue(node->sm, get->item.lease, op->read.overdue_ms);
     if (*err == OK)
         *err = statemachine_key_lease(node->sm, get->item.lease, &get->lease);
     node->state->no_wait = false;
@@ -198,6 +226,7 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
 {
     struct list_query query = op->list.query;
     struct auth_identity identity = { 0 };
+    query.overdue_ms = op->read.overdue_ms;
     /* A list with a delimiter groups keys into folders, like a directory listing.  access.c allows
      * such a list even if the client may read only a part of the range.  So the list itself must
      * skip the keys that the client may not read. */
@@ -246,9 +275,14 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 {
     struct command_result result;
     bool done;
-    if (op->write.run == NULL)
+    if (op->write.run == NULL) {
+        *err = choose_overdue_time(node, &op->read);
+        if (*err != OK)
+            return true;
         op->write.run = program_run_new();
-    program_run_set_lease_clock(op->write.run, lease_clock_at(node, node->now_ms));
+    }
+    program_run_set_lease_clock(op->write.run, lease_clock_at(node, node->now_ms),
+                                op->read.overdue_ms);
     *err = statemachine_query(node->sm, op->write.run, blob_slice(op->write.command), work, &result,
                               &done);
     if (*err == OK && !done) {

@@ -15,6 +15,8 @@
  * needs further calls, with a budget of processor time in `*work`.  The function subtracts what it
  * spends. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
+/* After ERR_OVERDUE, returns true if a key that the read `op` must not see is still there. */
+bool query_has_overdue_keys(struct node *node, struct op *op);
 /* Returns the bytes of results that an unfinished read has collected so far. */
 size_t query_bytes(const struct op *op);
 

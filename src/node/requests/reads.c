@@ -11,7 +11,7 @@
  *
  *   asking     waits for the next round to begin
  *   rounds     waits for the read index
- *   applying   waits until the read index is applied
+ *   applying   waits until the read index is applied, or until an overdue key is deleted
  *   behind     waits for a revision that the client has asked for, or for a compaction to finish
  *   cold       waits for pages from the disk
  *   large      is too large to serve at once, and is served in several steps */
@@ -233,6 +233,21 @@ static void queue_large(struct node *node, struct op *op)
     fair_queue_add(&r->large, op, place);
 }
 
+/* Makes a read that has met an overdue key begin again after the next entry, which may be the one
+ * that deletes the key.  If that entry was applied during the read, no further one need come. */
+static void await_expiry(struct node *node, struct op *op)
+{
+    op_clear_result(op);
+    op->read.view.revision = 0;
+    if (!query_has_overdue_keys(node, op)) {
+        queue_large(node, op);
+        return;
+    }
+    op->read.stage = READ_STATE;
+    op->read.index = visible_index(node, op) + 1;
+    TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
+}
+
 static void serve(struct node *node, struct op *op)
 {
     enum err refusal = serving_refusal(node, GATE_IN_FLIGHT);
@@ -271,7 +286,10 @@ static void serve(struct node *node, struct op *op)
             return;
         }
     }
-    if (query_state(node, op, op->read.stage == READ_LARGE ? &node->work : NULL, &err))
+    bool has_ended = query_state(node, op, op->read.stage == READ_LARGE ? &node->work : NULL, &err);
+    if (has_ended && err == ERR_OVERDUE)
+        await_expiry(node, op);
+    else if (has_ended)
         done(node, op, err, staleness);
     else if (op->read.awaited_pages != 0)
         TAILQ_INSERT_TAIL(&node->reads->cold, op, link);
@@ -321,6 +339,7 @@ void reads_submit(struct node *node, struct op *op)
     node->stats.reads++;
     op->read.stage = READ_STATE;
     op->read.view.revision = 0;
+    op->read.lease_clock_ms = 0;
     op->read.awaited_pages = 0;
     op->read.page_waits = 0;
     /* A read can ask for the state in the middle of a transaction.  For example, revision 7 with a

@@ -48,6 +48,7 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_leases.h>
 
 enum {
     /* The size in bytes up to which the leader may delay a batch, so that more writes can join it.
@@ -314,6 +315,7 @@ void writes_submit(struct node *node, struct op *op)
     op->write.charge = 0;
     op->write.space_err = ERR_NO_SPACE;
     op->write.cost = NOT_EXPENSIVE;
+    op->write.met_overdue_ms = 0;
     op->write.is_admitted = false;
     node->n_writes++;
     node->writes_bytes += op->write.command->size;
@@ -660,18 +662,20 @@ static void retry(struct node *node, struct op *op)
     }
 }
 
-/* Returns true if an entry had no effect, because applying it needed more processor time
- * (ERR_OVERLOADED) or more disk space (`needed_bytes`) than the leader had allowed for it.  That is
- * not the write's result, because the leader proposes the write again with a larger allowance. */
-static bool needs_larger_allowance(const struct command_result *result)
+/* Returns true if `result` is not the write's result, because the leader proposes the write again.
+ * The entry needed more processor time (ERR_OVERLOADED) or more disk space (`needed_bytes`) than
+ * the leader had allowed for it, or it met an overdue key. */
+static bool is_proposed_again(const struct command_result *result)
 {
-    return result->err == ERR_OVERLOADED || result->needed_bytes > 0;
+    return result->err == ERR_OVERLOADED || result->needed_bytes > 0 || result->err == ERR_OVERDUE;
 }
 
 static void propose_again(struct node *node, struct op *op, const struct command_result *result)
 {
     if (result->err == ERR_OVERLOADED)
         op->write.cost = result->cost;
+    if (result->err == ERR_OVERDUE && op->write.met_overdue_ms == 0)
+        op->write.met_overdue_ms = statemachine_lease_clock(node->sm);
     if (result->needed_bytes > 0 && result->term == node->term && node->role == RAFT_LEADER)
         wait_for_space(node, op, result->needed_bytes, result->err);
     else
@@ -695,7 +699,7 @@ static void on_proposal_applied(struct node *node, struct op *op,
                                 const struct command_result *result)
 {
     uint64_t committed_us = node->committed_us;
-    if (needs_larger_allowance(result) && !node_is_diverged(node)) {
+    if (is_proposed_again(result) && !node_is_diverged(node)) {
         propose_again(node, op, result);
         return;
     }
@@ -740,7 +744,7 @@ static struct op *find_forwarded(const struct node *node, uint64_t request)
 static void complete_forwarded(struct node *node, const struct record *record,
                                const struct command_result *result)
 {
-    if (record->origin.follower != node->config.identity.id || needs_larger_allowance(result))
+    if (record->origin.follower != node->config.identity.id || is_proposed_again(result))
         return;
     struct op *op = find_forwarded(node, record->origin.request);
     if (op == NULL || op->write.forwarded.term != record->term)

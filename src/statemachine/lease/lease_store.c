@@ -681,12 +681,23 @@ enum err leases_check_end(struct statemachine *sm, const struct command *command
     return is_same_grant ? OK : ERR_NO_LEASE;
 }
 
-/* Returns true if `lease` has expired at `sm->entry_clock_ms`, the replicated time of the log entry
- * being applied. */
-static bool has_run_out(const struct statemachine *sm, const struct own_lease *lease)
+static bool has_run_out(const struct statemachine *sm, const struct own_lease *lease,
+                        uint64_t clock_ms)
 {
     uint64_t start_ms = own_leases_start_ms(&sm->leases->own, lease);
-    return start_ms + lease_ttl_with_drift_ms(lease->ttl_ms) <= sm->entry_clock_ms;
+    return start_ms + lease_ttl_with_drift_ms(lease->ttl_ms) <= clock_ms;
+}
+
+enum err leases_refuse_overdue(struct statemachine *sm, uint64_t id, uint64_t clock_ms,
+                               uint64_t *work)
+{
+    struct own_lease lease;
+    if (id == 0 || clock_ms == 0 || find(sm, id) != NULL)
+        return OK;
+    enum err err = own_leases_get(&sm->leases->own, id, &lease);
+    mvcc_spend(&sm->mvcc, work, WORK_LOOKUP);
+    bool is_overdue = err == ERR_NOT_FOUND || (err == OK && has_run_out(sm, &lease, clock_ms));
+    return is_overdue ? ERR_OVERDUE : err;
 }
 
 /* Deletes the lease `id` and its one key, if the key's time to live has run out.  Adds the size of
@@ -707,7 +718,7 @@ static enum err expire_lease(struct statemachine *sm, uint64_t id, size_t *bytes
         return err;
     if (key.is_gone) {
         remove_orphan(sm, &lease, key.name);
-    } else if (has_run_out(sm, &lease)) {
+    } else if (has_run_out(sm, &lease, sm->entry_clock_ms)) {
         mvcc_expire(&sm->mvcc, key.name, &key.version.row, work);
         save_own_binding(sm, id, key.name, -1);
         own_leases_remove(all, &lease);
@@ -720,6 +731,12 @@ static enum err expire_lease(struct statemachine *sm, uint64_t id, size_t *bytes
     work_spend(work, WORK_LOOKUP + key_extra_work(key.name));
     *bytes += key.name.size;
     return OK;
+}
+
+enum err leases_expire_overdue(struct statemachine *sm, uint64_t id, uint64_t *work)
+{
+    enum err err = expire_lease(sm, id, &(size_t){ 0 }, work);
+    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
 static enum err expire_earliest(struct statemachine *sm, uint64_t *work)
@@ -747,7 +764,7 @@ static enum err expire_if_due(struct statemachine *sm, struct slice key, uint64_
     if (err != OK)
         return err == ERR_KEY_NOT_FOUND ? OK : err;
     bool is_due = version.row.lease != 0 && find_own_lease(sm, version.row.lease, &lease) &&
-                  has_run_out(sm, &lease);
+                  has_run_out(sm, &lease, sm->entry_clock_ms);
     mvcc_spend(&sm->mvcc, work, WORK_LOOKUP);
     if (is_due) {
         mvcc_expire(&sm->mvcc, key, &version.row, work);
@@ -844,7 +861,7 @@ enum err leases_renew(struct statemachine *sm, uint64_t id)
     enum err err =
         find_own_lease(sm, id, &own) && !own.is_unused ? refuse_orphan(sm, &own) : ERR_NO_LEASE;
     note_store_error(sm, err);
-    if (err != OK)
+    if (err != OK || has_run_out(sm, &own, sm->entry_clock_ms))
         return ERR_NO_LEASE;
     own_leases_restart(&sm->leases->own, &own, own.ttl_ms, sm->entry_clock_ms);
     return OK;

@@ -55,6 +55,15 @@ enum err leases_renew(struct statemachine *sm, uint64_t id);
  * budget is used up. */
 MUST_CHECK enum err leases_expire_keys(struct statemachine *sm, const struct command *command,
                                        uint64_t *work, struct command_result *result);
+/* Returns ERR_OVERDUE if a key with the lease `id` is overdue at `clock_ms`, a time on the lease
+ * clock.  No key is if either argument is 0.
+ *
+ * A long read may meet a key whose lease has been removed since the read began.  That key may have
+ * been overdue, so it counts as such. */
+MUST_CHECK enum err leases_refuse_overdue(struct statemachine *sm, uint64_t id, uint64_t clock_ms,
+                                          uint64_t *work);
+/* Deletes the overdue key that has the lease `id`.  The caller must then call mvcc_commit. */
+MUST_CHECK enum err leases_expire_overdue(struct statemachine *sm, uint64_t id, uint64_t *work);
 /* Gives every lease its full time to live again, as if it had just been renewed. */
 void leases_restart_all(struct statemachine *sm);
 /* Renews the time to live of each key that a KV_TOUCH in `command` names.  Then updates `left_ms`

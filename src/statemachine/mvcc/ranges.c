@@ -272,6 +272,12 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
     return OK;
 }
 
+/* Returns true if the query needs to know only whether each key exists. */
+static bool only_counts(const struct list_query *query)
+{
+    return query->count_only && query->filter == NULL;
+}
+
 static bool matches(struct listing *listing, struct slice key)
 {
     uint64_t cost;
@@ -309,7 +315,7 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         is_live && version.row.create_revision < listing->view.revision;
     /* To count a key, it is enough to know that it existed.  Skip the search for its old
      * version. */
-    if (listing->query->count_only && is_known_to_exist_at_view)
+    if (only_counts(listing->query) && is_known_to_exist_at_view)
         return add_entry(listing, walk->key, &version);
     if (!kv_position_before(version.row.at, listing->view))
         err = mvcc_find_before(listing->mvcc, listing->view, walk->key, version.row.at, &version,
@@ -457,7 +463,7 @@ static enum err walk_rest(struct listing *listing)
     const struct list_query *query = listing->query;
     bool is_latest = !kv_position_before(listing->view, mvcc_end(mvcc));
     bool counts_without_rows =
-        query->count_only && is_latest && mvcc->ending_lease == 0 && query->delimiter.size == 0;
+        only_counts(query) && is_latest && mvcc->ending_lease == 0 && query->delimiter.size == 0;
     struct walk_range range = {
         .after = listing->result->last != NULL ? blob_slice(listing->result->last) : query->after,
         .backward = query->descending,

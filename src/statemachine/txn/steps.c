@@ -163,6 +163,16 @@ static enum err read_value(const struct step *step, struct slice key, struct ver
     return err == OK ? mvcc_read_value(&step->sm->mvcc, key, version, step->work) : err;
 }
 
+/* Fails with ERR_OVERDUE if the key of `version` should have expired.  That does not count toward
+ * the read limit, because a node skips the lookup while it knows that no key is overdue. */
+static enum err refuse_overdue(const struct step *step, const struct version *version)
+{
+    struct program_run *run = step->run;
+    uint64_t clock_ms = step->op->scope == SCOPE_KEY ? run->key_overdue_ms : run->range_overdue_ms;
+    run->overdue_lease = version->row.lease;
+    return leases_refuse_overdue(step->sm, version->row.lease, clock_ms, step->work);
+}
+
 /* Lists the keys of `query` into run->page, passing each key through `filter`.  If the time budget
  * runs out before the page is complete, sets run->is_range_unfinished, which makes the transaction
  * continue this operation later. */
@@ -548,6 +558,8 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
         *choice == LIST_ADD && step->op->type == KV_GET && run->page.n < step->op->number;
     work_spend(step->work, run->n_hidden);
     enum err err = count_key(step, key);
+    if (err == OK && *choice == LIST_ADD && step->op->type == KV_GET)
+        err = refuse_overdue(step, version);
     uint64_t value_work = reads_value ? WORK_LOOKUP : 0;
     return err == OK ? count_read(step, run->n_hidden + value_work) : err;
 }
@@ -830,7 +842,7 @@ static enum err on_unclaimed_key(const struct step *step, struct slice key,
         kv_page_add(&run->page.items, &(struct kv_item){ .key = key });
     if (!step->op->dry_run || run->available_jobs >= step->op->number)
         *choice = LIST_STOP;
-    return OK;
+    return step->op->dry_run ? OK : refuse_overdue(step, version);
 }
 
 /* The filter with which a pop searches its queue for a job that no worker has claimed. */
@@ -958,6 +970,8 @@ static enum err on_compared_key(const void *arg, struct slice key, struct versio
     const struct step *step = arg;
     enum err err = guard_reads_value(step->op) ? OK : count_key(step, key);
     if (err == OK)
+        err = refuse_overdue(step, version);
+    if (err == OK)
         err = guard(step, key, version);
     step->run->range_keys++;
     *choice = step->result->holds ? LIST_SKIP : LIST_STOP;
@@ -969,12 +983,12 @@ static enum err on_counted_key(const void *arg, struct slice key, struct version
                                enum list_choice *choice)
 {
     const struct step *step = arg;
-    (void)version;
     step->run->range_keys++;
     bool exceeds_operand = (int64_t)step->run->range_keys > (int64_t)step->op->number;
     bool is_comparison_decided = step->op->type == KV_GUARD && exceeds_operand;
     *choice = is_comparison_decided ? LIST_STOP : LIST_SKIP;
-    return count_key(step, key);
+    enum err err = count_key(step, key);
+    return err == OK && step->op->type == KV_GUARD ? refuse_overdue(step, version) : err;
 }
 
 static enum err guard_range(const struct step *step)
@@ -1014,6 +1028,8 @@ static enum err run_on_key(const struct step *step)
     struct version found;
     enum err err = mvcc_find(&step->sm->mvcc, view, op->key, &found, step->work);
     struct version *version = err == OK ? &found : NULL;
+    if (err == OK)
+        err = refuse_overdue(step, version);
     if (err == OK || err == ERR_KEY_NOT_FOUND)
         err = check_condition(step, version);
     if (err != OK)

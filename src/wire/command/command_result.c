@@ -227,7 +227,7 @@ static bool result_err_valid(enum err err)
            err == ERR_NO_ROLE || err == ERR_NO_TOKEN || err == ERR_TOKEN_EXISTS ||
            err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_IDEMPOTENCY_FULL ||
            err == ERR_NO_SPACE || err == ERR_IMPORTING || err == ERR_LOCK_HELD ||
-           err == ERR_KEY_NOT_FOUND || err == ERR_NOT_READY;
+           err == ERR_KEY_NOT_FOUND || err == ERR_NOT_READY || err == ERR_OVERDUE;
 }
 
 static uint64_t failure_detail(const struct command_result *result)

@@ -421,17 +421,17 @@ TEST(the_names_of_a_round_take_half_of_the_write_buffer)
     ck_assert(expiry_backlog_is_full(32 * MIB, 64 * MIB));
 }
 
-TEST(a_key_that_is_touched_after_the_backlog_was_sorted_survives)
+TEST(a_key_that_is_put_again_after_the_backlog_was_sorted_survives)
 {
     struct cluster *cluster = cluster_new(
         &(struct cluster_options){ .n = 1, .seed = 1, .disk_min_ms = 1, .disk_max_ms = 1 });
     char last_name[16];
     snprintf(last_name, sizeof last_name, "%08d", BACKLOG_KEYS - 1);
-    const struct kv_op touch = { KV_TOUCH, .key = slice_text(last_name), .ttl_ms = LONG_TTL_MS };
+    const struct kv_op put = { KV_SET, .key = slice_text(last_name) };
     put_backlog(cluster, 8);
     ck_assert(
         cluster_run_until(cluster, has_at_most_keys, &(uint64_t){ BACKLOG_KEYS * 3 / 4 }, TTL_MS));
-    commit(cluster, command_encode_program(&touch, 1));
+    commit(cluster, command_encode_program(&put, 1));
     cluster_run(cluster, TTL_MS);
     ck_assert_uint_eq(statemachine_keys(node_statemachine(leading(cluster))), 1);
     cluster_free(cluster);

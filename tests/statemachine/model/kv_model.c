@@ -205,6 +205,16 @@ static uint64_t time_left(struct model *model, uint64_t id)
     return end_ms > model->clock_ms ? end_ms - model->clock_ms : 1;
 }
 
+/* Returns when the own time to live of `item` runs out, with a margin of a thousandth.  Returns
+ * UINT64_MAX if `item` is NULL or has no time to live of its own. */
+static uint64_t end_of(struct model *model, const struct kv_item *item)
+{
+    const struct lease_info *lease = item != NULL ? find_lease(model, item->lease) : NULL;
+    if (lease == NULL || !lease->single)
+        return UINT64_MAX;
+    return *start_of(model, lease) + lease->ttl_ms + lease->ttl_ms / 1000;
+}
+
 static void restart_lease(struct model *model, struct lease_info *lease, uint64_t ttl_ms)
 {
     lease->ttl_ms = ttl_ms;
@@ -234,6 +244,8 @@ struct run {
     struct kv_position before, now; /* views */
     uint64_t compacted;
     uint64_t charged, data_bytes; /* of the model before it */
+    bool refuses_overdue_keys, refuses_overdue_in_ranges;
+    struct slice overdue_key; /* after ERR_OVERDUE */
     struct command command;
     struct command_result result;
     struct kv_op ops[PROGRAM_OPS_MAX];
@@ -313,6 +325,17 @@ static bool in_scope(const struct kv_op *op, struct slice key)
         return slice_equal(key, op->key);
     return op->scope == SCOPE_PREFIX ? slice_has_prefix(key, op->key)
                                      : kv_range_contains(op->key, op->end, key);
+}
+
+/* Returns true, and notes the key, if `item` makes the operation fail with ERR_OVERDUE. */
+static bool meets_overdue(struct run *run, const struct kv_op *op, const struct kv_item *item)
+{
+    bool refuses =
+        op->scope == SCOPE_KEY ? run->refuses_overdue_keys : run->refuses_overdue_in_ranges;
+    if (!refuses || end_of(run->model, item) >= run->model->clock_ms)
+        return false;
+    run->overdue_key = item->key;
+    return true;
 }
 
 static void put(struct run *run, struct slice key, struct slice value, uint64_t lease,
@@ -466,6 +489,15 @@ static bool is_job(const struct run *run, const struct kv_op *op, const struct k
     return named == NULL || named->single || (item->lease != named->id && named->id <= UINT32_MAX);
 }
 
+static bool is_unclaimed(const struct run *run, const struct kv_op *op, struct slice job)
+{
+    static char name[2 * KEY_SIZE_MAX];
+    struct slice claim = slice_of(name, op->to.size + job.size);
+    slice_copy(slice_copy(name, op->to), job);
+    return op->to.size == 0 ||
+           (claim.size <= KEY_SIZE_MAX && model_get(run->model, run->now, claim) == NULL);
+}
+
 static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page *items)
 {
     for (size_t i = 0; i < run->model->n_keys; i++) {
@@ -473,9 +505,11 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page 
         if (!is_job(run, op, found))
             continue;
         const struct kv_item item = *found;
-        enum err err = op->to.size > 0 ? create(run, op, op->to, item.key, items) : OK;
-        if (err == ERR_CONDITION_FAILED || op->to.size + item.key.size > KEY_SIZE_MAX)
+        if (!is_unclaimed(run, op, item.key))
             continue;
+        if (meets_overdue(run, op, &item))
+            return ERR_OVERDUE;
+        enum err err = op->to.size > 0 ? create(run, op, op->to, item.key, items) : OK;
         if (op->to.size == 0)
             change(run, item.key, NULL, 0);
         kv_page_add(items, &item);
@@ -487,16 +521,10 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page 
 /* Whether a pop with `dry_run` finds its number of jobs without a claim. */
 static bool has_free_jobs(const struct run *run, const struct kv_op *op)
 {
-    static char name[2 * KEY_SIZE_MAX];
     uint64_t n = 0;
     for (size_t i = 0; i < run->model->n_keys; i++) {
         const struct kv_item *job = item_at(run->model, run->now, i);
-        if (!is_job(run, op, job))
-            continue;
-        struct slice claim = slice_of(name, op->to.size + job->key.size);
-        slice_copy(slice_copy(name, op->to), job->key);
-        n += op->to.size == 0 ||
-             (claim.size <= KEY_SIZE_MAX && model_get(run->model, run->now, claim) == NULL);
+        n += is_job(run, op, job) && is_unclaimed(run, op, job->key);
     }
     return n >= op->number;
 }
@@ -525,6 +553,26 @@ static void run_delete(struct run *run, const struct kv_op *op, struct kv_result
     }
 }
 
+/* A list meets the first key of each of its entries, and of the entry that does not fit. */
+static bool list_meets_overdue(struct run *run, const struct kv_op *op,
+                               const struct list_query *query, uint64_t n_entries)
+{
+    struct slice last = { 0 };
+    for (size_t i = 0; i < run->model->n_keys && n_entries > 0; i++) {
+        const struct kv_item *item = item_at(run->model, run->now, i);
+        if (item == NULL || !query_selects(query, item->key))
+            continue;
+        struct slice entry = entry_of(query, item->key, &(bool){ false });
+        if (slice_equal(entry, last))
+            continue;
+        if (meets_overdue(run, op, item))
+            return true;
+        last = entry;
+        n_entries--;
+    }
+    return false;
+}
+
 static enum err run_get(struct run *run, const struct kv_op *op, const struct kv_item *item,
                         struct kv_result *result)
 {
@@ -548,8 +596,9 @@ static enum err run_get(struct run *run, const struct kv_op *op, const struct kv
     return_value(run, kv_page_slice(&list.items), result);
     result->more = list.more;
     result->own_lease = op->scope == SCOPE_KEY && item != NULL ? item->lease : 0;
+    bool is_overdue = list_meets_overdue(run, op, &query, list.n + list.more);
     list_result_clear(&list);
-    return OK;
+    return is_overdue ? ERR_OVERDUE : OK;
 }
 
 static bool is_related(const struct kv_op *op, wide order)
@@ -584,7 +633,7 @@ static enum err compare(const struct kv_op *op, const struct kv_item *item, bool
     return OK;
 }
 
-static enum err run_guard(const struct run *run, const struct kv_op *op, bool *holds)
+static enum err run_guard(struct run *run, const struct kv_op *op, bool *holds)
 {
     wide count = 0;
     enum err err = OK;
@@ -593,6 +642,10 @@ static enum err run_guard(const struct run *run, const struct kv_op *op, bool *h
         if (!in_scope(op, blob_slice(run->model->keys[i].key)))
             continue;
         const struct kv_item *item = item_at(run->model, run->before, i);
+        /* A count ends at the key that takes it above the operand. */
+        bool is_met = op->aspect != ASPECT_COUNT || count == 0 || count <= (int64_t)op->number;
+        if (is_met && meets_overdue(run, op, item))
+            return ERR_OVERDUE;
         count += item != NULL;
         if (item != NULL && op->aspect != ASPECT_COUNT)
             err = compare(op, item, holds);
@@ -665,6 +718,10 @@ static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result
 {
     const struct kv_item *item = model_get(run->model, run->now, op->key);
     uint64_t revision = item != NULL ? item->revision : 0;
+    bool reads_key = op->scope == SCOPE_KEY && op->as_of == 0 && op->type != KV_GUARD &&
+                     op->type != KV_SKIP && op->type != KV_REVERT;
+    if (reads_key && meets_overdue(run, op, item))
+        return ERR_OVERDUE;
     if ((op->condition == CONDITION_REVISION && op->revision != revision) ||
         (op->condition == CONDITION_EXISTS && item == NULL)) {
         run->result.failed_revision = revision;
@@ -749,9 +806,10 @@ static enum err check_guards(struct run *run)
 {
     for (uint32_t i = 0; i < run->command.n; i++) {
         bool holds = false;
-        if (run->ops[i].type == KV_GUARD && run_guard(run, &run->ops[i], &holds) != OK) {
+        enum err err = run->ops[i].type == KV_GUARD ? run_guard(run, &run->ops[i], &holds) : OK;
+        if (err != OK) {
             run->result.failed_op = i;
-            return ERR_NO_INTEGER;
+            return err;
         }
         if (run->ops[i].type == KV_GUARD && is_not_ready(run, i, holds))
             return ERR_NOT_READY;
@@ -835,19 +893,11 @@ static enum err run_revoke(struct run *run)
 static enum err run_renew(struct model *model, uint64_t id)
 {
     struct lease_info *lease = find_lease(model, id);
+    if (end_of(model, &(struct kv_item){ .lease = id }) < model->clock_ms)
+        return ERR_NO_LEASE;
     if (lease != NULL && lease->single)
         restart_lease(model, lease, lease->ttl_ms);
     return lease != NULL ? OK : ERR_NO_LEASE;
-}
-
-/* Returns when the own time to live of `item` runs out, with a margin of a thousandth.  Returns
- * UINT64_MAX if `item` is NULL or has no time to live of its own. */
-static uint64_t end_of(struct model *model, const struct kv_item *item)
-{
-    const struct lease_info *lease = item != NULL ? find_lease(model, item->lease) : NULL;
-    if (lease == NULL || !lease->single)
-        return UINT64_MAX;
-    return *start_of(model, lease) + lease->ttl_ms + lease->ttl_ms / 1000;
 }
 
 static bool ends_before(uint64_t end_ms, uint64_t id, uint64_t other_end_ms, uint64_t other_id)
@@ -946,6 +996,7 @@ static struct run *run_begin(struct model *model, struct slice command, uint64_t
     run.model = model;
     run.before = run.now = kv_view_at(revision);
     run.compacted = compacted;
+    run.refuses_overdue_keys = run.refuses_overdue_in_ranges = false;
     run.charged = model->charged;
     run.data_bytes = model->data_bytes;
     run.result = (struct command_result){ .results = run.results, .revision = revision };
@@ -1022,13 +1073,17 @@ struct blob *model_apply(struct model *model, const struct record *entry)
         ASSERT(result_decode(blob_slice(saved->result), run->results, &run->result) == OK);
         run->result.replayed = true;
     } else if (entry->kind == RAFT_DATA) {
+        run->refuses_overdue_keys = true;
+        run->refuses_overdue_in_ranges = !entry->has_awaited_expiry;
         run->result.err = run_command(run);
+        if (run->result.err == ERR_OVERDUE)
+            expire_key(run, run->overdue_key);
         run->result.revision = model->revision += run->now.sub > 0;
         drop_unused_leases(model);
     }
     struct blob *result = run_end(run);
     if (saved == NULL && idempotency->key.size > 0 && run->result.err != ERR_NO_SPACE &&
-        run->result.err != ERR_NOT_READY) {
+        run->result.err != ERR_NOT_READY && run->result.err != ERR_OVERDUE) {
         ASSERT(model->n_saved < MODEL_SAVED_MAX);
         model->saved[model->n_saved++] =
             (struct model_saved){ blob_copy(idempotency->key), blob_ref(result),

@@ -73,7 +73,7 @@ static struct {
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
     uint64_t reverted, reverts_skipped, over_quota, over_charge_limit, claims, pops, touches;
-    uint64_t levels, patterns, readers, past_counts, expired_keys, orphans;
+    uint64_t levels, patterns, readers, past_counts, expired_keys, orphans, overdue;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -116,6 +116,7 @@ static void append(struct world *world, struct blob *payload /* takes; NULL: a n
         (struct record){ index, 1 + index / 100, RAFT_NOOP, next_time(world), .payload = { 0 } };
     entry->record.elapsed_ms =
         one_in(world, 4) ? random_below(&world->random, RANDOM_TTL_MS / 2) : 0;
+    entry->record.has_awaited_expiry = index % 3 == 0;
     if (payload != NULL) {
         entry->record.kind = RAFT_DATA;
         entry->record.payload = blob_slice(payload);
@@ -407,6 +408,7 @@ static void apply_part(struct world *world, struct replica *replica)
         }
         if (command_has_type(entry->record.payload, COMMAND_EXPIRE) && result.n > 0)
             seen.expired_keys += result.results[0].deleted;
+        seen.overdue += result.err == ERR_OVERDUE;
         seen.orphans += world->model.n_orphans;
         seen.over_quota += result.err == ERR_NO_SPACE && result.needed_bytes == 0;
         seen.over_charge_limit += result.needed_bytes > 0;
@@ -730,7 +732,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.claims > 0 && seen.pops > 0);
     EXPECT(seen.over_quota > 0 && seen.over_charge_limit > 0 && seen.touches > 0);
     EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0 && seen.past_counts > 0);
-    EXPECT(seen.expired_keys > 0 && seen.orphans > 0);
+    EXPECT(seen.expired_keys > 0 && seen.orphans > 0 && seen.overdue > 0);
 }
 
 TEST_SETTINGS(.before_all = test_log_errors_only, .length_variable = "HOLDFAST_MODEL_SEEDS");

@@ -1,0 +1,191 @@
+/* test_overdue.c - keys whose time to live has run out, but that are not deleted yet; whole nodes
+ * in virtual time. */
+#include "tests/node/cluster.h"
+#include "tests/support/test.h"
+
+#include <holdfast/command_program.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+
+#include <stdio.h>
+
+enum { NODES = 3, TTL_MS = 3000, LONG_MS = 600 * 1000, BATCH = 128 };
+
+static struct cluster *cluster;
+static uint64_t last_lease;
+
+static void note_done(struct op *op)
+{
+    op->user = op;
+}
+
+static void submit(uint32_t node, struct op *op)
+{
+    op->deadline_ms = cluster_now(cluster) + LONG_MS;
+    op->done = note_done;
+    node_submit(cluster_node(cluster, node), op);
+}
+
+static enum err await(struct op *op)
+{
+    while (op->user == NULL)
+        ck_assert(cluster_step(cluster, op->deadline_ms));
+    return op->err;
+}
+
+static struct op write_of(const struct kv_op *ops, uint32_t n)
+{
+    return (struct op){ .type = OP_WRITE, .write.command = command_encode_program(ops, n) };
+}
+
+static struct kv_op append_to(const char *prefix, uint64_t ttl_ms)
+{
+    return (struct kv_op){ KV_APPEND, SCOPE_PREFIX, slice_text(prefix), .lease = ++last_lease,
+                           .ttl_ms = ttl_ms };
+}
+
+static void write_now(const struct kv_op *ops, uint32_t n)
+{
+    struct op op = write_of(ops, n);
+    submit((uint32_t)cluster_await_leader(cluster), &op);
+    ck_assert_int_eq(await(&op), OK);
+    op_clear(&op);
+}
+
+static void start(uint64_t seed)
+{
+    cluster = cluster_new(&(struct cluster_options){ .n = NODES,
+                                                     .seed = seed,
+                                                     .delay_min_ms = 1,
+                                                     .delay_max_ms = 3,
+                                                     .disk_min_ms = 1,
+                                                     .disk_max_ms = 3 });
+    cluster_run(cluster, 2000);
+}
+
+enum request { GET, LIST, COUNT, READ_IN_BATCH, TOUCH, ADD, POP, GUARD, KEEPALIVE, REQUESTS };
+
+static struct op request_of(enum request request, uint64_t lease)
+{
+    const struct slice key = slice_text("code/1"), prefix = slice_text("code/");
+    const struct kv_op ops[] = {
+        [READ_IN_BATCH] = { KV_GET, .key = key },
+        [TOUCH] = { KV_TOUCH, .key = key, .ttl_ms = LONG_MS },
+        [ADD] = { KV_ADD, .key = key, .number = 1 },
+        [POP] = { KV_POP, SCOPE_PREFIX, prefix },
+        [GUARD] = { KV_GUARD, SCOPE_PREFIX, prefix, .aspect = ASPECT_COUNT,
+                    .relation = RELATION_GT },
+    };
+    if (request == GET)
+        return (struct op){ .type = OP_GET, .get.key = key };
+    if (request == LIST || request == COUNT)
+        return (struct op){ .type = OP_LIST,
+                            .list.query = { .prefix = prefix, .count_only = request == COUNT } };
+    if (request == KEEPALIVE)
+        return (struct op){ .type = OP_KEEPALIVE, .keepalive.lease = lease };
+    if (request == GUARD)
+        return (
+            struct op){ .type = OP_WRITE,
+                        .write.command = command_encode_txn(
+                            (struct kv_op[]){ ops[GUARD], { KV_SET, .key = prefix } }, 1, 1, 0) };
+    return write_of(&ops[request], 1);
+}
+
+static bool has_seen_key(enum request request, struct op *op)
+{
+    enum err err = await(op);
+    if (request == GET || request == TOUCH || request == KEEPALIVE) {
+        ck_assert(err == OK || err == ERR_KEY_NOT_FOUND || err == ERR_NO_LEASE);
+        return err == OK;
+    }
+    ck_assert_int_eq(err, OK);
+    if (request == LIST || request == COUNT)
+        return op->list.page.n > 0;
+    if (request == GUARD)
+        return !op->write.result->otherwise;
+    return request == ADD ? !op->write.result->results->created
+                          : op->write.result->results->value.size > 0;
+}
+
+/* More keys are due before it than several entries delete, and the nodes are cut off from each
+ * other until the request arrives. */
+LOOP_TEST(no_request_sees_a_key_that_has_run_out_during_an_outage, 0, REQUESTS *NODES)
+{
+    enum request request = (enum request)(_i / NODES);
+    struct kv_op others[BATCH];
+    start((uint64_t)_i);
+    for (int batch = 0; batch < 24; batch++) {
+        for (int i = 0; i < BATCH; i++)
+            others[i] = append_to("others/", TTL_MS);
+        write_now(others, BATCH);
+    }
+    uint64_t lease = ++last_lease;
+    write_now(&(struct kv_op){ KV_SET, .key = slice_text("code/1"), .value = slice_text("7"),
+                               .lease = lease, .ttl_ms = TTL_MS },
+              1);
+    for (uint32_t i = 0; i < NODES; i++)
+        cluster_isolate(cluster, i, true);
+    cluster_run(cluster, 3 * TTL_MS);
+    struct op op = request_of(request, lease);
+    submit((uint32_t)_i % NODES, &op);
+    for (uint32_t i = 0; i < NODES; i++)
+        cluster_isolate(cluster, i, false);
+    ck_assert(!has_seen_key(request, &op));
+    op_clear(&op);
+    cluster_free(cluster);
+}
+
+/* Several keys of the range expire in each millisecond, for longer than the request may take. */
+LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 4)
+{
+    enum { BATCHES = 40, SPREAD_MS = 2000, ALLOWED_MS = 200 };
+    static const enum request requests[] = { LIST, COUNT, POP, GUARD };
+    struct kv_op keys[BATCH];
+    start(1);
+    uint64_t first_due_ms = cluster_now(cluster) + TTL_MS;
+    for (uint64_t n = 0; n < BATCHES * BATCH;) {
+        for (int i = 0; i < BATCH; i++, n++)
+            keys[i] = append_to("code/", first_due_ms + n * SPREAD_MS / (BATCHES * BATCH) -
+                                             cluster_now(cluster));
+        write_now(keys, BATCH);
+    }
+    cluster_run(cluster, first_due_ms + SPREAD_MS / 4 - cluster_now(cluster));
+    for (uint32_t node = 0; node < NODES; node++) {
+        uint64_t began_ms = cluster_now(cluster);
+        struct op op = request_of(requests[_i], 0);
+        submit(node, &op);
+        ck_assert(has_seen_key(requests[_i], &op));
+        ck_assert_uint_le(cluster_now(cluster) - began_ms, ALLOWED_MS);
+        op_clear(&op);
+    }
+    cluster_free(cluster);
+}
+
+/* The reads share the processor, so the key is deleted before they reach it.  No entry follows. */
+TEST(a_long_read_ends_although_its_overdue_key_is_deleted_meanwhile)
+{
+    enum { BATCHES = 200, READS = 32 };
+    struct kv_op keys[BATCH];
+    struct op reads[READS];
+    cluster = cluster_new(
+        &(struct cluster_options){ .n = 1, .seed = 1, .has_instant_disks = true, .slow_turns = 8 });
+    for (int i = 0; i < BATCH; i++)
+        keys[i] = (struct kv_op){ KV_APPEND, SCOPE_PREFIX, .key = slice_text("code/") };
+    for (int batch = 0; batch < BATCHES; batch++)
+        write_now(keys, BATCH);
+    keys[0] = append_to("code/", TTL_MS);
+    write_now(keys, 1);
+    cluster_skip_time(cluster, 2 * TTL_MS);
+    for (int i = 0; i < READS; i++) {
+        reads[i] = request_of(COUNT, 0);
+        submit(0, &reads[i]);
+    }
+    cluster_run(cluster, TTL_MS);
+    for (int i = 0; i < READS; i++) {
+        ck_assert_ptr_nonnull(reads[i].user);
+        ck_assert_int_eq(reads[i].err, OK);
+        ck_assert_uint_eq(reads[i].list.page.n, BATCHES * BATCH);
+        op_clear(&reads[i]);
+    }
+    cluster_free(cluster);
+}
