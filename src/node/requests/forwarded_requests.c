@@ -81,10 +81,7 @@ static void on_write_done(struct op *op)
      * no result. */
     frame.forward_reply.err = result != NULL ? OK : op->err;
     frame.forward_reply.outcome = op->outcome;
-    raft_index commit = remote->node->commit;
-    raft_term commit_term = raft_term_at(remote->node->raft, commit);
-    if (commit_term != 0)
-        frame.forward_reply.committed = (struct raft_position){ commit, commit_term };
+    frame.forward_reply.committed = pacing_committed(remote->node);
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     /* An urgent frame also takes along the entries that linger for this follower. */

@@ -12,8 +12,10 @@
  * must not submit a request or free a wait queue.  It leaves that to waiters_run. */
 #include "waiters.h"
 
+#include "../replication/follower_pacing.h"
 #include "access.h"
 #include "reads.h"
+#include "turns.h"
 #include "wait_condition.h"
 #include "wait_monitor.h"
 #include "watches.h"
@@ -22,6 +24,7 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/command.h>
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
@@ -44,6 +47,9 @@ enum {
     /* The interval between scans is SCAN_MS, plus 1 ms for every SCANNED_PER_MS waiting writes.
      * That limits the scans' share of the processor time. */
     SCANNED_PER_MS = 64,
+    /* A follower that applies several entries at once may never see that a condition was true.  So
+     * after a change, it asks the leader for a turn, but at most this often. */
+    ASK_FOR_TURN_MS = 1000,
     /* When a condition comes true, the writes that waited for it wake up and are executed.  There
      * may be far more of them than the node's write queues can hold.  So limit the number and total
      * size of those that execute at the same time. */
@@ -120,6 +126,14 @@ struct wait_queue {
      * reach that revision before it evaluates `monitor.condition` again.  Otherwise it could still
      * see a job that one of those writes has taken, and submit the next write in vain. */
     uint64_t min_revision;
+
+    uint64_t checksum; /* Names the condition in `turns`. */
+    /* On a follower, the time from which it asks for a turn even if the condition seems false. */
+    uint64_t ask_ms;
+    /* On the leader, the time until which it waits for the follower whose turn it is, or 0.  The
+     * queue is in the list `holding` meanwhile. */
+    uint64_t hold_until_ms;
+    TAILQ_ENTRY(wait_queue) holding_link;
 };
 
 struct waiters {
@@ -127,6 +141,8 @@ struct waiters {
     RB_HEAD(queue_tree, wait_queue) queues;
     /* The wait queues that waiters_run must look at, because something about them has changed. */
     TAILQ_HEAD(, wait_queue) due;
+    TAILQ_HEAD(, wait_queue) holding; /* In the order in which they began to hold a turn. */
+    struct turns *turns;
     RB_HEAD(waiter_tree, waiter) by_time;
     /* Every waiter, in the order in which the periodic scan() visits them. */
     struct waiter_list all;
@@ -164,7 +180,9 @@ void waiters_start(struct node *node)
     struct waiters *all = node->waiters = memory_new(sizeof *node->waiters);
     TAILQ_INIT(&all->arrived);
     TAILQ_INIT(&all->due);
+    TAILQ_INIT(&all->holding);
     TAILQ_INIT(&all->all);
+    all->turns = turns_new();
 }
 
 uint32_t waiters_count(const struct node *node)
@@ -215,6 +233,8 @@ static struct wait_queue *queue_for(struct node *node, struct wait_condition con
     queue->monitor.node = node;
     queue->monitor.condition = condition;
     queue->monitor.on_change = on_monitor_change;
+    queue->checksum = checksum(condition.write_checksum, blob_slice(condition.query));
+    queue->ask_ms = node_now(node) + ASK_FOR_TURN_MS;
     TAILQ_INIT(&queue->waiters);
     struct wait_queue *existing = RB_INSERT(queue_tree, &node->waiters->queues, queue);
     if (existing == NULL)
@@ -224,8 +244,16 @@ static struct wait_queue *queue_for(struct node *node, struct wait_condition con
     return existing;
 }
 
+static void stop_holding(struct waiters *all, struct wait_queue *queue)
+{
+    if (queue->hold_until_ms != 0)
+        TAILQ_REMOVE(&all->holding, queue, holding_link);
+    queue->hold_until_ms = 0;
+}
+
 static void queue_free(struct waiters *all, struct wait_queue *queue)
 {
+    stop_holding(all, queue);
     RB_REMOVE(queue_tree, &all->queues, queue);
     wait_monitor_fini(&queue->monitor);
     free(queue);
@@ -334,6 +362,8 @@ static void queue_on_attempt_done(struct wait_queue *queue, const struct op *op,
         wait_monitor_set_not_ready(&queue->monitor, op->write.result);
     else
         queue->n_completed++;
+    /* A node that has been served has left the leader's line. */
+    queue->ask_ms = lost_race ? node_now(queue->monitor.node) + ASK_FOR_TURN_MS : 0;
     make_due(queue);
 }
 
@@ -383,13 +413,66 @@ static void attempt(struct waiter *waiter)
 
 /* ---- the steps of a wait queue */
 
+/* Returns the first waiter in `queue` that has come from the node `id`, or NULL. */
+static struct waiter *first_from(struct wait_queue *queue, raft_id id)
+{
+    struct waiter *waiter, *first = NULL;
+    if (id == queue->monitor.node->config.identity.id) {
+        TAILQ_FOREACH (waiter, &queue->waiters, link)
+            if (!is_forwarded(waiter))
+                return waiter;
+        return NULL;
+    }
+    /* Search from the tail: forwarded writes never stay long, so they are among the newest. */
+    waiter = TAILQ_LAST(&queue->waiters, waiter_list);
+    for (uint32_t left = queue->n_forwarded; left > 0;) {
+        left -= is_forwarded(waiter);
+        if (follower_of(waiter) == id)
+            first = waiter;
+        waiter = TAILQ_PREV(waiter, waiter_list, link);
+    }
+    return first;
+}
+
+/* Keeps the turn open for a moment, so that the follower `id` can forward a write.  Returns false
+ * when that moment is over. */
+static bool hold_turn(struct node *node, struct wait_queue *queue, raft_id id)
+{
+    if (queue->hold_until_ms == 0) {
+        queue->hold_until_ms = node_now(node) + pacing_share_commit(node, id);
+        TAILQ_INSERT_TAIL(&node->waiters->holding, queue, holding_link);
+    }
+    return node_now(node) < queue->hold_until_ms;
+}
+
+/* Returns the waiter with which the next round begins, or NULL if the round must wait for the
+ * follower whose turn it is. */
+static struct waiter *take_turn(struct node *node, struct wait_queue *queue)
+{
+    struct waiters *all = node->waiters;
+    for (raft_id id;
+         node->role == RAFT_LEADER && (id = turns_first(all->turns, queue->checksum)) != 0;) {
+        struct waiter *waiter = first_from(queue, id);
+        if (waiter == NULL && id != node->config.identity.id && hold_turn(node, queue, id))
+            return NULL;
+        stop_holding(all, queue);
+        turns_advance(all->turns, queue->checksum);
+        if (waiter != NULL) {
+            queue->n_completed = 0; /* One write, so that the next node's turn is not used up. */
+            return waiter;
+        }
+    }
+    return TAILQ_FIRST(&queue->waiters);
+}
+
 static void begin_round(struct node *node, struct wait_queue *queue)
 {
+    struct waiter *waiter = take_turn(node, queue), *next;
     uint32_t n_to_submit = queue->n_completed > 0 ? 2 * queue->n_completed : 1;
-    struct waiter *waiter, *next;
     queue->n_completed = 0;
     wait_monitor_forget(&queue->monitor);
-    TAILQ_FOREACH_SAFE (waiter, &queue->waiters, link, next) {
+    for (; waiter != NULL; waiter = next) {
+        next = TAILQ_NEXT(waiter, link);
         /* Count consecutive writes from the same follower as one write.  The follower runs this
          * function too, so its own `n_to_submit` has already limited how many writes it
          * forwarded. */
@@ -407,24 +490,36 @@ static void begin_round(struct node *node, struct wait_queue *queue)
  *
  * Replies ERR_NOT_READY to the writes that followers have forwarded, instead of proposing them.
  * Each follower then waits for the condition locally, and retries.  The leader's own writes stay
- * queued. */
+ * queued.  All these nodes join the line for the next turns. */
 static void refuse_forwarded(struct node *node, struct wait_queue *queue)
 {
     const struct command_result result = { .err = ERR_NOT_READY,
                                            .revision = queue->monitor.revision,
                                            .failed_op = queue->monitor.failed_op };
-    /* Search from the tail: forwarded writes never stay long, so they are among the newest. */
+    struct turns *turns = node->waiters->turns;
     struct waiter *waiter = TAILQ_LAST(&queue->waiters, waiter_list);
     while (queue->n_forwarded > 0) {
         struct waiter *previous = TAILQ_PREV(waiter, waiter_list, link);
         if (is_forwarded(waiter)) {
             node_spend(node, WORK_STEP);
+            turns_join(turns, queue->checksum, follower_of(waiter));
             op_set_write_result(waiter->op, &result);
             waiter->op->outcome = OUTCOME_NOT_APPLIED;
             finish(waiter, ERR_NOT_READY);
         }
         waiter = previous;
     }
+    if (!TAILQ_EMPTY(&queue->waiters) && turns_first(turns, queue->checksum) != 0)
+        turns_join(turns, queue->checksum, node->config.identity.id);
+}
+
+/* Returns true if this node is a follower, and should forward a write of `queue` although the
+ * condition seems false.  The leader refuses the write, and gives this node a later turn. */
+static bool should_ask_for_turn(struct node *node, const struct wait_queue *queue)
+{
+    const struct blob *command = TAILQ_FIRST(&queue->waiters)->op->write.command;
+    return node->role != RAFT_LEADER && node->leader != 0 && node_now(node) >= queue->ask_ms &&
+           queue->n_forwarded == 0 && !command_is_readonly(blob_slice(command));
 }
 
 static void step_queue(struct node *node, struct wait_queue *queue)
@@ -455,8 +550,11 @@ static void step_queue(struct node *node, struct wait_queue *queue)
         begin_round(node, queue);
     } else if (monitor->state == MONITOR_NOT_READY) {
         queue->n_completed = 0;
+        stop_holding(node->waiters, queue);
         refuse_forwarded(node, queue);
-        if (!TAILQ_EMPTY(&queue->waiters))
+        if (!TAILQ_EMPTY(&queue->waiters) && should_ask_for_turn(node, queue))
+            begin_round(node, queue);
+        else if (!TAILQ_EMPTY(&queue->waiters))
             wait_monitor_watch(monitor);
     } else {
         fail(first, monitor->err);
@@ -642,6 +740,18 @@ static struct waiter *first_timed_out(struct node *node)
     return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
 }
 
+/* Continues the wait queues that have held a turn for long enough. */
+static void end_holds(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    struct wait_queue *queue;
+    while ((queue = TAILQ_FIRST(&all->holding)) != NULL && queue->hold_until_ms <= node->now_ms) {
+        stop_holding(all, queue);
+        turns_advance(all->turns, queue->checksum);
+        make_due(queue);
+    }
+}
+
 /* Admits one newly arrived write, ends the wait of one write that has timed out, and advances one
  * wait queue in which something has changed.  Taking only one of each keeps any of the three from
  * starving the others.  Returns false if there was nothing to do. */
@@ -678,6 +788,7 @@ void waiters_run(struct node *node)
     node->work -= half;
     scan(node);
     node->work += half;
+    end_holds(node);
     while (may_attempt(all) && node_spend(node, 1) && take_steps(node))
         continue;
 }
@@ -698,7 +809,9 @@ uint64_t waiters_deadline(const struct node *node)
     if (!may_attempt(all))
         return all->scan_ms;
     const struct waiter *first = RB_MIN(waiter_tree, &all->by_time);
-    return min_u64(all->scan_ms, first != NULL ? first->until_ms : UINT64_MAX);
+    const struct wait_queue *holding = TAILQ_FIRST(&all->holding);
+    uint64_t due_ms = min_u64(all->scan_ms, first != NULL ? first->until_ms : UINT64_MAX);
+    return holding != NULL ? min_u64(due_ms, holding->hold_until_ms) : due_ms;
 }
 
 void waiters_fini(struct node *node)
@@ -708,4 +821,5 @@ void waiters_fini(struct node *node)
         fail(TAILQ_FIRST(&all->all), ERR_SHUTTING_DOWN);
     while (!RB_EMPTY(&all->queues))
         queue_free(all, RB_ROOT(&all->queues));
+    turns_free(all->turns);
 }

@@ -843,13 +843,9 @@ static void complete_with_reply(struct node *node, struct op *op, const struct f
     done(node, op, err, outcome);
 }
 
-void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
+static void take_reply(struct node *node, struct op *op, raft_id from, const struct frame *frame)
 {
     enum err err = frame->forward_reply.err;
-    struct op *op = find_forwarded_to(node, from, frame->request);
-    /* If the leader does not know the outcome, for example because it stops, the log will. */
-    if (op == NULL || frame->forward_reply.outcome == OUTCOME_UNKNOWN)
-        return;
     TAILQ_REMOVE(&node->writes->forwarded, op, link);
     if (err == ERR_SHUTTING_DOWN && from == node->leader)
         node->writes->forward_after_ms = node_now(node) + node->config.election_min_ms;
@@ -858,10 +854,18 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
         retry(node, op);
     else
         complete_with_reply(node, op, frame);
+}
+
+void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
+{
+    struct op *op = find_forwarded_to(node, from, frame->request);
+    /* If the leader does not know the outcome, for example because it stops, the log will. */
+    if (op != NULL && frame->forward_reply.outcome != OUTCOME_UNKNOWN)
+        take_reply(node, op, from, frame);
     /* The client may read its write here next, so do not wait for a heartbeat to apply it. */
     struct raft_event event = { .type = RAFT_LEARN_COMMIT,
                                 .committed = frame->forward_reply.committed };
-    if (event.committed.index > node->commit)
+    if (from == node->leader && event.committed.index > node->commit)
         core_step(node, &event, NULL);
 }
 

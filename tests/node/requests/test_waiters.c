@@ -203,6 +203,50 @@ LOOP_TEST(the_waiters_of_one_node_are_served_in_order_while_other_nodes_compete,
     cluster_free(cluster);
 }
 
+/* In the second case the leader has no waiters.  In the third, the slower follower gets its entries
+ * so late that it never sees a job. */
+LOOP_TEST(the_nodes_take_turns, 0, 3)
+{
+    enum { JOBS = 60, WAITERS = NODES * JOBS };
+    static struct request waiters[WAITERS];
+    uint32_t n_nodes = _i == 1 ? NODES - 1 : NODES;
+    start_with((struct cluster_options){ .seed = 23, .linger_ms = _i == 2 ? 40 : 0 });
+    for (uint32_t i = 0; i < n_nodes * JOBS; i++)
+        submit(&waiters[i], (follower + i / JOBS) % NODES, BATCH(POP), LONG_MS);
+    cluster_run(cluster, 2000);
+    raft_index first = log_index();
+    for (uint32_t job = 0; job < JOBS; job++)
+        write_and_settle(BATCH(APPEND));
+    ck_assert_uint_eq(count_done(waiters, n_nodes * JOBS), JOBS);
+    for (uint32_t i = 0; i < n_nodes; i++)
+        ck_assert_uint_ge(count_done(&waiters[i * JOBS], JOBS), JOBS / n_nodes - 2);
+    ck_assert_uint_le(log_index() - first, 2 * JOBS + 1);
+    cluster_free(cluster);
+}
+
+/* In the second case the follower hangs, and in the first only its waiter is gone. */
+LOOP_TEST(a_follower_that_misses_its_turn_delays_the_others_only_once, 0, 2)
+{
+    struct request own[3], gone;
+    start(24);
+    for (uint32_t i = 0; i < 3; i++)
+        submit(&own[i], leader, BATCH(POP), LONG_MS);
+    submit(&gone, follower, BATCH(POP), LONG_MS);
+    cluster_run(cluster, 2000);
+    write_and_settle(BATCH(APPEND));
+    ck_assert(own[0].done && !gone.done);
+    gone.op.cancelled = true;
+    ck_assert_int_eq(await(&gone), ERR_OVERLOADED);
+    cluster_pause(cluster, follower, (uint64_t)_i * LONG_MS);
+    for (uint32_t i = 1; i < 3; i++) {
+        uint64_t began_ms = cluster_now(cluster);
+        write_and_settle(BATCH(APPEND));
+        ck_assert(await(&own[i]) == OK && own[i].found);
+        ck_assert_uint_le(own[i].done_ms - began_ms, i == 1 ? SETTLE_MS : 30);
+    }
+    cluster_free(cluster);
+}
+
 TEST(a_semaphore_admits_one_waiter_for_each_free_slot)
 {
     enum { WAITERS = 30, SLOTS = 3 };
