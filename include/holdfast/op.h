@@ -131,6 +131,11 @@ struct write_op {
      * over its "else" branch. */
     uint64_t wait_until_ms;
     uint32_t attempt_ms; /* For a write that waits, the timeout of each attempt to apply it. */
+    /* True if the client will repeat the write when the time is up.  The write then does not run,
+     * but fails with ERR_NOT_READY. */
+    bool is_poll;
+    /* How long the client has waited in earlier polls, which decides its place in the queue. */
+    uint64_t waited_before_ms;
 
     /* The node returns its result in the following fields. */
 

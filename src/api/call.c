@@ -514,8 +514,11 @@ void call_write_when_ready(struct call *call, struct blob *program, void (*finis
     struct write_op *write =
         prepare_write(call, command_encode_must_be_ready(blob_slice(program), true));
     blob_unref(program);
-    write->wait_until_ms = call_now_ms(call) + call->parameters.wait_ms;
-    write->attempt_ms = call->parameters.timeout_ms;
+    const struct parameters *asked = &call->parameters;
+    write->is_poll = asked->poll_ms != 0 && asked->poll_ms < asked->wait_ms;
+    write->wait_until_ms = call_now_ms(call) + (write->is_poll ? asked->poll_ms : asked->wait_ms);
+    write->waited_before_ms = asked->resume;
+    write->attempt_ms = asked->timeout_ms;
     /* Detect at once if the client disconnects during the wait.  Otherwise the write could remove
      * an item from a queue, with no client left to receive the item. */
     http_request_notice_hang_up(call->http);

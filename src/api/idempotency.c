@@ -27,7 +27,7 @@ static struct slice header(const struct call *call, const char *name)
  * change, such as the timeout, are left out. */
 static uint64_t fingerprint(const struct call *call)
 {
-    const uint64_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY | PARAM_WAIT;
+    const uint64_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY | PARAMS_WAIT;
     uint64_t sum = parameters_checksum(call->http, call->parameters.given & ~ignored);
     sum = checksum(sum, http_request_path(call->http));
     sum = checksum(sum, header(call, "If-Match"));

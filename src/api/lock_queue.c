@@ -305,12 +305,13 @@ static void on_watched(struct call *call)
     if (may_be_next(waiter, &call->op.watch.changes) || call->op.err == ERR_COMPACTED ||
         waiter->has_detached_key_ahead)
         waiter->needs_scan = true;
-    bool is_irrelevant_change = call->op.watch.changes.size > 0 && !waiter->needs_scan;
+    /* Do not renew the lease early.  Each change to a semaphore's queue wakes all of its waiters,
+     * so renewing at every wake-up would cause a flood of renewals. */
+    bool is_early = call->op.watch.changes.size > 0 && !waiter->needs_scan &&
+                    time_to_renewal_ms(waiter, call_now_ms(call)) > 0;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
-    } else if (is_irrelevant_change && time_to_renewal_ms(waiter, call_now_ms(call)) > 0) {
-        /* Do not renew the lease early.  Each change to a semaphore's queue wakes all of its
-         * waiters, so renewing at every wake-up would cause a flood of renewals. */
+    } else if (is_early || waiter->poll_end_ms != 0) {
         call->parameters.timeout_ms = waiter->op_timeout_ms;
         continue_waiting(call);
     } else if (!finish_if_interrupted(call)) {
@@ -324,6 +325,18 @@ static void on_watched(struct call *call)
         waiter->renewed_ms = now_ms;
         call_keepalive(call, waiter->lease, continue_waiting);
     }
+}
+
+/* Returns how long a REST client's waiter may watch before it has something else to do. */
+static uint64_t watch_timeout_ms(const struct lock_waiter *waiter, uint64_t now_ms)
+{
+    uint64_t timeout_ms = waiter->deadline_ms - now_ms;
+    if (waiter->has_detached_key_ahead)
+        timeout_ms = MIN(timeout_ms, DETACHED_POLL_MS);
+    if (waiter->poll_end_ms != 0)
+        return MIN(timeout_ms, waiter->poll_end_ms - now_ms);
+    return MIN(timeout_ms, waiter->limit > 1 ? time_to_renewal_ms(waiter, now_ms)
+                                             : waiter->ttl_ms / RENEWALS_PER_TTL);
 }
 
 static void continue_waiting(struct call *call)
@@ -342,13 +355,11 @@ static void continue_waiting(struct call *call)
     } else if (waiter->ttl_ms != 0 && now_ms >= waiter->deadline_ms) {
         const struct kv_op dequeue = { KV_DELETE, .key = waiter->key };
         call_write(call, encode_if_waiting(waiter, dequeue), on_left);
+    } else if (waiter->poll_end_ms != 0 && now_ms >= waiter->poll_end_ms) {
+        waiter->done(call, LOCK_STILL_QUEUED);
     } else {
-        uint64_t pause_ms = MIN(waiter->ttl_ms / RENEWALS_PER_TTL,
-                                waiter->has_detached_key_ahead ? DETACHED_POLL_MS : UINT32_MAX);
-        if (waiter->limit > 1)
-            pause_ms = MIN(pause_ms, time_to_renewal_ms(waiter, now_ms));
         if (waiter->ttl_ms != 0)
-            call->parameters.timeout_ms = (uint32_t)MIN(pause_ms, waiter->deadline_ms - now_ms);
+            call->parameters.timeout_ms = (uint32_t)watch_timeout_ms(waiter, now_ms);
         call_watch(call, &waiter->watch, on_watched);
     }
 }
@@ -443,6 +454,15 @@ static void on_entered(struct call *call)
     }
     if (!finish_if_interrupted(call))
         find_predecessor(call);
+}
+
+void lock_queue_resume(struct call *call, uint64_t position)
+{
+    struct lock_waiter *waiter = call->ctx;
+    waiter->key = lock_queue_key(waiter, waiter->lease);
+    waiter->position = position;
+    waiter->renewed_ms = call_now_ms(call);
+    find_predecessor(call);
 }
 
 void lock_queue_enter(struct call *call, struct slice value)

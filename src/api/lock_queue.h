@@ -36,7 +36,8 @@ enum lock_wait_result {
     /* The client has hung up (`call->hung_up`), or the server is at its connection limit and has
      * cancelled the request to free its connection for other clients. */
     LOCK_CANCELLED,
-    LOCK_FAILED, /* A request to the node failed, with the error in call->op.err. */
+    LOCK_STILL_QUEUED, /* The time `poll_end_ms` has come. */
+    LOCK_FAILED,       /* A request to the node failed, with the error in call->op.err. */
 };
 
 struct lock_waiter {
@@ -56,6 +57,9 @@ struct lock_waiter {
      * lease (`ttl_ms` is 0) waits without a deadline: this field and `op_timeout_ms` are
      * ignored. */
     uint64_t deadline_ms;
+    /* If not 0, the wait ends at this time, and the waiter stays in the queue.  The client then
+     * renews the lease with its next request, so the node does not.  Needs `ttl_ms`. */
+    uint64_t poll_end_ms;
     /* The timeout for each read or write that the waiter submits.  A renewal of the lease must be
      * able to outlast an election, so it may run this long past `deadline_ms`.  A renewal's timeout
      * is at most `ttl_ms`. */
@@ -128,6 +132,8 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
 /* Adds the waiter (call->ctx) to the lock's queue, by writing its key with `value`.  Then waits for
  * the lock.  Calls waiter->done exactly once, however the wait ends. */
 void lock_queue_enter(struct call *call, struct slice value);
+/* Like lock_queue_enter, for a waiter whose key exists and has the create revision `position`. */
+void lock_queue_resume(struct call *call, uint64_t position);
 /* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  If the
  * key did not exist, the flag `call->op.write.result->otherwise` is true when `finish` runs. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));

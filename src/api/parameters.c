@@ -104,7 +104,7 @@ static bool read_duration(const struct reading *r)
            fail_invalid(r, "a duration such as 500ms or 30s");
 }
 
-/* Parses ?heartbeat= and ?wait=.  Both say how long the server may stay silent while nothing
+/* Parses ?heartbeat=, ?wait= and ?poll=.  All say how long the server may stay silent while nothing
  * happens. */
 static bool read_wait(const struct reading *r)
 {
@@ -142,6 +142,12 @@ static bool read_timeline(const struct reading *r)
 {
     return (text_read_id(r->value, r->to) && r->out->timeline != 0) ||
            fail_invalid(r, "a timeline, as returned by GET /watch");
+}
+
+static bool read_resume(const struct reading *r)
+{
+    return (text_read_id(r->value, r->to) && r->out->resume != 0) ||
+           fail_invalid(r, "the member \"resume\" of a response with the status 202");
 }
 
 static bool read_consistency(const struct reading *r)
@@ -256,6 +262,8 @@ static const struct {
     { "previous", PARAM_PREVIOUS, read_flag, TO(previous) },
     { "heartbeat", PARAM_HEARTBEAT, read_wait, TO(heartbeat_ms) },
     { "wait", PARAM_WAIT, read_wait, TO(wait_ms) },
+    { "poll", PARAM_POLL, read_wait, TO(poll_ms) },
+    { "resume", PARAM_RESUME, read_resume, TO(resume) },
     { "ttl", PARAM_TTL, read_key_ttl, TO(ttl_ms) },
     { "lease", PARAM_LEASE, read_lease, TO(lease) },
     { "idempotency_window", PARAM_IDEMPOTENCY, read_ttl, TO(idempotency_window_ms) },

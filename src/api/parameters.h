@@ -54,10 +54,13 @@
 /* In a request to /locks, ?limit=N means that up to N clients may hold the lock at once. */
 #define PARAM_HOLDERS (UINT64_C(1) << 35)
 #define PARAM_UNTIL_RESTART (UINT64_C(1) << 36)
+#define PARAM_POLL (UINT64_C(1) << 37)
+#define PARAM_RESUME (UINT64_C(1) << 38)
 
 #define PARAMS_FORWARDED (PARAM_TIMEOUT | PARAM_REDIRECT)
 #define PARAMS_WRITE (PARAMS_FORWARDED | PARAM_IDEMPOTENCY)
 #define PARAMS_READ (PARAMS_FORWARDED | PARAM_CONSISTENCY | PARAM_MAX_STALE | PARAM_MIN_REVISION)
+#define PARAMS_WAIT (PARAM_WAIT | PARAM_POLL | PARAM_RESUME)
 #define PARAMS_PAST (PARAM_REVISION | PARAM_AT)
 #define PARAMS_LIST                                                                                \
     (PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY |       \
@@ -103,6 +106,10 @@ struct parameters {
     bool previous, initial;
     bool keep_ttl; /* True for a PUT with ?ttl=keep, which leaves the key's lease unchanged. */
     uint32_t heartbeat_ms, wait_ms;
+    /* After `poll_ms`, a request that still waits gets the status 202 and a value for `resume`.
+     * That is the lease of a lock, or else the milliseconds waited so far. */
+    uint32_t poll_ms;
+    uint64_t resume;
     uint64_t idempotency_window_ms;
 };
 

@@ -33,7 +33,7 @@
 #include <string.h>
 
 const int reply_statuses[STATUS_SLOTS] = {
-    200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409,
+    200, 201, 202, 204, 304, 307, 400, 401, 403, 404, 405, 409,
     410, 411, 412, 413, 414, 415, 422, 429, 500, 503, 504,
 };
 
@@ -292,6 +292,14 @@ void call_reply_object(struct call *call, int status, struct json *out)
 {
     json_close(out, '}');
     call_reply_json(call, status, out);
+}
+
+void call_reply_still_waiting(struct call *call, uint64_t resume)
+{
+    struct json out;
+    json_init_object(&out);
+    json_id(&out, "resume", resume);
+    call_reply_object(call, 202, &out);
 }
 
 /* ---- Error responses */

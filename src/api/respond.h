@@ -26,6 +26,8 @@ void call_reply(struct call *call, int status, const char *content_type, struct 
 void call_reply_json(struct call *call, int status, struct json *out);
 /* Closes the outermost object in `out`, and then sends it with call_reply_json. */
 void call_reply_object(struct call *call, int status, struct json *out);
+/* Ends a poll (?poll=).  The client repeats its request, with `resume` in ?resume=. */
+void call_reply_still_waiting(struct call *call, uint64_t resume);
 /* Begins a 200 response whose body is sent in parts, with the additional headers in `more`.  `size`
  * is the body's size, or HTTP_STREAM_LIVE if that is unknown.  Returns NULL if the client has
  * disconnected.  Whatever the result, the handler must still call call_end. */

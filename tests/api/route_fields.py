@@ -131,6 +131,7 @@ FIELDS = {
     "path.lease": ID, "query.lease": ID, "Operation.lease": ID,
     "timeout": choice(["60s", "60001ms"], ["", "0s"]), "max_stale": ANY_DURATION,
     "ttl": TTL, "idempotency_window": TTL, "NewToken.ttl": ANY_DURATION, "wait": WAIT, "heartbeat": WAIT,
+    "poll": WAIT, "acquireLock.poll": SHORT_WAIT, "resume": choice(refused=["", "f" * 17], others=["0" * 16, "f" * 16]),
     "batch.wait": SHORT_WAIT, "txn.wait": SHORT_WAIT,
     "query.revision": REVISION, "min_revision": REVISION, "from_revision": REVISION, "timeline": ID,
     "query.after": choice([2**64 - 1], ["", -1, 2**64], [0, 1]),

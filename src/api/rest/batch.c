@@ -12,6 +12,7 @@
 #include "kv.h"
 #include "kv_response.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_program.h>
@@ -129,6 +130,11 @@ static void batch_reply(struct call *call)
         call_fail_outcome(call, OUTCOME_NOT_APPLIED, ERR_OVERLOADED,
                           "keep both directions of the connection open until the response arrives",
                           "the wait has ended, because the client has closed its sending side");
+        return;
+    }
+    if (call->op.err == ERR_NOT_READY) {
+        uint64_t waited_ms = min_u64(call->parameters.resume, INT64_MAX);
+        call_reply_still_waiting(call, waited_ms + call->parameters.poll_ms);
         return;
     }
     if (call_op_failed(call))

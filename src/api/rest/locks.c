@@ -5,6 +5,10 @@
  * fencing token.  This node renews the lease while the client waits.  If the node dies, the lease
  * expires and the queue moves on.
  *
+ * With ?poll=, the client proves that it is alive instead: the node renews the lease only when a
+ * request arrives.  A later poll names the lease in ?resume=, and needs no log entry.  Any client
+ * can name any lease there, so the node never ends that lease with its own authority.
+ *
  * With ?limit=N, the N oldest entries hold the lock, which makes it a semaphore.  N is not stored,
  * so a client must also pass ?limit=N to GET /locks/{lock}.
  *
@@ -112,6 +116,11 @@ static void read_candidate(struct call *call, uint64_t lease, uint64_t revision,
 
 /* ---- POST /locks/{lock}: refusing the lock */
 
+static bool is_resumed(const struct call *call)
+{
+    return call->parameters.resume != 0;
+}
+
 static void reply_locked(struct call *call)
 {
     struct problem problem;
@@ -119,9 +128,12 @@ static void reply_locked(struct call *call)
     failure.has_holder = call->op.type == OP_GET && call->op.err == OK;
     if (failure.has_holder)
         failure.holder = call->op.get.item.value;
-    problem_set(&problem, ERR_LOCK_HELD, "wait for it with ?wait=30s",
-                call->replayed && !failure.has_holder
-                    ? "the lease of this retried request has ended; use a new Idempotency-Key"
+    bool has_waited = call->parameters.wait_ms != 0 || is_resumed(call);
+    problem_set(&problem, ERR_LOCK_HELD,
+                has_waited ? "wait for it again" : "wait for it with ?wait=30s",
+                (call->replayed || is_resumed(call)) && !failure.has_holder
+                    ? "this request has lost its place in the queue; begin again without ?resume=, "
+                      "and with a new Idempotency-Key"
                     : "another client holds the lock, or is ahead in the queue");
     call_fail_with(call, &failure);
 }
@@ -147,12 +159,12 @@ static void refuse(struct call *call)
 }
 
 /* Ends the lease that was created for this lock request, in the background, and returns true.  But
- * all requests with the same idempotency key share one lease, which a retry may be using.  So if
- * the request has such a key, does nothing and returns false. */
+ * all requests with the same idempotency key share one lease, and so do all polls.  For those, does
+ * nothing and returns false. */
 static bool end_unshared_lease(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
-    if (call->idempotency.key.size > 0)
+    if (call->idempotency.key.size > 0 || is_resumed(call))
         return false;
     lock_queue_clean_up(call, command_encode_end_lease(waiter->lease));
     return true;
@@ -160,7 +172,7 @@ static bool end_unshared_lease(struct call *call)
 
 static void fail(struct call *call)
 {
-    if (call->op.err == ERR_NO_LEASE) {
+    if (call->op.err == ERR_NO_LEASE || call->op.err == ERR_KEY_NOT_FOUND) {
         refuse(call);
     } else {
         end_unshared_lease(call);
@@ -227,11 +239,13 @@ static void on_waited(struct call *call, enum lock_wait_result result)
         reply_acquired(call);
     else if (result == LOCK_REMOVED)
         call_write(call, command_encode_end_unused_lease(waiter->lease), refuse);
+    else if (result == LOCK_STILL_QUEUED)
+        call_reply_still_waiting(call, waiter->lease);
     else if (result == LOCK_FAILED)
         fail(call);
     else if (end_unshared_lease(call))
         refuse(call);
-    else if (call->hung_up)
+    else if (call->hung_up && !is_resumed(call))
         await_retry(call);
     else
         call_fail_err(call, ERR_OVERLOADED, CANCELLED);
@@ -265,6 +279,34 @@ static void grant_lease(struct call *call)
     call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
 
+static void on_own_key_read(struct call *call)
+{
+    if (call->op.err == OK)
+        lock_queue_resume(call, call->op.get.item.create_revision);
+    else
+        fail(call);
+}
+
+static void on_resumed_lease_renewed(struct call *call)
+{
+    struct lock_waiter *waiter = call->ctx;
+    if (call->op.err != OK) {
+        fail(call);
+        return;
+    }
+    waiter->ttl_ms = call->op.keepalive.ttl_ms;
+    read_candidate(call, waiter->lease, 0, on_own_key_read);
+}
+
+static void resume(struct call *call)
+{
+    struct lock_waiter *waiter = call->ctx;
+    /* The idempotency key belongs to the write that has granted the lease. */
+    call->idempotency = (struct idempotency){ 0 };
+    waiter->lease = call->parameters.resume;
+    call_keepalive(call, waiter->lease, on_resumed_lease_renewed);
+}
+
 /* Runs after the lock's holders and waiters have been listed.  If the lock is free, creates a lease
  * as the first step of taking the lock.  Not used for a request with ?wait=, which queues anyway,
  * or with an Idempotency-Key, whose earlier attempt may be the holder. */
@@ -291,7 +333,7 @@ static void on_denied(struct call *call)
     auth_describe_prefix(ACCESS_WRITE, waiter->prefix, needed);
     if (call->op.err == ERR_FORBIDDEN)
         op_set_why(&call->op, needed);
-    if (waiter->lease == 0 || end_unshared_lease(call))
+    if (waiter->lease == 0 || is_resumed(call) || end_unshared_lease(call))
         return;
     if (waiter->position != 0)
         lock_queue_abandon(call);
@@ -308,20 +350,28 @@ void lock_take(struct call *call)
     struct lock_request *lock = lock_request_new(call, parameters->holders);
     if (lock == NULL)
         return;
+    uint64_t ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
     if ((body.size > 0 && !json_read_value(body, true, &tree, &value, &problem)) ||
         !kv_request_fits(call, "the value has", value.size, &problem)) {
         call_fail(call, &problem);
+    } else if (parameters->poll_ms >= ttl_ms) {
+        call_reject(call, ERR_BAD_REQUEST, "a third of the ttl is a good choice",
+                    "parameter \"poll\" must be shorter than the lock's ttl");
     } else {
         call->ctx_data = memory_new(value.size + 1);
         slice_copy(call->ctx_data, value);
         lock->value = slice_of(call->ctx_data, value.size);
         lock->waiter.limit = parameters->holders;
-        lock->waiter.ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
+        lock->waiter.ttl_ms = ttl_ms;
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
+        if (parameters->poll_ms != 0)
+            lock->waiter.poll_end_ms = call_now_ms(call) + parameters->poll_ms;
         lock->waiter.op_timeout_ms = parameters->timeout_ms;
         lock->waiter.done = on_waited;
         call->on_denied = on_denied;
-        if (parameters->wait_ms == 0 && !idempotency_is_given(&call->idempotency))
+        if (is_resumed(call))
+            resume(call);
+        else if (parameters->wait_ms == 0 && !idempotency_is_given(&call->idempotency))
             lock_queue_scan(call, keep_oldest, grant_lease_if_free);
         else
             grant_lease(call);

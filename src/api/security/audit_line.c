@@ -66,6 +66,10 @@ static bool is_auditable(const struct call *call, int status)
     const struct route *route = call->route;
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
+    /* A poll of a batch that is still waiting has changed nothing.  Neither has a lock's later
+     * poll. */
+    if (status == 202 && (route->class == CLASS_BATCH || call->parameters.resume != 0))
+        return false;
     /* A browser signs in with POST /watch/cookie, which exchanges its token for a cookie.  No other
      * route both sets a cookie and requires an identity, so this test identifies that route. */
     bool is_browser_sign_in = call->cookie != NULL && route->needs == NEEDS_IDENTITY;

@@ -88,13 +88,13 @@ struct waiter {
     void *user;
     enum waiter_state state;
     struct wait_queue *queue;
-    /* Links the waiter into waiters.arrived while it is WAITER_ARRIVED, and later into
-     * queue->waiters. */
-    TAILQ_ENTRY(waiter) link;
+    TAILQ_ENTRY(waiter) arrived_link;
+    RB_ENTRY(waiter) by_place;
     TAILQ_ENTRY(waiter) scan_link;
     RB_ENTRY(waiter) by_time;
     uint64_t sequence; /* Numbers the waiters in the order of their arrival. */
     uint64_t until_ms, since_us;
+    int64_t began_ms; /* When the client began to wait, perhaps in a poll at another node. */
     /* The bytes that this write counts against IN_FLIGHT_BYTES_MAX. */
     uint64_t charged_bytes;
 
@@ -106,14 +106,14 @@ struct waiter {
 };
 TAILQ_HEAD(waiter_list, waiter);
 
-/* The writes that wait for the same condition, in the order of their arrival. */
+/* The writes that wait for the same condition, with the longest wait first. */
 struct wait_queue {
     /* This field must come first, because on_monitor_change casts a monitor to its queue. */
     struct wait_monitor monitor;
     RB_ENTRY(wait_queue) by_condition;
     TAILQ_ENTRY(wait_queue) due_link;
     bool is_due;
-    struct waiter_list waiters;
+    RB_HEAD(place_tree, waiter) waiters;
     /* How many of `waiters` are writes that followers have forwarded to this leader. */
     uint32_t n_forwarded;
     uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
@@ -172,6 +172,14 @@ static int compare_times(const struct waiter *a, const struct waiter *b)
     return (a->sequence > b->sequence) - (a->sequence < b->sequence);
 }
 
+static int compare_places(const struct waiter *a, const struct waiter *b)
+{
+    if (a->began_ms != b->began_ms)
+        return a->began_ms < b->began_ms ? -1 : 1;
+    return (a->sequence > b->sequence) - (a->sequence < b->sequence);
+}
+
+RB_GENERATE_PRIVATE(place_tree, waiter, by_place, compare_places)
 RB_GENERATE_PRIVATE(queue_tree, wait_queue, by_condition, compare_queues)
 RB_GENERATE_PRIVATE(waiter_tree, waiter, by_time, compare_times)
 
@@ -235,7 +243,6 @@ static struct wait_queue *queue_for(struct node *node, struct wait_condition con
     queue->monitor.on_change = on_monitor_change;
     queue->checksum = checksum(condition.write_checksum, blob_slice(condition.query));
     queue->ask_ms = node_now(node) + ASK_FOR_TURN_MS;
-    TAILQ_INIT(&queue->waiters);
     struct wait_queue *existing = RB_INSERT(queue_tree, &node->waiters->queues, queue);
     if (existing == NULL)
         return queue;
@@ -264,7 +271,7 @@ static void leave_state(struct waiter *waiter)
 {
     struct waiters *all = waiter->node->waiters;
     if (waiter->state == WAITER_ARRIVED)
-        TAILQ_REMOVE(&all->arrived, waiter, link);
+        TAILQ_REMOVE(&all->arrived, waiter, arrived_link);
     else if (waiter->state == WAITER_WAITING)
         RB_REMOVE(waiter_tree, &all->by_time, waiter);
 }
@@ -275,7 +282,7 @@ static void set_state(struct waiter *waiter, enum waiter_state state)
     leave_state(waiter);
     waiter->state = state;
     if (state == WAITER_ARRIVED)
-        TAILQ_INSERT_TAIL(&all->arrived, waiter, link);
+        TAILQ_INSERT_TAIL(&all->arrived, waiter, arrived_link);
     else if (state == WAITER_WAITING)
         RB_INSERT(waiter_tree, &all->by_time, waiter);
 }
@@ -284,7 +291,7 @@ static void join_queue(struct waiter *waiter, struct wait_queue *queue)
 {
     set_state(waiter, WAITER_WAITING);
     waiter->queue = queue;
-    TAILQ_INSERT_TAIL(&queue->waiters, waiter, link);
+    RB_INSERT(place_tree, &queue->waiters, waiter);
     queue->n_forwarded += is_forwarded(waiter);
     make_due(queue);
 }
@@ -295,7 +302,7 @@ static void leave_queue(struct waiter *waiter)
     if (queue == NULL)
         return;
     waiter->queue = NULL;
-    TAILQ_REMOVE(&queue->waiters, waiter, link);
+    RB_REMOVE(place_tree, &queue->waiters, waiter);
     queue->n_forwarded -= is_forwarded(waiter);
     make_due(queue);
 }
@@ -418,18 +425,18 @@ static struct waiter *first_from(struct wait_queue *queue, raft_id id)
 {
     struct waiter *waiter, *first = NULL;
     if (id == queue->monitor.node->config.identity.id) {
-        TAILQ_FOREACH (waiter, &queue->waiters, link)
+        RB_FOREACH (waiter, place_tree, &queue->waiters)
             if (!is_forwarded(waiter))
                 return waiter;
         return NULL;
     }
     /* Search from the tail: forwarded writes never stay long, so they are among the newest. */
-    waiter = TAILQ_LAST(&queue->waiters, waiter_list);
+    waiter = RB_MAX(place_tree, &queue->waiters);
     for (uint32_t left = queue->n_forwarded; left > 0;) {
         left -= is_forwarded(waiter);
         if (follower_of(waiter) == id)
             first = waiter;
-        waiter = TAILQ_PREV(waiter, waiter_list, link);
+        waiter = RB_PREV(place_tree, &queue->waiters, waiter);
     }
     return first;
 }
@@ -462,7 +469,7 @@ static struct waiter *take_turn(struct node *node, struct wait_queue *queue)
             return waiter;
         }
     }
-    return TAILQ_FIRST(&queue->waiters);
+    return RB_MIN(place_tree, &queue->waiters);
 }
 
 static void begin_round(struct node *node, struct wait_queue *queue)
@@ -472,7 +479,7 @@ static void begin_round(struct node *node, struct wait_queue *queue)
     queue->n_completed = 0;
     wait_monitor_forget(&queue->monitor);
     for (; waiter != NULL; waiter = next) {
-        next = TAILQ_NEXT(waiter, link);
+        next = RB_NEXT(place_tree, &queue->waiters, waiter);
         /* Count consecutive writes from the same follower as one write.  The follower runs this
          * function too, so its own `n_to_submit` has already limited how many writes it
          * forwarded. */
@@ -497,9 +504,9 @@ static void refuse_forwarded(struct node *node, struct wait_queue *queue)
                                            .revision = queue->monitor.revision,
                                            .failed_op = queue->monitor.failed_op };
     struct turns *turns = node->waiters->turns;
-    struct waiter *waiter = TAILQ_LAST(&queue->waiters, waiter_list);
+    struct waiter *waiter = RB_MAX(place_tree, &queue->waiters);
     while (queue->n_forwarded > 0) {
-        struct waiter *previous = TAILQ_PREV(waiter, waiter_list, link);
+        struct waiter *previous = RB_PREV(place_tree, &queue->waiters, waiter);
         if (is_forwarded(waiter)) {
             node_spend(node, WORK_STEP);
             turns_join(turns, queue->checksum, follower_of(waiter));
@@ -509,15 +516,15 @@ static void refuse_forwarded(struct node *node, struct wait_queue *queue)
         }
         waiter = previous;
     }
-    if (!TAILQ_EMPTY(&queue->waiters) && turns_first(turns, queue->checksum) != 0)
+    if (!RB_EMPTY(&queue->waiters) && turns_first(turns, queue->checksum) != 0)
         turns_join(turns, queue->checksum, node->config.identity.id);
 }
 
 /* Returns true if this node is a follower, and should forward a write of `queue` although the
  * condition seems false.  The leader refuses the write, and gives this node a later turn. */
-static bool should_ask_for_turn(struct node *node, const struct wait_queue *queue)
+static bool should_ask_for_turn(struct node *node, struct wait_queue *queue)
 {
-    const struct blob *command = TAILQ_FIRST(&queue->waiters)->op->write.command;
+    const struct blob *command = RB_MIN(place_tree, &queue->waiters)->op->write.command;
     return node->role != RAFT_LEADER && node->leader != 0 && node_now(node) >= queue->ask_ms &&
            queue->n_forwarded == 0 && !command_is_readonly(blob_slice(command));
 }
@@ -525,7 +532,7 @@ static bool should_ask_for_turn(struct node *node, const struct wait_queue *queu
 static void step_queue(struct node *node, struct wait_queue *queue)
 {
     struct wait_monitor *monitor = &queue->monitor;
-    struct waiter *first = TAILQ_FIRST(&queue->waiters);
+    struct waiter *first = RB_MIN(place_tree, &queue->waiters);
     /* No write waits in this queue any more, so cancel the read that is still testing the queue's
      * condition.  Such reads count against no client's limits, so they could otherwise pile up. */
     if (monitor->state == MONITOR_TESTING && first == NULL)
@@ -552,9 +559,9 @@ static void step_queue(struct node *node, struct wait_queue *queue)
         queue->n_completed = 0;
         stop_holding(node->waiters, queue);
         refuse_forwarded(node, queue);
-        if (!TAILQ_EMPTY(&queue->waiters) && should_ask_for_turn(node, queue))
+        if (!RB_EMPTY(&queue->waiters) && should_ask_for_turn(node, queue))
             begin_round(node, queue);
-        else if (!TAILQ_EMPTY(&queue->waiters))
+        else if (!RB_EMPTY(&queue->waiters))
             wait_monitor_watch(monitor);
     } else {
         fail(first, monitor->err);
@@ -576,9 +583,11 @@ static struct waiter *waiter_new(struct node *node, struct op *op, uint64_t unti
                                .until_ms = until_ms,
                                .since_us = node_now_us(node),
                                .charged_bytes = charged_bytes_of(op) };
+    uint64_t waited_ms = min_u64(op->write.waited_before_ms, INT64_MAX);
+    waiter->began_ms = (int64_t)node_now(node) - (int64_t)waited_ms;
     op->done = on_attempt_done;
     op->user = waiter;
-    TAILQ_INSERT_TAIL(&all->arrived, waiter, link);
+    TAILQ_INSERT_TAIL(&all->arrived, waiter, arrived_link);
     TAILQ_INSERT_TAIL(&all->all, waiter, scan_link);
     all->n++;
     node_wake(node);
@@ -667,6 +676,10 @@ static void time_out(struct node *node, struct waiter *waiter)
      * get to the write in time, so report overload. */
     if (is_forwarded(waiter)) {
         fail(waiter, ERR_OVERLOADED);
+        return;
+    }
+    if (write->is_poll) {
+        fail(waiter, ERR_NOT_READY);
         return;
     }
     /* The wait has timed out, so clear the command's flag `must_be_ready` and submit it anyway.  If

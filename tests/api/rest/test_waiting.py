@@ -94,8 +94,37 @@ class Waiting(SharedCluster):
         self.assertTrue(self.db.txn(absent * 255, [op.get("x")], wait=600))
         with self.assertRaisesRegex(holdfast.Error, "at most 256"):
             self.db.txn(absent * 256, [op.get("x")], wait=600)
-        with self.assertRaises(ValueError):
-            self.db.txn(absent, wait=601)
+        self.assertTrue(self.db.txn(absent, wait=601))
+
+    def test_a_poll_applies_nothing_and_the_next_one_keeps_its_place(self):
+        body = json.dumps({"if": [op.compare("polled/", count={"gt": 0})], "then": [op.pop("polled/")], "else": [op.put("too early", "")]})
+        def poll(query):
+            return self.node.request("POST", f"/txn?wait=10m&{query}", body, {"Idempotency-Key": "polls"})
+        answer = poll("poll=100ms")
+        self.assertEqual((answer.status, self.db.get("too early")), (202, None))
+        self.assertEqual(poll(f"poll=100ms&resume={answer.json()['resume']}").json(), {"resume": f"{200:016x}"})
+        later = self.begin(self.node, self.node.request, "POST", "/txn?wait=10m", body)
+        earlier = self.begin(self.node, poll, f"poll=9m&resume={3_600_000:016x}")
+        for waiter in earlier, later:
+            key = self.db.append("polled/", "")
+            self.assertEqual(waiter.result().json()["results"][0]["key"], key)
+
+    def test_the_polls_of_a_lock_keep_its_place_without_log_entries(self):
+        def poll(node, resume="", query="wait=10m&poll=100ms", token=ROOT):
+            return node.request("POST", f"/locks/polls?ttl=10m&{query}{resume}", headers={"Authorization": f"Bearer {token}"})
+        holder = self.db.lock("polls", ttl=600)
+        holder.acquire()
+        first, second = (f"&resume={poll(self.node).json()['resume']}" for _ in range(2))
+        revision = self.db.list("polls/").revision
+        self.assertEqual([poll(node, first).status for node in self.cluster.nodes], [202] * 3)
+        set_role(self.node, "stranger", {"prefix": "strange/", "access": "write"})
+        self.assertEqual(poll(self.node, first, token=make_token(self.node, "s", "stranger")["token"]).status, 403)
+        self.assertEqual(self.db.list("polls/").revision, revision)
+        holder.release()
+        self.assertEqual(poll(self.node, second).status, 202)
+        self.assertEqual("&resume=" + poll(self.node, first).json()["lease"], first)
+        self.assertEqual([poll(self.node, second, query).code() for query in ("timeout=1m", "wait=10m&poll=1s")], ["locked"] * 2)
+        self.assertEqual((self.db.count("polls/"), poll(self.node, query="poll=10m").status), (1, 400))
 
     def test_a_client_that_has_disconnected_takes_no_job(self):
         for node in self.cluster.nodes:
