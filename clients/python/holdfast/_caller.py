@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from ._errors import Error, Unavailable, error_from
 from ._fork import in_tls, this_process
 from ._http import Connection
-from ._io import PROBE_S, Io, now
+from ._io import PROBE_S, Io, connect, now
 from ._nodes import Endpoint, Nodes
 from ._tls import new_context
 from ._values import Json, duration, to_bytes
@@ -184,7 +184,7 @@ class Caller:
                 self._tls = new_context()
         tls = self._tls if node.scheme == "https" else None
         try:
-            return Connection(await self.io.connect(node.host, node.port, tls, deadline))
+            return Connection(await connect(self.io, node.host, node.port, tls, deadline))
         except OSError as problem:
             code = "tls" if isinstance(problem, ssl.SSLCertVerificationError) else "unreachable"
             raise Unavailable({"code": code, "message": f"{node.authority}: {problem}"}) from None

@@ -99,7 +99,7 @@ class BaseClient:
 
 
 class AsyncClient(BaseClient):
-    """The client for asyncio. The tasks of one event loop can share it."""
+    """The client for asyncio. Tasks, event loops, threads and forked processes can share it."""
     # `Client` borrows these methods, so they use only what `BaseClient` has.
     _io = AsyncIo
 

@@ -1,18 +1,22 @@
-"""All that differs between the two clients: sockets, waiting, and background work.
+"""Sockets, and all that differs between the two clients: waiting, and background work.
 
 The rest of the package is written once, as coroutines over `Io`. Those of `BlockingIo` block
 instead of suspending, so `run` can execute any of it without an event loop.
+
+No stream and no flag belongs to an event loop, because frameworks such as Flask make a new loop for each request.
 """
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import selectors
 import socket
 import ssl
 import threading
 import time
-from typing import Any, Callable, Coroutine, Protocol, TypeVar
+from selectors import EVENT_READ, EVENT_WRITE
+from typing import Any, Callable, Coroutine, Protocol, Sequence, TypeVar
 
 from . import _fork
 
@@ -30,12 +34,8 @@ def now() -> float:
 
 
 def _left(deadline: float) -> float:
-    return max(deadline - now(), 0.001)
-
-
-def _socket_timeout(deadline: float) -> float:
-    """A lease's renewal may have years, but sockets count milliseconds in 32 bits."""
-    return min(_left(deadline), 86400.0)
+    """A deadline may be years away, but the system counts milliseconds in 32 bits."""
+    return min(max(deadline - now(), 0.001), 86400.0)
 
 
 def _set_options(sock: socket.socket) -> None:
@@ -58,91 +58,123 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise RuntimeError("a coroutine of the blocking client suspended")
 
 
-class Stream(Protocol):
-    """Failures are OSError. A `receive` that ends with TimeoutError loses no bytes.
-
-    In a forked child, `close` leaves the parent's connection alone.
-    """
-    async def send(self, data: bytes, deadline: float) -> None: ...
-    async def receive(self, deadline: float) -> bytes: ...
-    def close(self) -> None: ...
-
-
 class Flag(Protocol):
+    """Any thread may set it."""
     def set(self) -> None: ...
     def is_set(self) -> bool: ...
     async def wait_until(self, deadline: float) -> None: ...
 
 
 class Io(Protocol):
-    async def connect(self, host: str, port: int, tls: ssl.SSLContext | None,
-                      deadline: float) -> Stream: ...
+    async def resolve(self, host: str, port: int, deadline: float) -> Sequence[Any]:
+        """The result of socket.getaddrinfo."""
+    async def wait_ready(self, sock: socket.socket, event: int, deadline: float) -> bool:
+        """False: the deadline came first."""
+    async def let_others_run(self) -> None: ...
     def flag(self) -> Flag: ...
     def spawn(self, work: Coroutine[Any, Any, None]) -> None: ...
 
 
-class _BlockingStream:
-    def __init__(self, sock: socket.socket) -> None:
-        self._socket, self._process = sock, _fork.this_process()
+class Stream:
+    """A connection. Failures are OSError. A `receive` that ends with TimeoutError loses no bytes.
+
+    In a forked child, `close` leaves the parent's connection alone.
+    """
+
+    def __init__(self, io: Io, family: int) -> None:
+        self._io, self._process = io, _fork.this_process()
+        self._socket = socket.socket(family)
+        self._socket.setblocking(False)
+        self._guard: contextlib.AbstractContextManager[Any] = contextlib.nullcontext()
+        self._is_waiting = self._is_closed = False
         _fork.streams.add(self)
 
     def fileno(self) -> int:
         return self._socket.fileno()
 
-    async def send(self, data: bytes, deadline: float) -> None:
-        self._socket.settimeout(_socket_timeout(deadline))
-        self._socket.sendall(data)
+    async def _wait(self, event: int, deadline: float) -> None:
+        self._is_waiting = True
+        try:
+            if not self._is_closed and not await self._io.wait_ready(self._socket, event, deadline):
+                raise TimeoutError("timed out")
+        finally:
+            self._is_waiting = False
+            if self._is_closed:
+                self._socket.close()
 
-    async def receive(self, deadline: float) -> bytes:
-        self._socket.settimeout(_socket_timeout(deadline))
-        return self._socket.recv(_READ_SIZE)
-
-    def close(self) -> None:
-        if self._process != _fork.this_process():
-            return
-        with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_RDWR)  # wakes a thread that is receiving
-        self._socket.close()
-
-
-class _BlockingTlsStream(_BlockingStream):
-    """Waits outside of OpenSSL, because a fork waits for each call of it."""
-
-    def __init__(self, sock: socket.socket, tls: ssl.SSLContext, host: str) -> None:
-        sock.setblocking(False)
-        with _fork.in_tls:
-            self._tls = tls.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
-        super().__init__(self._tls)
-
-    def _complete(self, step: Callable[[], T], deadline: float) -> T:
+    async def _complete(self, step: Callable[[], T], event: int, deadline: float) -> T:
+        """Waits outside of OpenSSL, because a fork waits for each call of it."""
         while True:
             try:
-                with _fork.in_tls:
+                with self._guard:
                     return step()
             except ssl.SSLWantReadError:
-                event = selectors.EVENT_READ
+                event = EVENT_READ
             except ssl.SSLWantWriteError:
-                event = selectors.EVENT_WRITE
-            with _Selector() as selector:
-                selector.register(self._tls, event)
-                if not selector.select(_socket_timeout(deadline)):
-                    raise TimeoutError("timed out")
+                event = EVENT_WRITE
+            except BlockingIOError:
+                pass
+            await self._wait(event, deadline)
 
-    def handshake(self, deadline: float) -> Stream:
-        try:
-            self._complete(self._tls.do_handshake, deadline)
-        except BaseException:
-            self.close()
-            raise
-        return self
+    async def connect(self, address: Any, deadline: float) -> None:
+        _set_options(self._socket)
+        with contextlib.suppress(BlockingIOError):
+            self._socket.connect(address)
+        await self._wait(EVENT_WRITE, deadline)
+        if number := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(number, os.strerror(number))
+
+    async def start_tls(self, tls: ssl.SSLContext, host: str, deadline: float) -> None:
+        self._guard = _fork.in_tls
+        with self._guard:
+            self._socket = secure = tls.wrap_socket(self._socket, server_hostname=host,
+                                                    do_handshake_on_connect=False)
+        await self._complete(secure.do_handshake, EVENT_READ, deadline)
 
     async def send(self, data: bytes, deadline: float) -> None:
         rest = memoryview(data)
         while rest:
-            rest = rest[self._complete(lambda: self._tls.send(rest), deadline):]
+            rest = rest[await self._complete(lambda: self._socket.send(rest), EVENT_WRITE, deadline):]
 
     async def receive(self, deadline: float) -> bytes:
-        return self._complete(lambda: self._tls.recv(_READ_SIZE), deadline)
+        await self._io.let_others_run()  # a busy watch would never have to wait
+        return await self._complete(lambda: self._socket.recv(_READ_SIZE), EVENT_READ, deadline)
+
+    def close(self) -> None:
+        if self._process != _fork.this_process():
+            return
+        self._is_closed = True
+        with contextlib.suppress(OSError):
+            # This wakes a reader, which then closes the socket. An SSLSocket would also drop TLS.
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+        if not self._is_waiting:
+            self._socket.close()
+
+
+async def connect(io: Io, host: str, port: int, tls: ssl.SSLContext | None,
+                  deadline: float) -> Stream:
+    """Tries each address of the host, with an equal share of the time."""
+    addresses = [*await io.resolve(host, port, deadline)]
+    while True:
+        family, *_, address = addresses.pop(0)
+        try:
+            with contextlib.ExitStack() as on_failure:
+                stream = on_failure.enter_context(contextlib.closing(Stream(io, family)))
+                await stream.connect(address, now() + _left(deadline) / (len(addresses) + 1))
+                addresses.clear()  # another address would not mend a certificate
+                if tls:
+                    await stream.start_tls(tls, host, deadline)
+                on_failure.pop_all()
+                return stream
+        except OSError:
+            if not addresses:
+                raise
+
+
+def _select(sock: socket.socket, event: int, deadline: float) -> bool:
+    with _Selector() as selector:
+        selector.register(sock, event)
+        return bool(selector.select(_left(deadline)))
 
 
 class _BlockingFlag(threading.Event):
@@ -151,13 +183,14 @@ class _BlockingFlag(threading.Event):
 
 
 class BlockingIo:
-    async def connect(self, host: str, port: int, tls: ssl.SSLContext | None,
-                      deadline: float) -> Stream:
-        sock = socket.create_connection((host, port), _socket_timeout(deadline))
-        _set_options(sock)
-        if tls is None:
-            return _BlockingStream(sock)
-        return _BlockingTlsStream(sock, tls, host).handshake(deadline)
+    async def resolve(self, host: str, port: int, deadline: float) -> Sequence[Any]:
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def wait_ready(self, sock: socket.socket, event: int, deadline: float) -> bool:
+        return _select(sock, event, deadline)
+
+    async def let_others_run(self) -> None:
+        pass
 
     def flag(self) -> Flag:
         return _BlockingFlag()
@@ -166,58 +199,73 @@ class BlockingIo:
         threading.Thread(target=run, args=[work], name="holdfast", daemon=True).start()
 
 
-async def _until(deadline: float, work: Coroutine[Any, Any, T]) -> T:
-    """Like asyncio.wait_for, which before Python 3.12 can swallow a cancellation."""
-    task = asyncio.ensure_future(work)
+async def _is_done_by(future: asyncio.Future[Any], deadline: float) -> bool:
+    """Unlike asyncio.wait_for before Python 3.12, this never swallows a cancellation."""
     try:
-        await asyncio.wait([task], timeout=_left(deadline))
+        done, _ = await asyncio.wait([future], timeout=_left(deadline))
+        return bool(done)
     finally:
-        if task.cancel():
-            await asyncio.wait([task])
-    if task.cancelled():
-        raise TimeoutError("timed out")
-    return task.result()
+        future.cancel()
 
 
-class _AsyncStream:
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader, self._writer, self._process = reader, writer, _fork.this_process()
-        self._socket = writer.get_extra_info("socket")
-        if self._socket and not writer.is_closing():
-            _set_options(self._socket)
-        _fork.streams.add(self)
-
-    def fileno(self) -> int:
-        return int(self._socket.fileno()) if self._socket else -1
-
-    async def send(self, data: bytes, deadline: float) -> None:
-        if self._writer.is_closing():
-            raise ConnectionError("the connection was closed")
-        self._writer.write(data)  # one request at a time: waiting for the response drains it
-
-    async def receive(self, deadline: float) -> bytes:
-        if problem := self._reader.exception():  # the kernel's timeout is a TimeoutError, too
-            raise ConnectionError(str(problem))
-        return await _until(deadline, self._reader.read(_READ_SIZE))
-
-    def close(self) -> None:
-        if self._process == _fork.this_process():
-            self._writer.transport.abort()
+def _finish(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
 
 
-class _AsyncFlag(asyncio.Event):
+class _AsyncFlag:
+    def __init__(self) -> None:
+        self._is_set = False
+        self._waiters: list[asyncio.Future[None]] = []
+
+    def set(self) -> None:
+        self._is_set = True
+        for waiter in self._waiters.copy():
+            with contextlib.suppress(RuntimeError):  # its loop is closed
+                waiter.get_loop().call_soon_threadsafe(_finish, waiter)
+
+    def is_set(self) -> bool:
+        return self._is_set
+
     async def wait_until(self, deadline: float) -> None:
-        with contextlib.suppress(TimeoutError):
-            await _until(deadline, self.wait())
+        waiter = asyncio.get_running_loop().create_future()
+        self._waiters.append(waiter)
+        try:
+            if not self._is_set:
+                await _is_done_by(waiter, deadline)
+        finally:
+            self._waiters.remove(waiter)
 
 
 class AsyncIo:
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
 
-    async def connect(self, host: str, port: int, tls: ssl.SSLContext | None,
-                      deadline: float) -> Stream:
-        return _AsyncStream(*await _until(deadline, asyncio.open_connection(host, port, ssl=tls)))
+    async def resolve(self, host: str, port: int, deadline: float) -> Sequence[Any]:
+        with contextlib.suppress(socket.gaierror):  # an address needs no thread
+            return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+        lookup = asyncio.ensure_future(
+            asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM))
+        if not await _is_done_by(lookup, deadline):
+            raise TimeoutError("the lookup of the name timed out")
+        return lookup.result()
+
+    async def wait_ready(self, sock: socket.socket, event: int, deadline: float) -> bool:
+        loop, number = asyncio.get_running_loop(), sock.fileno()
+        add, remove = ((loop.add_reader, loop.remove_reader) if event == EVENT_READ
+                       else (loop.add_writer, loop.remove_writer))
+        ready = loop.create_future()
+        try:
+            add(number, _finish, ready)
+        except NotImplementedError:  # as in the default loop on Windows
+            return await asyncio.to_thread(_select, sock, event, deadline)
+        try:
+            return await _is_done_by(ready, deadline)
+        finally:
+            remove(number)
+
+    async def let_others_run(self) -> None:
+        await asyncio.sleep(0)
 
     def flag(self) -> Flag:
         return _AsyncFlag()
