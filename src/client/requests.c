@@ -9,7 +9,9 @@
 #include "result_memory.h"
 #include "retry.h"
 
+#include <holdfast/base64.h>
 #include <holdfast/json_tree.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -387,11 +389,38 @@ static bool json_op_may_delete_any_key(const cJSON *op)
     return deletes && prefix != NULL && prefix[0] == '\0';
 }
 
+#define NEEDS_SEPARATOR "the prefix of a queue must end in a separator, such as \"/\" or \":\""
+
+/* Without a separator, a pop of "email" would take the key "email_settings". */
+static bool ends_in_separator(struct holdfast_bytes prefix)
+{
+    unsigned char last =
+        prefix.size > 0 ? ((const unsigned char *)prefix.data)[prefix.size - 1] : '0';
+    bool is_letter = (last | 0x20) >= 'a' && (last | 0x20) <= 'z';
+    return last < 0x80 && !is_letter && (last < '0' || last > '9');
+}
+
+static bool json_op_lacks_separator(const cJSON *op)
+{
+    const char *type = tree_text(op, "type"), *prefix = tree_text(op, "prefix");
+    const char *coded = tree_text(op, "prefix_b64");
+    if (type == NULL || (strcmp(type, "append") != 0 && strcmp(type, "pop") != 0))
+        return false;
+    if (prefix != NULL)
+        return !ends_in_separator(holdfast_text(prefix));
+    /* The last four characters of base64 hold the last byte.  The node reports any other error. */
+    unsigned char tail[3];
+    size_t size = coded != NULL ? strlen(coded) : 0;
+    return size >= 4 &&
+           base64_decode(BASE64_STANDARD, slice_of(coded + size - 4, 4), tail, &size) &&
+           !ends_in_separator(holdfast_bytes(tail, size));
+}
+
 struct json_effects {
     /* False if all operations only read.  The request is then sent without an idempotency key,
      * which lets the node serve it without writing to the Raft log. */
     bool may_write;
-    bool may_delete_any_key;
+    bool may_delete_any_key, lacks_separator;
 };
 
 static struct json_effects json_effects_of(struct holdfast_bytes json)
@@ -405,6 +434,7 @@ static struct json_effects json_effects_of(struct holdfast_bytes json)
         for (const cJSON *op = list->child; op != NULL; op = op->next) {
             effects.may_write |= !json_op_reads(op);
             effects.may_delete_any_key |= json_op_may_delete_any_key(op);
+            effects.lacks_separator |= json_op_lacks_separator(op);
         }
     }
     cJSON_Delete(tree);
@@ -424,6 +454,8 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
                               "a delete_prefix or a pop has an empty prefix; to delete every key, "
                               "use the operation delete-all (HOLDFAST_OP_DELETE_ALL) instead of "
                               "JSON; if the prefix begins with a NUL, give it as prefix_b64");
+    if (effects.lacks_separator)
+        return result_failure(HOLDFAST_BAD_ARGUMENT, NEEDS_SEPARATOR);
     buffer_add(&body, json.data, json.size);
     return post_json(db, path, &body, effects.may_write, call, RESPONSE_BATCH);
 }
@@ -541,6 +573,12 @@ static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n
                      "operation %zu of %s has no key of 1 to 8192 bytes, or its type, value "
                      "or condition is wrong",
                      i, list_name);
+            return false;
+        }
+        bool is_queue = ops[i].type == HOLDFAST_OP_APPEND || ops[i].type == HOLDFAST_OP_POP;
+        if (is_queue && !ends_in_separator(ops[i].key)) {
+            snprintf(why, HOLDFAST_MESSAGE_MAX, "operation %zu of %s: " NEEDS_SEPARATOR, i,
+                     list_name);
             return false;
         }
         add_op(body, &ops[i], i == 0);

@@ -284,7 +284,7 @@ class AllKeys(unittest.TestCase):
             code, _, errors = run("batch", stdin='{"operations":[{"type":"pop","prefix":""}]}', environment=at)
             self.assertEqual((code, "empty prefix" in errors), (2, True), errors)
             for empty in "", b"":
-                self.assertRaisesRegex(ValueError, "prefix is empty", db.pop, empty)
+                self.assertRaisesRegex(ValueError, "separator", db.pop, empty)
                 self.assertRaisesRegex(ValueError, "delete_all", db.delete_prefix, empty)
                 self.assertRaisesRegex(ValueError, "delete_all", holdfast.op.delete_prefix, empty)
                 self.assertRaisesRegex(ValueError, "all_keys", db.revert, prefix=empty, to=1)

@@ -22,7 +22,7 @@ PUT = holdfast.op.put("a", "1")
 PYTHON_CALLS = {
     "get": {"key": "a", "revision": 1, "at": 1, "consistency": "stale", "min_revision": 1, "max_stale": 1},
     "put": {"key": "a", "value": "1", "if_revision": 1, "ttl": 1, "lease": LEASE},
-    "append": {"prefix": "a", "value": "1"}, "pop": {"prefix": "a"},
+    "append": {"prefix": "a/", "value": "1"}, "pop": {"prefix": "a/"},
     "touch": {"key": "a", "ttl": 1, "if_revision": 1},
     "delete": {"key": "a", "if_revision": 1}, "delete_prefix": {"prefix": "a"}, "delete_all": {}, "add": {"key": "a"},
     "list": {"prefix": "a", "start": "a", "end": "b", "limit": 1, "reverse": True, "keys_only": True, "revision": 1, "at": 1,

@@ -1,8 +1,10 @@
 // Builds the operations and comparisons of batches and transactions, in the JSON form of holdfast-api(7).
 import { changedPrefix, checkOptions, durationText, expiry, integer, optionalInteger } from "./arguments.js";
-import { isData, member, optionalMember, toBase64 } from "./bytes.js";
+import { isData, member, optionalMember, readText, toBase64, toBytes } from "./bytes.js";
 
 const RELATIONS = ["eq", "ne", "lt", "lte", "gt", "gte"];
+const QUEUE_TYPES = ["append", "pop"];
+const SEPARATOR = /[^0-9A-Za-z\x80-\xff]/;
 
 // `checkOperation` recognizes this object by its identity, and so distinguishes it from a prefix that is empty by mistake.
 const DELETE_ALL = Object.freeze({ type: "delete_prefix", prefix: "" });
@@ -47,16 +49,17 @@ const TESTS = {
 };
 
 /**
- * Refuses a delete or a pop with an empty prefix, also one that was written by hand.
+ * Refuses a prefix that covers more keys than was probably meant, also in an operation that was written by hand.
  * @template {{ type: string, prefix?: string, prefix_b64?: string }} T
  * @param {T} operation
  */
 export function checkOperation(operation) {
   if (typeof operation?.type !== "string") throw new TypeError("expected an operation, such as op.get(key)");
-  const isEmpty = (operation.prefix ?? operation.prefix_b64) === "";
-  if (isEmpty && operation.type === "delete_prefix" && !Object.is(operation, DELETE_ALL))
-    changedPrefix("", "to delete all keys, use op.deleteAll()");
-  if (isEmpty && operation.type === "pop") changedPrefix("", "a pop would take any key in the store");
+  const text = readText(operation, "prefix"), prefix = text === undefined ? text : toBytes(text);
+  if (prefix && operation.type === "delete_prefix" && !Object.is(operation, DELETE_ALL))
+    changedPrefix(prefix, "to delete all keys, use op.deleteAll()");
+  if (prefix && QUEUE_TYPES.includes(operation.type) && !SEPARATOR.test(String.fromCharCode(...prefix.slice(-1))))
+    throw new RangeError(`the prefix of a queue must end in a separator, such as "/" or ":"; "${text}" does not`);
   return operation;
 }
 
@@ -99,7 +102,7 @@ export const op = {
 
   append(prefix, value, options = {}) {
     checkOptions(options, ["ttl", "lease"]);
-    return { type: "append", ...member("prefix", prefix), ...member("value", value), ...expiry(options) };
+    return checkOperation({ type: "append", ...member("prefix", prefix), ...member("value", value), ...expiry(options) });
   },
 
   pop(prefix, options = {}) {

@@ -14,7 +14,7 @@ from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
 from ._tls import new_context
 from ._values import (Consistency, Data, Duration, Item, Json, Listing, PastChange, Result, Reverted,
-                      Ttl, TxnResult, When, changed_prefix, check_deleted_prefix, duration, member,
+                      Ttl, TxnResult, When, changed_prefix, check_prefix, duration, member,
                       read_item, read_past_change, read_prefixes, read_reverted, read_txn, seconds,
                       to_bytes, ttl_text, when_text)
 from ._watch import AsyncWatch
@@ -84,14 +84,21 @@ class BaseClient:
     async def _run(self, path: str, body: Json, operations: list[Json],
                    key: str | None, wait: Duration = 0.0) -> TxnResult:
         wait = seconds(wait)
-        if not 0 <= wait <= WAIT_MAX_S:
-            raise ValueError(f"one request can wait for 0 to {WAIT_MAX_S:.0f} seconds")
+        if not wait >= 0:
+            raise ValueError("the wait must be 0 or more seconds")
         for operation in operations:
-            check_deleted_prefix(operation)
+            check_prefix(operation)
         # Without an idempotency key, a node serves a request that only reads without the log.
         keyed = key is not None or any(op.get("type") not in ("get", "list") for op in operations)
-        request = Request("POST", path, {}, body, keyed=keyed, key=key, wait=wait, sends_wait=True)
-        return read_txn(await self._caller.call(request))
+        caller, request = self._caller, Request("POST", path, {}, body, keyed=keyed, key=key, wait=wait,
+                                                claims=any(map(makes_claim, operations)))
+        try:
+            return read_txn(await caller.call(request))
+        except BaseException:
+            # With a key of its own, the application can still fetch the result.
+            if request.claims and request.in_doubt and request.sent_key and key is None and not caller.inherited:
+                caller.chores.add(lambda other: give_back_claims(other, request))
+            raise
 
     async def _run_one(self, operation: Json, key: str | None, wait: Duration = 0.0) -> Result:
         body = {"operations": [operation]}

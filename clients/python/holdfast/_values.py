@@ -16,6 +16,7 @@ Duration = Union[float, str, timedelta]  # seconds, or text such as "30s" or "1h
 Ttl = Union[Duration, None]  # also "keep"
 
 _UNIT_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_SEPARATOR = re.compile(rb"[^0-9A-Za-z\x80-\xff]")
 _DURATION_PART = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|ms|s|m|h|d)")
 
 
@@ -50,13 +51,13 @@ class DeleteAll(dict[str, Any]):
     """The operation of `op.delete_all()`. Its type sets it apart from a prefix that is empty by mistake."""
 
 
-def check_deleted_prefix(operation: Json) -> None:
-    """Refuses a delete or a pop with an empty prefix, also one that was written by hand."""
-    prefix = operation.get("prefix", operation.get("prefix_b64"))
-    if operation.get("type") == "delete_prefix" and prefix == "" and not isinstance(operation, DeleteAll):
+def check_prefix(operation: Json) -> None:
+    """Refuses a prefix that covers more keys than was probably meant, also in an operation written by hand."""
+    kind, prefix = operation.get("type"), _bytes(operation, "prefix")
+    if kind == "delete_prefix" and prefix == b"" and not isinstance(operation, DeleteAll):
         changed_prefix(prefix, "op.delete_all()")
-    if operation.get("type") == "pop" and prefix == "":
-        raise ValueError("the prefix is empty, so a pop would take any key in the store")
+    if kind in ("append", "pop") and prefix is not None and not _SEPARATOR.fullmatch(prefix[-1:]):
+        raise ValueError(f'the prefix of a queue must end in a separator, such as "/" or ":"; {prefix!r} does not')
 
 
 def seconds(time: Duration) -> float:

@@ -82,14 +82,14 @@ def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = Non
 
 def append(prefix: Data, value: Data, *, ttl: Duration | None = None,
            lease: str | None = None) -> Json:
-    """Creates a key that sorts after all keys with the prefix."""
+    """Creates a key that sorts after all keys with the prefix, which must end in a separator such as "/"."""
     return (_given(type="append", ttl=duration(ttl), lease=lease)
             | member("prefix", prefix) | member("value", value))
 
 
 def pop(prefix: Data, *, to: Data | None = None, value: Data | None = None,
         ttl: Duration | None = None, lease: str | None = None) -> Json:
-    """Deletes and returns the first key of a prefix, which must not be empty.
+    """Deletes and returns the first key of a prefix, which must end in a separator such as "/".
 
     With `to`, and `lease` or `ttl`, it instead returns the first key that has no claim, and creates
     the claim: the key `to` + key, with `value`.

@@ -93,11 +93,11 @@ class Queues(SharedCluster):
     def test_bad_operations_are_explained(self):
         for operation, text in [(op.pop("a/", to="b/"), '"lease" or "ttl"'), (op.pop("a/", ttl=1), 'needs "to"'),
                                 (op.pop("a/", to="a/b/", ttl=1), "may begin with"), (op.pop("a/", to="", ttl=1), "may begin with"),
-                                (op.add("a", min=1, max=0), "is above"), ({"type": "append", "prefix": "a"}, "is missing")]:
+                                (op.add("a", min=1, max=0), "is above"), ({"type": "append", "prefix": "a/"}, "is missing")]:
             self.assert_fails("bad_request", text, self.db.batch, [operation])
         self.assert_fails("bad_request", "needs a prefix", self.db.txn, [{"key": "a", "count": 1}])
-        self.assert_fails("too_large", "8166", self.db.append, "p" * 8167, "")
-        self.assertEqual(len(self.db.append("p" * 8166, "")), 8192)
+        self.assert_fails("too_large", "8166", self.db.append, "p" * 8166 + "/", "")
+        self.assertEqual(len(self.db.append("p" * 8165 + "/", "")), 8192)
 
     def test_a_key_whose_claim_would_be_too_long_blocks_no_queue(self):
         self.db.put("wide/" + "0" * 8187, "")
