@@ -121,6 +121,8 @@ static bool read_secret(const char *path, bool may_protect, size_t max, char *ou
     if (fd < 0 && (strncmp(path, "hf_", 3) == 0 || strncmp(path, "hfk1_", 5) == 0))
         return reject(why, "expected a file name, but got a secret; a token can also be set in "
                            "HOLDFAST_TOKEN");
+    if (fd < 0 && strstr(path, "-----BEGIN") != NULL)
+        return reject(why, "expected the name of a file, but got the PEM text in it");
     if (fd < 0 && errno == EACCES)
         return reject(why,
                       "cannot read %s: %s; let the group of this program's user read it: "

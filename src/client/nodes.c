@@ -36,9 +36,13 @@ static bool is_host_char(char c, bool bracketed)
 
 static bool url_fail(char *why, const char *text, size_t size, const char *what)
 {
-    int shown = size > 100 ? 100 : (int)size;
-    snprintf(why, HOLDFAST_MESSAGE_MAX, "endpoint \"%.*s\" %s, write it like http://localhost:8001",
-             shown, text, what);
+    size_t hidden = size; /* A password may stand before an "@". */
+    while (hidden > 0 && text[hidden - 1] != '@')
+        hidden--;
+    int shown = size - hidden > 100 ? 100 : (int)(size - hidden);
+    snprintf(why, HOLDFAST_MESSAGE_MAX,
+             "endpoint \"%s%.*s\" %s, write it like http://localhost:8001",
+             hidden > 0 ? "...@" : "", shown, text + hidden, what);
     return false;
 }
 

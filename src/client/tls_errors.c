@@ -32,7 +32,14 @@ bool token_is_valid(const char *token)
 bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX])
 {
     const char *const files[] = { db->cacert, db->cert, db->key };
+    const char *const options[] = { "cacert", "cert", "key" };
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        /* The message for a missing file would print the "name", and so a private key. */
+        if (files[i] != NULL && strstr(files[i], "-----BEGIN") != NULL) {
+            snprintf(why, HOLDFAST_MESSAGE_MAX,
+                     "%s must be the name of a file, not the PEM text in it", options[i]);
+            return false;
+        }
         if (files[i] != NULL && access(files[i], R_OK) != 0) {
             snprintf(why, HOLDFAST_MESSAGE_MAX, "cannot read %.300s: %s", files[i],
                      strerror(errno));

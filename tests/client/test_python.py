@@ -286,6 +286,9 @@ class Security(unittest.TestCase):
         self.assertRaisesRegex(ValueError, "unencrypted", holdfast.Client, "8001,db2", token="t")
         self.assertRaisesRegex(ValueError, "visible", holdfast.Client, "[::1]", token="t\r\nA: b")
         self.assertRaisesRegex(ValueError, "invalid endpoint", holdfast.Client, "ftp://db1")
+        self.assertRaisesRegex(ValueError, "^key must be the name of a file[^-]*$", holdfast.Client,
+                               cert="/dev/null", key="-----BEGIN PRIVATE KEY-----")
+        self.assertRaisesRegex(ValueError, r"'http://\.\.\.@db1'", holdfast.Client, "http://ann:secret@db1")
 
 
 class Package(unittest.TestCase):

@@ -65,8 +65,18 @@ function newTransport(tls) {
  */
 const setting = name => env[`HOLDFAST_${name}`] || undefined;
 
-/** @param {string | undefined} path */
-const readIfNamed = path => path === undefined ? undefined : readFileSync(path);
+/**
+ * @param {string} option
+ * @param {string | undefined} path
+ */
+function readIfNamed(option, path) {
+  try {
+    return path === undefined ? undefined : readFileSync(path);
+  } catch (/** @type {any} */ problem) {
+    // The message does not repeat `path`, which may be a private key that was passed by mistake.
+    throw new TypeError(`${option} must be the name of a file that can be read: ${problem.code}`);
+  }
+}
 
 export class Client extends BaseClient {
   /**
@@ -76,9 +86,9 @@ export class Client extends BaseClient {
   constructor(endpoints = setting("ENDPOINTS"), options = {}) {
     checkOptions(options, [...CLIENT_OPTIONS, "cacert", "cert", "key"]);
     const { cacert = setting("CACERT"), cert = setting("CERT"), key = setting("KEY"), followLeader = true } = options;
-    const token = options.token ?? setting("TOKEN") ?? readIfNamed(setting("TOKEN_FILE"))?.toString();
+    const token = options.token ?? setting("TOKEN") ?? readIfNamed("HOLDFAST_TOKEN_FILE", setting("TOKEN_FILE"))?.toString();
     // Without a file of its own, the private key is in the certificate's file.
-    const tls = { ca: readIfNamed(cacert), cert: readIfNamed(cert), key: readIfNamed(cert && (key ?? cert)) };
+    const tls = { ca: readIfNamed("cacert", cacert), cert: readIfNamed("cert", cert), key: readIfNamed("key", cert && (key ?? cert)) };
     super(newTransport(tls), endpoints, { ...options, cacert, cert, followLeader, token: token?.trim() });
   }
 }

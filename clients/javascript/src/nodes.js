@@ -58,7 +58,7 @@ export class Nodes {
     let previous = { scheme, host: "localhost", port: "8001" };
     for (const text of String(endpoints).split(",")) {
       const endpoint = parse(text.trim(), previous);
-      if (!endpoint) throw new TypeError(`invalid endpoint "${text}"; an example is https://db1:8001`);
+      if (!endpoint) throw new TypeError(`invalid endpoint "${text.replace(/[^/]*@/, "...@")}"; an example is https://db1:8001`);
       if (privateOnly && !isPrivate(endpoint))
         throw new TypeError(`the token would go to ${urlOf(endpoint)} unencrypted; use https, or pass insecureToken: true`);
       this.#all.set(urlOf(endpoint), { ...endpoint, avoidUntil: 0 });

@@ -26,6 +26,14 @@ def _setting(name: str) -> str | None:
     return os.environ.get("HOLDFAST_" + name) or None
 
 
+def _check_readable(option: str, path: str) -> None:
+    """The error does not repeat `path`, which may be a private key that was passed by mistake."""
+    try:
+        open(path, "rb").close()
+    except OSError as problem:
+        raise ValueError(f"{option} must be the name of a file that can be read: {problem.strerror}") from None
+
+
 class BaseClient:
     _io: Callable[[], Io]
 
@@ -46,10 +54,14 @@ class BaseClient:
             token = pathlib.Path(path).read_text("ascii")
         token = token and token.strip()
         cacert, cert = cacert or _setting("CACERT"), cert or _setting("CERT")
+        key = key or _setting("KEY")
+        for name, file in ("cacert", cacert), ("cert", cert), ("key", key):
+            if file and (cert or name != "key"):
+                _check_readable(name, file)
         with in_tls:
             tls = new_context(cacert) if cacert or cert else None
             if tls and cert:
-                tls.load_cert_chain(cert, key or _setting("KEY"))
+                tls.load_cert_chain(cert, key)
         if endpoints is None:
             endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
         nodes = Nodes(endpoints, "https" if tls else "http", bool(token) and not insecure_token)

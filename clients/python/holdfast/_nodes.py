@@ -54,6 +54,7 @@ class Nodes:
         for text in (endpoints if isinstance(endpoints, str) else ",".join(endpoints)).split(","):
             node = _parse(text.strip(), before)
             if node is None:
+                text = re.sub(r"[^/]*@", "...@", text)  # a password
                 raise ValueError(f"invalid endpoint {text!r}; an example is https://db1:8001")
             if private_only and not node.is_private:
                 raise ValueError(f"the token would go to {node.authority} unencrypted; "
