@@ -287,14 +287,15 @@ struct holdfast_call {
     const char *at;
     /* How long the node may delay a request that cannot succeed yet.  A transaction waits until all
      * its comparisons hold.  A batch waits until all its pop operations find a key.  When the time
-     * is up, the request runs as it would without `wait_ms`.  0 means no waiting, and the maximum
-     * is HOLDFAST_CALL_WAIT_MAX_MS.
+     * is up, the request runs as it would without `wait_ms`.  0 means no waiting, and
+     * HOLDFAST_WAIT_FOREVER has no limit.
      *
      * The call may take `wait_ms` plus its timeout.  If a node fails, the call spends what is
-     * left of `wait_ms` on another node. */
+     * left of `wait_ms` on another node.  A wait without a limit fails only if the cluster does not
+     * answer at all within the timeout. */
     uint64_t wait_ms;
 };
-#define HOLDFAST_CALL_WAIT_MAX_MS 600000
+#define HOLDFAST_WAIT_FOREVER UINT64_MAX
 #define HOLDFAST_TTL_KEEP UINT64_MAX
 #define HOLDFAST_CALL_INIT                                                                         \
     { sizeof(struct holdfast_call),                                                                \
@@ -837,7 +838,6 @@ struct holdfast_lease_options {
 };
 #define HOLDFAST_LEASE_OPTIONS_INIT                                                                \
     { sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL, NULL, 0 }
-#define HOLDFAST_WAIT_FOREVER UINT64_MAX
 
 /* Gets a new lease from the cluster, and renews it in the background until holdfast_lease_close.
  * On failure, *out is NULL.  Close the lease before you call holdfast_close on `db`. */
@@ -851,9 +851,9 @@ struct holdfast_result *holdfast_lease_open(struct holdfast *db,
  * The function keeps waiting while the cluster is unreachable, and reports the errors to the
  * callback `options->retrying`.
  *
- * If `wait_ms` is HOLDFAST_WAIT_FOREVER and `retrying` is NULL, the function first tests the
- * connection with a read, and fails if the read times out.  Without that test, a mistyped address
- * would make it hang silently. */
+ * If `wait_ms` is HOLDFAST_WAIT_FOREVER and `retrying` is NULL, the function fails unless the
+ * cluster gives a first answer within the timeout.  Otherwise a mistyped address would make it hang
+ * silently. */
 struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes name,
                                       const struct holdfast_lease_options *options,
                                       struct holdfast_lease **out);

@@ -96,7 +96,7 @@ const struct flag client_flags[] = {
     { "file", "FILE", "read the operations from a file", flag_text, AT(file), .groups = FLAG_FILE },
     { "wait", "DURATION",
       "wait at most this long until the comparisons hold, or each pop finds a key", flag_duration,
-      AT(call.wait_ms), .max = HOLDFAST_CALL_WAIT_MAX_MS, .groups = FLAG_WAIT },
+      AT(call.wait_ms), .max = INT64_MAX, .groups = FLAG_WAIT },
     { "force", NULL, "promote or replace even if the learner lags behind", flag_true, AT(force),
       .groups = FLAG_MEMBER },
     { "from", "DIRECTORY", "copy one moment of this continuous backup, instead of a cluster",

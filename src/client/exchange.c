@@ -15,6 +15,7 @@
 
 #include <holdfast/arithmetic.h>
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -364,17 +365,20 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);
-    /* `wait` and `idempotency_window` are never the first parameter, so they begin with `&`: a
-     * request that has either of them also has `timeout`. */
+    /* A request that has one of the following parameters also has `timeout`, so they begin with
+     * `&`. */
     if (request->wait_ms > 0)
-        buffer_format(&url, "&wait=%ums", request->wait_ms);
+        buffer_format(&url, "&wait=%" PRIu64 "ms&poll=%ums", request->wait_ms, request->poll_ms);
+    if (request->resume != NULL)
+        buffer_format(&url, "&resume=%s", request->resume);
     if (request->key != NULL)
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
         tls_set_curl_options(curl, db);
         if (request->sink == NULL) {
-            curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms + request->wait_ms);
+            curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS,
+                             (long)(timeout_ms + min_u64(request->wait_ms, request->poll_ms)));
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
             /* A watch or a snapshot download has no total timeout, and fails only after a long

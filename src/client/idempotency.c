@@ -79,9 +79,9 @@ const char *idempotency_begin(struct holdfast *db, const struct request *request
                           !token_is_valid(given)))
         return "an idempotency key must be 1 to 64 visible ASCII characters";
     out->is_generated = given == NULL;
-    uint32_t timeout_s = timeout_ms / 1000 + request->wait_ms / 1000;
+    uint64_t timeout_s = timeout_ms / 1000 + request->wait_ms / 1000;
     bool expires_early = out->is_generated && timeout_s < WINDOW_FULL_S;
-    out->window_s = expires_early ? timeout_s + WINDOW_MARGIN_S : WINDOW_FULL_S;
+    out->window_s = expires_early ? (uint32_t)timeout_s + WINDOW_MARGIN_S : WINDOW_FULL_S;
     pthread_mutex_lock(&db->lock);
     if (given != NULL)
         strcpy(out->key, given);

@@ -38,9 +38,7 @@ enum {
     /* The longest single sleep.  The timer of a condition variable stops while the machine is
      * suspended, so the threads wake this often to check how much of the lease is left. */
     SLEEP_MAX_MS = 250,
-    /* The shortest and the longest time that one request for a lock asks the node to wait. */
-    WAIT_MIN_MS = 100,
-    WAIT_MAX_MS = 10 * 60 * 1000,
+    WAIT_MIN_MS = 100, /* A request for a lock does not wait for less than this. */
     ID_SIZE = 16,
 };
 
@@ -327,33 +325,28 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
                                             struct holdfast_bytes name, uint64_t wait_ms)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    struct buffer no_wait = { 0 }, waiting = { 0 }, body = { 0 };
+    struct buffer target = { 0 }, body = { 0 };
     struct holdfast_bytes value = lease->options.value;
-    buffer_text(&no_wait, "/locks/");
-    buffer_percent(&no_wait, name, false);
-    buffer_format(&no_wait, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
+    buffer_text(&target, "/locks/");
+    buffer_percent(&target, name, false);
+    buffer_format(&target, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
     if (lease->options.limit > 1)
-        buffer_format(&no_wait, "&limit=%" PRIu64, lease->options.limit);
-    buffer_add(&waiting, no_wait.data, no_wait.size);
-    if (wait_ms >= WAIT_MIN_MS)
-        buffer_format(&waiting, "&wait=%" PRIu64 "ms", wait_ms);
+        buffer_format(&target, "&limit=%" PRIu64, lease->options.limit);
     buffer_json_bytes(&body, "value", value.size > 0 ? value : holdfast_text(""));
     buffer_text(&body, "}");
-    call.timeout_ms = (uint32_t)min_u64(wait_ms + lease->db->timeout_ms, UINT32_MAX);
-    waiting.failed |= no_wait.failed;
     if (!body.failed)
         /* buffer_json_bytes began with a comma.  Replace it by the object's opening brace. */
         body.data[0] = '{';
-    const struct cancel cancel = { lease->options.cancelled, lease->options.arg, no_wait.data };
+    const struct cancel cancel = { lease->options.cancelled, lease->options.arg };
     struct request request =
         request_write("POST", "application/json", holdfast_bytes(body.data, body.size));
+    request.wait_ms = wait_ms >= WAIT_MIN_MS ? wait_ms : 0;
+    /* Each poll renews the lease, so a process that hangs keeps its place for only one TTL. */
+    request.poll_ms = (uint32_t)min_u64(lease->options.ttl_ms / RENEWALS_PER_TTL, UINT32_MAX);
     request.retrying = lease->options.retrying;
     request.retrying_arg = lease->options.arg;
     request.cancel = cancel.wanted != NULL ? &cancel : NULL;
-    struct holdfast_result *r =
-        request_run(lease->db, request, &waiting, &body, &call, RESPONSE_DOCUMENT);
-    buffer_free(&no_wait);
-    return r;
+    return request_run(lease->db, request, &target, &body, &call, RESPONSE_DOCUMENT);
 }
 
 static struct holdfast_result *revoke_and_free_lease(struct holdfast_lease *lease)
@@ -378,30 +371,6 @@ static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
     return result_failure(HOLDFAST_CANCELLED, "the request for the lock was cancelled");
 }
 
-/* Tests whether the cluster is available, by sending it a cheap read.  Returns the failed result if
- * the cluster is unavailable, and otherwise NULL. */
-static struct holdfast_result *probe_cluster(struct holdfast *db, struct holdfast_bytes name)
-{
-    struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct buffer prefix = { 0 };
-    buffer_add(&prefix, name.data, name.size);
-    buffer_text(&prefix, "/");
-    range.prefix = holdfast_bytes(prefix.data, prefix.size);
-    range.keys_only = true;
-    range.limit = 1;
-    struct holdfast_result *r =
-        prefix.failed ? result_no_memory(HOLDFAST_NOT_APPLIED) : holdfast_list(db, &range, NULL);
-    buffer_free(&prefix);
-    if (r->error == HOLDFAST_UNREACHABLE || r->error == HOLDFAST_NO_LEADER ||
-        r->error == HOLDFAST_TIMEOUT || r->error == HOLDFAST_BROKEN_ANSWER ||
-        r->error == HOLDFAST_SHUTTING_DOWN || r->error == HOLDFAST_NO_MEMORY)
-        return r;
-    /* This read only tests whether the cluster is available, so ignore any other error.  The caller
-     * sends the lock request next, and reports that request's error. */
-    holdfast_result_free(r);
-    return NULL;
-}
-
 struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes name,
                                       const struct holdfast_lease_options *options,
                                       struct holdfast_lease **out)
@@ -411,15 +380,9 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
     if (lease == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
-    bool may_hang_silently = wait_ms == HOLDFAST_WAIT_FOREVER && lease->options.retrying == NULL;
-    struct holdfast_result *unavailable = may_hang_silently ? probe_cluster(db, name) : NULL;
-    if (unavailable != NULL) {
-        lease_free(lease);
-        return unavailable;
-    }
     for (;;) {
         unsigned token_version = handle_token_version(db);
-        struct holdfast_result *r = request_lock(lease, name, min_u64(left_ms, WAIT_MAX_MS));
+        struct holdfast_result *r = request_lock(lease, name, left_ms);
         bool cancelled = r->error != HOLDFAST_FORKED && lease->options.cancelled != NULL &&
                          lease->options.cancelled(lease->options.arg);
         if (fork_is_inherited(lease->generation)) {
@@ -428,12 +391,14 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
         }
         if (cancelled)
             return cancel_lock(lease, r);
-        left_ms = wait_ms - min_u64(wait_ms, monotonic_ms() - begun_ms);
-        bool may_wait_on = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT ||
-                           handle_renew_token(db, r, token_version);
+        left_ms = saturating_sub(wait_ms, monotonic_ms() - begun_ms);
+        bool has_lost_place = r->error == HOLDFAST_CONDITION_FAILED;
+        bool may_wait_on = has_lost_place || handle_renew_token(db, r, token_version);
         if (!may_wait_on || left_ms < WAIT_MIN_MS)
             return start_renewing(lease, r, out);
         holdfast_result_free(r);
+        /* The cluster has answered, so from now on the wait outlasts any outage. */
+        left_ms = min_u64(left_ms, HOLDFAST_WAIT_FOREVER - 1);
     }
 }
 

@@ -12,10 +12,6 @@ struct idempotency;
 struct cancel {
     bool (*wanted)(void *arg);
     void *arg;
-    /* The path and query that withdraw a cancelled request from the lock's queue: those of the same
-     * request, but without waiting.  The node finds the queued request by its idempotency key.  It
-     * grants the lock if the client's turn has come, and otherwise removes the request. */
-    const char *target;
 };
 
 struct request {
@@ -31,10 +27,14 @@ struct request {
     bool is_write;
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
-    /* The value of ?wait=, or 0 for none: how long the node may block the request, for example
-     * until a transaction's comparisons become true.  This time is added to the call's timeout.  A
-     * retry asks only for the part of `wait_ms` that is left. */
-    uint32_t wait_ms;
+    /* How long the request may wait until it can succeed, for example until a transaction's
+     * comparisons hold.  This time is added to the call's timeout.  0 means that it does not wait,
+     * and HOLDFAST_WAIT_FOREVER has no limit. */
+    uint64_t wait_ms;
+    /* The request waits in polls of at most this length, or of the usual length if this is 0.  For
+     * each attempt, retry.c sets this and `wait_ms` to the values to send. */
+    uint32_t poll_ms;
+    const char *resume; /* What the last poll has answered, or NULL.  retry.c sets it. */
     /* True if the caller wants the raw response.  The body then need not be JSON, and an error
      * response is returned to the caller instead of causing a retry on another node.  Exception: if
      * a witness refuses the request because it stores no data, another node is still tried. */

@@ -137,12 +137,7 @@ static struct holdfast_result *post_json(struct holdfast *db, const char *path, 
     struct request request =
         request_write("POST", "application/json", holdfast_bytes(body->data, body->size));
     struct buffer target = { 0 };
-    if (kind == RESPONSE_BATCH && c.wait_ms > HOLDFAST_CALL_WAIT_MAX_MS) {
-        buffer_free(body);
-        return result_failure(HOLDFAST_BAD_ARGUMENT,
-                              "a batch or transaction can wait for at most 10 minutes");
-    }
-    request.wait_ms = kind == RESPONSE_BATCH ? (uint32_t)c.wait_ms : 0;
+    request.wait_ms = kind == RESPONSE_BATCH ? c.wait_ms : 0;
     request.is_write = is_write;
     buffer_text(&target, path);
     return request_run(db, request, &target, body, &c, kind);

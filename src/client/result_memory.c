@@ -51,6 +51,12 @@ static void free_contents(struct result *result)
     buffer_free(&result->body);
 }
 
+void result_clear(struct result *result)
+{
+    free_contents(result);
+    set_blank(result);
+}
+
 void result_save(struct result *result, struct result *before)
 {
     *before = *result;

@@ -27,6 +27,7 @@ const char *result_copy(struct result *result, const void *data, size_t size);
 const char *result_text(struct result *result, const char *text);
 void result_error(struct result *result, enum holdfast_error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+void result_clear(struct result *result); /* Makes it blank again. */
 /* Prepares `result` for another attempt of the request.  Moves the contents of `result` to
  * `before`, and clears everything in `result` except the count of attempts.  Call
  * result_prefer_response after the new attempt. */

@@ -7,7 +7,10 @@
  * A node that is suspended, or that has no leader, would leave a write unanswered until the
  * deadline.  The write's outcome would then be unknown.  So before the library sends a request to a
  * node that has not served one recently, it asks whether the node is ready (GET /readyz).  It skips
- * that check if there is no other node to choose. */
+ * that check if there is no other node to choose.
+ *
+ * A request that waits is sent as a series of short polls.  So no proxy times out, a node that
+ * hangs is noticed, and a client that hangs loses its place in the queue of a lock. */
 #include "retry.h"
 
 #include "buffer.h"
@@ -23,6 +26,7 @@
 #include "tls_errors.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -58,7 +62,12 @@ enum {
     CONNECT_SHARE_MIN_MS = 200,
     /* A call does not refresh the list of members unless it has more than this time left. */
     REFRESH_TIME_LEFT_MIN_MS = 40,
-    WAIT_MIN_MS = 100, /* The shortest time that a node accepts in ?wait=. */
+    /* The shortest and the longest time that a node accepts in ?wait= and ?poll=. */
+    WAIT_MIN_MS = 100,
+    WAIT_MAX_MS = 10 * 60 * 1000,
+    POLL_MS = 5000,
+    STATUS_STILL_WAITING = 202,
+    RESUME_SIZE = 16,
 };
 
 /* The state of one library call across all its attempts. */
@@ -70,10 +79,12 @@ struct call {
     /* The only node that may be asked, if the application named one.  Otherwise NULL. */
     const char *only_node;
     uint64_t deadline_ms;
-    /* The time until which the node may hold a long-polling request (?wait=), such as a pop from an
-     * empty queue, or 0 for other requests.  For a long poll, `deadline_ms` is this time plus the
-     * call's timeout. */
+    uint32_t timeout_ms;
+    /* The time until which the request may wait, or 0.  `deadline_ms` is this time plus
+     * `timeout_ms`, except before the first answer to a wait without a limit. */
     uint64_t wait_until_ms;
+    uint32_t poll_ms;
+    char resume[RESUME_SIZE + 1]; /* What the last poll has answered, or "". */
     /* A time shortly before the deadline.  From then on, the request is sent even to nodes whose
      * GET /readyz says that they cannot serve requests. */
     uint64_t last_resort_ms;
@@ -352,7 +363,7 @@ static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remainin
 static void ask_ready(struct call *call, const char *node, uint64_t now, struct exchange *out)
 {
     static const struct request ready = { .method = "GET", .target = "/readyz" };
-    uint32_t remaining = (uint32_t)(call->deadline_ms - now);
+    uint32_t remaining = (uint32_t)min_u64(call->deadline_ms - now, UINT32_MAX);
     /* This readiness check should take only a small part of the call's remaining time, and never
      * more than half. */
     uint64_t tenth = remaining / 10;
@@ -400,22 +411,29 @@ static bool switch_token(struct call *call)
 static enum verdict try_node(struct call *call, const char *node, uint64_t now)
 {
     struct holdfast *db = call->db;
-    uint32_t remaining = (uint32_t)(call->deadline_ms - max_u64(now, call->wait_until_ms));
+    uint32_t remaining = (uint32_t)(call->deadline_ms - now);
+    if (now < call->wait_until_ms)
+        remaining = (uint32_t)min_u64(call->deadline_ms - now, call->timeout_ms);
     uint32_t timeout = remaining;
     struct exchange exchange;
     struct result before;
     bool alone = has_single_node(call);
     struct request request = *call->request;
     request.key = call->key.key[0] != '\0' ? &call->key : NULL;
-    request.wait_ms =
-        now < call->wait_until_ms ? (uint32_t)max_u64(call->wait_until_ms - now, WAIT_MIN_MS) : 0;
-    bool waits_for_lock = strncmp(request.target, "/locks/", strlen("/locks/")) == 0;
-    bool can_move_on = !request.is_write || (request.key != NULL && !waits_for_lock);
+    uint64_t wait_ms = saturating_sub(call->wait_until_ms, now);
+    request.wait_ms = wait_ms > 0 ? min_u64(max_u64(wait_ms, WAIT_MIN_MS), WAIT_MAX_MS) : 0;
+    request.poll_ms = call->poll_ms;
+    request.resume = call->resume[0] != '\0' ? call->resume : NULL;
+    bool can_move_on = !request.is_write || request.key != NULL;
     /* If there are other nodes to try, one unresponsive node must not use up the whole timeout.  So
      * connecting gets only a quarter of the remaining time.  If the request can be repeated on
      * another node (`can_move_on`), the whole attempt gets only half. */
     if (!alone && can_move_on && remaining / 2 > ATTEMPT_SHARE_MIN_MS)
         timeout = remaining / 2;
+    /* Once a client has a place in the queue of a lock, it must move on before its lease ends. */
+    if (!alone && request.resume != NULL && wait_ms > 0 && call->request->poll_ms != 0)
+        timeout = (uint32_t)min_u64(timeout, (uint64_t)call->poll_ms
+                                                 << min_u64(call->rounds, DOUBLINGS_MAX));
     uint32_t connect_ms = remaining;
     if (!alone && remaining / 4 > CONNECT_SHARE_MIN_MS)
         connect_ms = remaining / 4;
@@ -628,14 +646,62 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
     return call.deadline_ms - (now + most_ms);
 }
 
-/* Sets the call's deadline to now + `wait_ms` + `timeout_ms`.  In the last quarter of `timeout_ms`
- * (from `last_resort_ms` on), the call also tries nodes that report that they are not ready. */
-static void set_deadline(struct call *call, uint32_t timeout_ms)
+/* Gives the call its timeout, counted from `start_ms`.  In the last quarter of that time, the call
+ * also tries nodes that report that they are not ready. */
+static void set_deadline(struct call *call, uint64_t start_ms)
 {
-    uint64_t wait_until_ms = monotonic_ms() + call->request->wait_ms;
-    call->wait_until_ms = call->request->wait_ms > 0 ? wait_until_ms : 0;
-    call->deadline_ms = wait_until_ms + timeout_ms;
-    call->last_resort_ms = call->deadline_ms - timeout_ms / 4;
+    call->deadline_ms = start_ms + call->timeout_ms;
+    call->last_resort_ms = call->deadline_ms - call->timeout_ms / 4;
+}
+
+static void allow_full_wait(struct call *call)
+{
+    uint32_t poll_ms = call->request->poll_ms != 0 ? call->request->poll_ms : POLL_MS;
+    call->poll_ms = (uint32_t)max_u64(min_u64(poll_ms, POLL_MS), WAIT_MIN_MS);
+    set_deadline(call, call->wait_until_ms);
+}
+
+static void set_times(struct call *call, uint32_t timeout_ms)
+{
+    const struct request *request = call->request;
+    uint64_t now = monotonic_ms();
+    call->timeout_ms = timeout_ms;
+    call->wait_until_ms = request->wait_ms > 0 ? now + min_u64(request->wait_ms, INT64_MAX) : 0;
+    call->poll_ms = WAIT_MIN_MS;
+    set_deadline(call, now);
+    /* A wait without a limit outlasts any outage, so it would hide a wrong address for ever.  It
+     * begins with a brief poll, which must be answered within the timeout. */
+    bool may_hang_silently = request->wait_ms == HOLDFAST_WAIT_FOREVER && request->retrying == NULL;
+    if (request->wait_ms > 0 && !may_hang_silently)
+        allow_full_wait(call);
+}
+
+/* If a poll has answered that the request is still waiting, prepares the next poll, and returns
+ * true. */
+static bool prepare_next_poll(struct call *call)
+{
+    struct result *result = call->result;
+    if (call->request->wait_ms == 0 || result->public.error != HOLDFAST_OK || result->failed ||
+        result->public.http_status != STATUS_STILL_WAITING)
+        return false;
+    cJSON *json = response_parse(&result->body);
+    const char *resume = tree_text(json, "resume");
+    bool is_valid = resume != NULL && strlen(resume) == RESUME_SIZE &&
+                    strspn(resume, "0123456789abcdef") == RESUME_SIZE;
+    if (is_valid)
+        memcpy(call->resume, resume, RESUME_SIZE);
+    cJSON_Delete(json);
+    if (!is_valid) {
+        handle_invalid_response(call, result->public.node, STATUS_STILL_WAITING);
+        return false;
+    }
+    /* The place in a queue is valid at any node, but this node is known to work. */
+    snprintf(call->next, sizeof(call->next), "%s", result->public.node);
+    result_clear(result);
+    call->dropped_key = call->switched_token = false;
+    call->round.n_asked = call->rounds = call->redirects = call->untrusted = 0;
+    allow_full_wait(call);
+    return true;
 }
 
 static bool call_init(struct call *call, const struct holdfast_call *asked,
@@ -644,7 +710,7 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
     struct holdfast *db = call->db;
     char why[HOLDFAST_MESSAGE_MAX];
     uint32_t timeout_ms = asked->timeout_ms == 0 ? db->timeout_ms : asked->timeout_ms;
-    set_deadline(call, timeout_ms);
+    set_times(call, timeout_ms);
     if (asked->node != NULL) {
         if (!url_parse(asked->node, strlen(asked->node), "", only_node, why) ||
             !nodes_may_send(&db->nodes, only_node, why)) {
@@ -671,16 +737,17 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
 static void withdraw(struct call *call)
 {
     struct request request = *call->request;
-    /* Repeat the lock request with a URL that says not to wait.  The node finds the waiter by the
-     * unchanged Idempotency-Key header, and removes it from the queue. */
-    request.target = request.cancel->target;
+    /* Without a wait, the node grants the lock if its turn has come, and otherwise removes the
+     * waiter.  It finds the waiter by `resume`, or else by the idempotency key. */
+    request.wait_ms = 0;
     request.cancel = NULL;
     struct call last = { .db = call->db,
                          .request = &request,
                          .result = call->result,
                          .connection = call->connection,
                          .key = call->key };
-    set_deadline(&last, call->db->timeout_ms);
+    memcpy(last.resume, call->resume, sizeof(last.resume));
+    set_times(&last, call->db->timeout_ms);
     try_until_done(&last);
     wipe_secret(last.key.token, sizeof(last.key.token));
 }
@@ -694,8 +761,11 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
         return;
     if (call.only_node == NULL)
         extend_deadline_by_lookup(&call, refresh_members(db, call.connection, call.deadline_ms));
-    try_until_done(&call);
-    if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
+    do
+        try_until_done(&call);
+    while (!is_inherited(&call) && prepare_next_poll(&call));
+    bool may_be_queued = call.key.outcome_unknown || call.resume[0] != '\0';
+    if (may_be_queued && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
         request_is_cancelled(request))
         withdraw(&call);
     if (is_inherited(&call)) {
