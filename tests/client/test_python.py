@@ -10,6 +10,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import unittest
@@ -162,9 +163,9 @@ class Requests(SharedCluster):
             interrupter = pool.submit(interrupt)
             self.assertRaises(KeyboardInterrupt, self.db.lock("left", ttl=600).acquire)
             interrupter.result()
-            self.assertEqual(waiters(), [])
+            wait_for("it has left", lambda: not waiters())
             asyncio.run(cancel())
-            self.assertEqual(waiters(), [])
+            wait_for("it has left", lambda: not waiters())
 
     def test_the_asyncio_client_locks_and_watches(self):
         async def increment(db):
@@ -182,8 +183,121 @@ class Requests(SharedCluster):
                     return [int((await anext(watch)).events[0].previous) for _ in range(10)]
         self.assertEqual(asyncio.run(asyncio.wait_for(run(), HANG_S)), list(range(10)))
 
+    def test_one_asyncio_client_serves_many_event_loops_and_threads(self):
+        db = self.cluster.client(kind=holdfast.AsyncClient)
+        self.addCleanup(db.close)
+
+        async def add_twice():
+            async with db.lock("loops", ttl=600):
+                return await asyncio.gather(db.add("loops"), db.add("loops"))
+        with concurrent.futures.ThreadPoolExecutor(4) as threads:
+            sums = threads.map(lambda _: asyncio.run(add_twice()), range(12))
+            self.assertEqual(sorted(each for pair in sums for each in pair), list(range(1, 25)))
+
+    def test_an_event_loop_without_readers_works(self):
+        class AsOnWindows(asyncio.SelectorEventLoop):
+            def add_reader(self, *_):
+                raise NotImplementedError
+        db = self.cluster.client(kind=holdfast.AsyncClient)
+        with contextlib.closing(AsOnWindows()) as loop, contextlib.closing(db):
+            self.assertIsNone(loop.run_until_complete(db.pop("none/", wait=0.1)))
+
+    def test_a_burst_opens_few_connections(self):
+        async def burst():
+            async with self.cluster.client(self.cluster.nodes[:1], holdfast.AsyncClient, follow_leader=False) as db:
+                before = len(os.listdir("/proc/self/fd"))
+                self.assertEqual(len(set(await asyncio.gather(*(db.add("burst") for _ in range(1000))))), 1000)
+                self.assertLessEqual(len(os.listdir("/proc/self/fd")) - before, 32)
+        asyncio.run(burst())
+
+    def test_a_cancelled_pop_gives_its_claim_back_even_if_its_loop_and_its_client_end(self):
+        async def cancel_too_late():
+            pop = asyncio.create_task(db.pop("late/", to="late claims/", ttl=3600, wait=600))
+            while not await asyncio.to_thread(lambda: self.cluster.wait_leader().request("GET", "/stats").json()["state"]["waiting_requests"]):
+                pass
+            self.db.append("late/", "job") # these calls block the loop, so the pop cannot read its answer
+            wait_for("the job is claimed", lambda: self.db.count("late claims/"))
+            pop.cancel()
+        db = self.cluster.client([self.cluster.wait_leader()], holdfast.AsyncClient)
+        asyncio.run(cancel_too_late())
+        db.close()
+        self.assertEqual(self.db.pop("late/", to="late claims/", ttl=3600, wait=HANG_S).text, "job")
+
+    def test_closing_a_client_ends_its_waits(self):
+        leader = self.cluster.wait_leader()
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            with self.cluster.client([leader]) as db:
+                pop = threads.submit(db.pop, "closed/", wait=600)
+                wait_for("it waits", lambda: leader.request("GET", "/stats").json()["state"]["waiting_requests"])
+            self.assertEqual((pop.exception().code, pop.exception().outcome), ("closed", "unknown"))
+
 
 class Faults(unittest.TestCase):
+    def test_a_cancelled_waiter_returns_although_no_node_answers_and_leaves_the_queue_before_its_process_exits(self):
+        program = """if True:
+            import asyncio, holdfast
+            async def main():
+                async with holdfast.AsyncClient(timeout=600) as db:
+                    task = asyncio.create_task(db.lock("left", ttl=600).acquire())
+                    await asyncio.to_thread(input)
+                    task.cancel()
+                    await asyncio.wait([task])
+            asyncio.run(main())
+            print("cancelled", flush=True)"""
+        with Cluster(1) as cluster, cluster.client() as db, db.lock("left", ttl=600), subprocess.Popen(
+                [sys.executable, "-c", program], env=cluster.client_environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as waiter:
+            self.addCleanup(waiter.kill)
+            wait_for("it waits", lambda: db.count("left/") == 2)
+            cluster.nodes[0].pause()
+            waiter.stdin.write(b"\n")
+            waiter.stdin.flush()
+            self.assertEqual(waiter.stdout.readline(), b"cancelled\n")
+            cluster.nodes[0].resume()
+            self.assertEqual((waiter.wait(HANG_S), db.count("left/")), (0, 1))
+
+    def test_a_pop_with_an_unknown_outcome_keeps_no_claim(self):
+        with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=1) as hasty:
+            node = cluster.wait_ready()
+            db.append("jobs/", "job")
+            node.pause()
+            self.assertRaisesRegex(holdfast.Unavailable, "may have been applied", hasty.pop, "jobs/", to="claims/", ttl=3600)
+            node.resume()
+            wait_for("the client has cleaned up", lambda: not any(thread.name == "holdfast" for thread in threading.enumerate()))
+            self.assertEqual(db.count("claims/"), 0)
+
+    def test_requests_time_out_in_a_full_pool_but_renewals_and_waits_pass(self):
+        arrived = []
+
+        class HungForAllButLeases(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                arrived.append(self.path)
+                if not self.path.startswith("/leases"):
+                    return self.rfile.read() # until the client hangs up
+                self.wfile.write(b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: application/json\r\n'
+                                 b'Content-Length: 13\r\n\r\n{"lease":"1"}')
+
+        async def run():
+            async with holdfast.AsyncClient(f"127.0.0.1:{node.server_port}", timeout=HANG_S) as db:
+                await db.lease(ttl=6).acquire()
+                hung = [asyncio.create_task(db.request("POST", "/hung")) for _ in range(40)]
+                hung.append(asyncio.create_task(db.pop("jobs/", wait=600)))
+                with self.assertRaisesRegex(holdfast.Unavailable, "behind other requests"):
+                    await asyncio.create_task(db.list(timeout=0.1))
+                await asyncio.to_thread(wait_for, "they arrive", lambda: arrived.count("/hung") >= 32 and
+                                        "/leases/1/keepalive" in arrived and any("wait=" in path for path in arrived))
+                self.assertEqual(arrived.count("/hung"), 32)
+            # Places become free before the list's deadline, but too late for a whole attempt.
+            async with holdfast.AsyncClient(f"127.0.0.1:{node.server_port}", timeout=4) as db:
+                *_, late = await asyncio.gather(*(db.add("hung") for _ in range(32)), db.list(timeout=4.5), return_exceptions=True)
+                self.assertIn("behind other requests", str(late))
+
+        class Server(http.server.ThreadingHTTPServer):
+            request_queue_size = 64
+        node = self.enterContext(Server(("127.0.0.1", 0), HungForAllButLeases))
+        threading.Thread(target=node.serve_forever, args=[0.05], daemon=True).start()
+        self.addCleanup(node.shutdown)
+        asyncio.run(run())
+
     def test_watches_and_writes_move_to_other_nodes(self):
         with ChaosCluster(3, "--redirect") as cluster:
             node = cluster.nodes[0]

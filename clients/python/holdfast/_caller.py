@@ -3,32 +3,39 @@
 All attempts of a write carry the same Idempotency-Key, so the cluster applies it at most once.
 A later write acknowledges the key, which frees its entry, but only if every attempt was answered:
 one that is still in flight would otherwise be applied as a new write.
+
+A request that waits is sent as a series of short polls. So no proxy times out, a node that hangs
+is noticed, and a client that hangs loses its place in the queue of a lock.
 """
 from __future__ import annotations
 
 import collections
 import contextlib
-import copy
 import json
+import math
 import random
 import secrets
 import ssl
 import urllib.parse
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from ._chores import Chores
 from ._errors import Error, Unavailable, error_from
 from ._fork import in_tls, this_process
 from ._http import Connection
-from ._io import PROBE_S, Io, connect, now
+from ._io import Io, connect, now
 from ._nodes import Endpoint, Nodes
+from ._pool import Pool
 from ._tls import new_context
 from ._values import Json, duration, to_bytes
 
 _ATTEMPT_S = 2.0  # doubles whenever an attempt times out
 _PAUSE_MIN_S, _PAUSE_MAX_S = 0.005, 0.5
 _DONE_PER_REQUEST, _DONE_MAX = 16, 4096
-WAIT_MIN_S, WAIT_MAX_S = 0.1, 600.0  # what a node accepts in ?wait=
+_WAIT_MIN_S, _WAIT_MAX_S = 0.1, 600.0  # what a node accepts in ?wait= and ?poll=
+POLL_S = 5.0
+_STILL_WAITING = 202
 _WINDOW_SLACK_S = 300  # keys are kept briefly at first: a short process never acknowledges them
 _WINDOW_FULL_S = 7 * 24 * 3600  # the node's own window limits it
 
@@ -40,13 +47,18 @@ class Request:
     query: Json = field(default_factory=dict)
     body: bytes | Json | None = None
     keyed: bool = False  # needs an Idempotency-Key to be repeated safely
-    key: str | None = None  # chosen by the application, which may use it again
+    key: str | None = None  # chosen by the application, or used before
+    brief_key: bool = False  # `key` will not be used again
+    claims: bool = False  # its result may be needed long after it, to give claims back
     no_retry: bool = False  # cannot be repeated safely
     streams: bool = False
-    wait: float = 0.0  # the node may hold the response back for this long
-    sends_wait: bool = False  # each attempt passes what is left of `wait` as ?wait=
+    renews: bool = False  # keeps a lease alive, so it must not wait behind other requests
+    wait: float = 0.0  # for how long it may wait until it can succeed; the timeout begins after that
+    poll: float = POLL_S
     timeout: float | None = None
-    sent_key: str | None = None  # the Idempotency-Key, once `send` has chosen it
+    # `send` keeps these up to date, so that they are known even after a cancellation.
+    sent_key: str | None = None  # the Idempotency-Key
+    in_doubt: bool = False  # an attempt may have been applied, and its result is not known
 
     def encode(self, headers: dict[str, str]) -> bytes:
         query = urllib.parse.urlencode({
@@ -66,6 +78,7 @@ class Request:
 class Response(NamedTuple):
     node: Endpoint
     connection: Connection  # belongs to the receiver if the request streams
+    status: int
     json: Any
     sent: float  # when the attempt that was answered began
 
@@ -74,6 +87,20 @@ def _visible(name: str, text: str) -> str:
     if not text or not all("!" <= character <= "~" for character in text):
         raise ValueError(f"the {name} must consist of visible ASCII characters")
     return text
+
+
+def _ask_to_wait(request: Request, wait_end: float, poll: float) -> float:
+    """Sets the parameters of the next attempt, and returns how long the node may hold it."""
+    if not request.wait:
+        return 0.0
+    left = wait_end - now()
+    wait, poll = (min(max(left, _WAIT_MIN_S), _WAIT_MAX_S), max(poll, _WAIT_MIN_S)) if left > 0 else (0, 0)
+    request.query |= {"wait": duration(wait or None), "poll": duration(poll or None)}
+    return min(wait, poll)
+
+
+def _first_attempt_s(request: Request, timeout: float) -> float:
+    return min(_ATTEMPT_S, timeout / 3, request.poll)
 
 
 def _refuses_keys(error: Error) -> bool:
@@ -96,11 +123,18 @@ class Caller:
         self._headers = {"Authorization": "Bearer " + _visible("token", token)} if token else {}
         self._done: collections.deque[str] = collections.deque(maxlen=_DONE_MAX)
         self._process = this_process()
+        self._pool, self._renewals = Pool(io), Pool(io)
+        self._waiting: set[Connection] = set()
+        self.chores = Chores(self)
+
+    def copy(self, io: Io) -> Caller:
+        """An open caller with the same settings, and connections of its own."""
+        caller = Caller(io, self.nodes.copy(), self._tls, None, self.timeout, self._follow_leader)
+        caller._headers = self._headers
+        return caller
 
     def for_child(self) -> Caller:
-        caller = copy.copy(self)
-        caller._process, caller._done = this_process(), collections.deque(maxlen=_DONE_MAX)
-        caller.nodes, caller.closed = self.nodes.for_child(), self.io.flag()
+        caller = self.copy(self.io)
         if self.closed.is_set():
             caller.closed.set()
         return caller
@@ -118,37 +152,50 @@ class Caller:
     def close(self) -> None:
         self.closed.set()
         self.nodes.close()
+        for connection in self._waiting.copy():
+            connection.stream.close()
 
     async def call(self, request: Request) -> Any:
         return (await self.send(request)).json
 
     async def send(self, request: Request) -> Response:
         self.check_process()
-        headers = self._headers | (self._key_headers(request) if request.keyed else {})
-        request.sent_key = headers.get("Idempotency-Key")
         timeout = self.timeout if request.timeout is None else request.timeout
         wait_end = now() + request.wait
-        deadline = wait_end + timeout
-        attempt_s, pause, maybe_applied = min(_ATTEMPT_S, timeout / 3), _PAUSE_MIN_S, False
+        if request.wait or request.streams:
+            return await self._send(request, wait_end, timeout)
+        pool = self._renewals if request.renews else self._pool
+        # A request without the time for one attempt would only break its connection, and end in doubt.
+        admit_by = wait_end + timeout - _first_attempt_s(request, timeout)
+        return await pool.run(lambda: self._send(request, wait_end, timeout), admit_by)
+
+    async def _send(self, request: Request, wait_end: float, timeout: float) -> Response:
+        headers = self._headers | (self._key_headers(request) if request.keyed else {})
+        request.sent_key = headers.get("Idempotency-Key")
+        # A wait without a limit outlasts any outage, so it would hide a wrong address for ever.
+        # It begins with a brief poll, which must be answered within the timeout.
+        deadline, poll = ((now() + timeout, _WAIT_MIN_S) if wait_end == math.inf
+                          else (wait_end + timeout, request.poll))
+        attempt_s, pause, maybe_applied = _first_attempt_s(request, timeout), _PAUSE_MIN_S, False
         while True:
-            node, begun = self.nodes.current, now()
-            if request.sends_wait:
-                left = min(wait_end - begun, request.wait)
-                request.query["wait"] = duration(max(left, WAIT_MIN_S)) if left > 0 else None
+            node = self.nodes.current
+            poll_end = now() + _ask_to_wait(request, wait_end, poll)
             if request.keyed:
-                window = request.wait + timeout + _WINDOW_SLACK_S
-                request.query["idempotency_window"] = duration(
-                    _WINDOW_FULL_S if maybe_applied or request.key else min(window, _WINDOW_FULL_S))
+                may_return = maybe_applied or request.claims or (request.key and not request.brief_key)
+                window = math.inf if may_return else request.wait + timeout + _WINDOW_SLACK_S
+                request.query["idempotency_window"] = duration(min(window, _WINDOW_FULL_S))
             try:
-                response = await self._attempt(node, request, headers, attempt_s, deadline)
+                # A request that cannot be retried gets the whole timeout for its one attempt.
+                answer_by = min(poll_end + (timeout if request.no_retry else attempt_s), deadline)
+                response = await self._attempt(node, request, headers, attempt_s, answer_by, deadline)
             except Error as error:
                 self.check_process(_doubtful_outcome(request))
                 # A node reports "applied" if it lacks the memory to send the results of a write.
-                maybe_applied = maybe_applied or error.outcome != "not_applied"
+                request.in_doubt = maybe_applied = maybe_applied or error.outcome != "not_applied"
                 if request.keyed and not request.key and not maybe_applied and _refuses_keys(error):
                     del request.query["idempotency_window"]
-                    return await self.send(replace(request, keyed=False, no_retry=True,
-                                                   wait=max(wait_end - now(), 0)))
+                    request.keyed, request.no_retry = False, True
+                    return await self._send(request, wait_end, timeout)
                 transient = isinstance(error, Unavailable)
                 if transient:
                     self.nodes.failed(node)
@@ -158,13 +205,17 @@ class Caller:
                     if maybe_applied and error.outcome == "not_applied" and not _is_stored(error):
                         error.outcome = "unknown"
                     raise
-            else:
+                if now() >= answer_by:
+                    attempt_s *= 2
+                await self.closed.wait_until(now() + random.uniform(pause / 2, pause))
+                pause = min(2 * pause, _PAUSE_MAX_S)
+                continue
+            if not request.wait or response.status != _STILL_WAITING:
                 self._finished(request, headers, maybe_applied)
                 return response
-            if now() - max(begun, wait_end) >= attempt_s:  # a long wait is not a slow node
-                attempt_s *= 2
-            await self.closed.wait_until(now() + random.uniform(pause / 2, pause))
-            pause = min(2 * pause, _PAUSE_MAX_S)
+            request.query["resume"], request.in_doubt = response.json["resume"], maybe_applied
+            deadline, poll = wait_end + timeout, request.poll
+            attempt_s, pause = _first_attempt_s(request, timeout), _PAUSE_MIN_S
 
     def _key_headers(self, request: Request) -> dict[str, str]:
         key = secrets.token_hex(16) if request.key is None else _visible("key", request.key)
@@ -190,30 +241,28 @@ class Caller:
             raise Unavailable({"code": code, "message": f"{node.authority}: {problem}"}) from None
 
     async def _attempt(self, node: Endpoint, request: Request, headers: dict[str, str],
-                       attempt_s: float, deadline: float) -> Response:
+                       attempt_s: float, answer_by: float, deadline: float) -> Response:
         self.check_process()
         if self.closed.is_set():
             raise Error({"code": "closed", "message": "the client is closed"})
         data = request.encode({"Host": node.authority} | headers)
         sent = now()
         soon = min(sent + attempt_s, deadline)
-        # Proxies and firewalls drop idle connections, and a request that waits would not notice.
-        idle_max_s = min(attempt_s, PROBE_S) if request.wait else PROBE_S
-        idle = None if request.no_retry else self.nodes.take_idle(node, idle_max_s)
+        idle = None if request.no_retry else self.nodes.take_idle(node)
         connection, keep = idle or await self._connect(node, soon), False
         try:
-            with contextlib.suppress(ConnectionError):  # a refusal can arrive before the body left
+            if request.wait:
+                self._waiting.add(connection)
+            request.in_doubt = True
+            with contextlib.suppress(ConnectionError, ssl.SSLEOFError):  # a refusal can arrive before the body left
                 await connection.stream.send(data, soon)
-            if request.wait or request.no_retry:
-                await self._await_head(node, connection, attempt_s, deadline)
-            else:
-                await connection.read_head(soon)
+            await connection.read_head(answer_by)
             status = connection.status
             if self._follow_leader and "holdfast-leader" in connection.headers:
                 self.nodes.learn_leader(connection.headers["holdfast-leader"], node)
             if request.streams and status == 200:
                 keep = True
-                return Response(node, connection, None, sent)
+                return Response(node, connection, status, None, sent)
             body = await connection.read_body(min(now() + attempt_s, deadline))
             is_json = body and "json" in connection.headers.get("content-type", "")
             answer = json.loads(body) if is_json else body
@@ -221,31 +270,20 @@ class Caller:
         except (OSError, ValueError) as problem:
             raise Unavailable(_unanswered(request, f"{node.authority}: {problem}")) from None
         finally:
+            self._waiting.discard(connection)
             if not keep:
                 connection.stream.close()
         if keep:
             self.nodes.keep_idle(node, connection)
         if status == 307 and "redirect" not in request.query:
             request.query["redirect"] = 0  # credentials go only to nodes that `Nodes` accepts
-            return await self._attempt(node, request, headers, attempt_s, deadline)
+            return await self._attempt(node, request, headers, attempt_s, answer_by, deadline)
         if status < 300:
-            return Response(node, connection, answer, sent)
+            return Response(node, connection, status, answer, sent)
         if isinstance(answer, dict) and isinstance(answer.get("error"), dict):
             raise error_from({"code": "unknown"} | answer["error"], status)
         details = _unanswered(request, f"{node.authority}: status {status}: {body[:200]!r}")
         raise Unavailable(details, status) if status >= 500 else Error(details, status)
-
-    async def _await_head(self, node: Endpoint, connection: Connection, attempt_s: float,
-                          deadline: float) -> None:
-        """Waits for a slow response for as long as the node shows that it is running."""
-        while now() < deadline:
-            with contextlib.suppress(TimeoutError):
-                return await connection.read_head(min(now() + attempt_s, deadline))
-            try:
-                await self._attempt(node, Request("GET", "/livez"), {}, 2 * attempt_s, deadline)
-            except Error:
-                break
-        await connection.read_head(now())
 
 
 def _doubtful_outcome(request: Request) -> str:

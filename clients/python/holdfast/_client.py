@@ -6,7 +6,8 @@ import pathlib
 from typing import Any, Callable, Iterable, Sequence
 
 from . import op
-from ._caller import WAIT_MAX_S, Caller, Request
+from ._caller import Caller, Request
+from ._claims import give_back_claims, makes_claim
 from ._errors import Error
 from ._fork import in_tls, this_process
 from ._io import AsyncIo, Io, now
@@ -45,7 +46,7 @@ class BaseClient:
 
         endpoints: some of the nodes, such as "https://db1:8001,db2,db3".
         cacert, cert, key: files with the authority of the nodes, and a client certificate.
-        timeout: seconds for a request with all its retries.
+        timeout: seconds for a call, with all its pages and retries.
         follow_leader: False keeps to `endpoints`, for example behind a load balancer.
         insecure_token: allows a token over plain HTTP to other machines.
         """
@@ -76,8 +77,11 @@ class BaseClient:
             process, [*self._callers.values()][-1].for_child())
 
     def close(self) -> None:
-        """Closes the connections. Watches end, and leases are no longer renewed."""
+        """Closes the connections. Watches and waits end, and leases are no longer renewed."""
         self._caller.close()
+
+    def _deadline(self, timeout: Duration | None) -> float:
+        return now() + (self._caller.timeout if timeout is None else seconds(timeout))
 
     async def _write(self, method: str, path: str, query: Json, body: bytes | Json | None,
                      key: str | None) -> Any:
@@ -192,17 +196,9 @@ class AsyncClient(BaseClient):
                   idempotency_key: str | None = None) -> Result | None:
         """Deletes or claims the first key of a queue; None if there is none. See `op.pop`.
 
-        wait: seconds to wait for a key; `math.inf` for no limit. At most 600 with `idempotency_key`.
+        wait: seconds to wait for a key; `math.inf` for no limit.
         """
         operation = op.pop(prefix, to=to, value=value, ttl=ttl, lease=lease)
-        wait = seconds(wait)
-        wait_end = now() + wait
-        # An empty pop changes nothing, so a long wait can be split into several requests.
-        while wait > WAIT_MAX_S and idempotency_key is None:
-            result = await self._run_one(operation, None, WAIT_MAX_S)
-            if result.value is not None:
-                return result
-            wait = max(wait_end - now(), 0)
         result = await self._run_one(operation, idempotency_key, wait)
         return None if result.value is None else result
 
@@ -211,22 +207,23 @@ class AsyncClient(BaseClient):
                    keys_only: bool = False, revision: int | None = None, at: When | None = None,
                    consistency: Consistency | None = None, delimiter: Data | None = None,
                    match: Data | None = None, min_revision: int | None = None,
-                   max_stale: Duration | None = None) -> Listing:
+                   max_stale: Duration | None = None, timeout: Duration | None = None) -> Listing:
         """The keys of a range at one revision, from as many pages as it takes.
 
         delimiter: lists one level; deeper keys become `prefixes`, which count against `limit`.
         match: a pattern; `*` is any bytes but "/", `**` is any bytes, and a backslash quotes.
+        timeout: replaces the client's timeout, which covers all pages together.
         """
         query: Json = {"prefix": prefix, "start": start, "end": end, "keys_only": keys_only,
                        "order": "desc" if reverse else None, "revision": revision,
                        "at": when_text(at), "consistency": consistency,
                        "min_revision": min_revision, "max_stale": duration(max_stale),
                        "delimiter": delimiter, "match": match}
-        items = Listing(more=True)
+        items, deadline = Listing(more=True), self._deadline(timeout)
         while items.more and (count := len(items) + len(items.prefixes)) != limit:
             if limit is not None:
                 query["limit"] = min(limit - count, _PAGE_KEYS_MAX)
-            page = await self._caller.call(Request("GET", "/kv", query))
+            page = await self._caller.call(Request("GET", "/kv", query, timeout=deadline - now()))
             items.extend(map(read_item, page["kvs"]))
             items.prefixes += sorted(read_prefixes(page), key=to_bytes, reverse=reverse)
             items.revision, items.more = page["revision"], page["more"]
@@ -243,18 +240,18 @@ class AsyncClient(BaseClient):
 
     async def history(self, key: Data | None = None, *, prefix: Data | None = None,
                       limit: int | None = None, keys_only: bool = False,
-                      match: Data | None = None) -> Sequence[PastChange]:
+                      match: Data | None = None, timeout: Duration | None = None) -> Sequence[PastChange]:
         """The changes of a key or a prefix, newest first, from as many pages as it takes.
 
-        match: as for `list`.
+        match, timeout: as for `list`.
         """
         query: Json = {"key": key, "prefix": prefix, "match": match, "keys_only": keys_only}
         changes: list[PastChange] = []
-        more = True
+        more, deadline = True, self._deadline(timeout)
         while more and len(changes) != limit:
             if limit is not None:
                 query["limit"] = min(limit - len(changes), _PAGE_KEYS_MAX)
-            page = await self._caller.call(Request("GET", "/history", query))
+            page = await self._caller.call(Request("GET", "/history", query, timeout=deadline - now()))
             changes.extend(map(read_past_change, page["changes"]))
             more, query["cursor"] = page["more"], page.get("cursor")
         return changes
@@ -285,7 +282,7 @@ class AsyncClient(BaseClient):
                     idempotency_key: str | None = None) -> TxnResult:
         """Applies operations of `holdfast.op` in order, all or none.
 
-        wait: seconds to wait until each pop finds a key, at most 600. Then it is applied as it is.
+        wait: seconds to wait until each pop finds a key. Then it is applied as it is.
         """
         body = {"operations": [*operations]}
         return await self._run("/batch", body, body["operations"], idempotency_key, wait)
@@ -295,7 +292,7 @@ class AsyncClient(BaseClient):
                   idempotency_key: str | None = None) -> TxnResult:
         """Atomically applies `then` if all comparisons of `when` hold, else `otherwise`.
 
-        wait: seconds to wait until the comparisons hold, at most 600.
+        wait: seconds to wait until the comparisons hold.
         """
         body = {"if": [*when], "then": [*then], "else": [*otherwise]}
         return await self._run("/txn", body, body["then"] + body["else"], idempotency_key, wait)
@@ -305,7 +302,7 @@ class AsyncClient(BaseClient):
 
         To choose the node, make it the only endpoint of a client with `follow_leader=False`.
         """
-        return await self._caller.call(Request("POST", "/defrag", wait=seconds(wait), no_retry=True))
+        return await self._caller.call(Request("POST", "/defrag", timeout=seconds(wait), no_retry=True))
 
     async def backup_verified(self) -> None:
         """Reports that a backup was verified and stored. The cluster records the time."""

@@ -47,7 +47,6 @@ class Connection:
         return size > 0
 
     async def read_head(self, deadline: float) -> None:
-        """May be called again after a timeout."""
         head = await self._take(await self._find(b"\r\n\r\n", deadline) + 4, deadline)
         first, *lines = head[:-4].decode("latin-1").split("\r\n")
         match = re.match(r"HTTP/1\.[01] (\d{3})", first)

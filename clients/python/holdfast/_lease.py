@@ -10,7 +10,7 @@ import contextlib
 import math
 from typing import TypeVar
 
-from ._caller import WAIT_MAX_S, WAIT_MIN_S, Caller, Request
+from ._caller import POLL_S, Caller, Request, Response
 from ._errors import Error, LeaseLost, Locked, Unavailable
 from ._io import now
 from ._values import Data, Duration, duration, member, read_key, seconds
@@ -69,15 +69,14 @@ class AsyncLease:
             raise RuntimeError("a lease or lock can be acquired only once; make a new one")
         begun = now()
         while not self.id:
-            self._renewed = now()
             with contextlib.suppress(LeaseLost):  # it ended before the response arrived
-                lease = await self._obtain(begun)
+                response = await self._obtain(begun)
+                lease, self._renewed = str(response.json["lease"]), response.sent
                 try:
                     if now() > self._renewed + self.ttl / _RENEWALS:
                         await self._renew(lease, self._caller.timeout)
                 except _INTERRUPTS:
-                    with contextlib.suppress(Error):
-                        await self._revoke(lease)
+                    self._caller.chores.add(lambda caller: self._revoke(caller, lease))
                     raise
                 self.id = lease
         self._caller.io.spawn(self._keep())
@@ -89,20 +88,20 @@ class AsyncLease:
         self._released = True
         self._ended.set()
         with contextlib.suppress(LeaseLost, Unavailable):
-            await self._revoke(self.id)
+            await self._revoke(self._caller, self.id)
 
-    async def _revoke(self, lease: str) -> None:
-        await self._caller.call(Request("DELETE", f"/leases/{lease}", keyed=True,
-                                        timeout=min(self.ttl, self._caller.timeout)))
+    async def _revoke(self, caller: Caller, lease: str) -> None:
+        await caller.call(Request("DELETE", f"/leases/{lease}", keyed=True, timeout=min(self.ttl, caller.timeout)))
 
-    async def _obtain(self, begun: float) -> str:
-        request = Request("POST", "/leases", body={"ttl": duration(self.ttl)}, keyed=True)
-        return str((await self._caller.call(request))["lease"])
+    async def _obtain(self, begun: float) -> Response:
+        """Each attempt that is answered has granted the lease, or has renewed it."""
+        return await self._caller.send(Request("POST", "/leases", body={"ttl": duration(self.ttl)}, keyed=True))
 
     async def _renew(self, lease: str, timeout: float) -> None:
-        request = Request("POST", f"/leases/{lease}/keepalive", timeout=timeout)
+        request = Request("POST", f"/leases/{lease}/keepalive", renews=True, timeout=timeout)
+        deadline = now() + timeout
         sent = (await self._caller.send(request)).sent
-        await self._check_key(lease, timeout)
+        await self._check_key(lease, deadline - now())
         self._renewed = sent
 
     async def _check_key(self, lease: str, timeout: float) -> None:
@@ -125,54 +124,38 @@ class AsyncLock(AsyncLease):
     def __init__(self, caller: Caller, name: str, value: Data, ttl: float,
                  wait: float | None, limit: int) -> None:
         super().__init__(caller, ttl)
-        self.key, self.token, self._name = "", 0, name
+        self.key, self.token, self._name, self._has_waited = "", 0, name, False
         self._interval = min(self._interval, _LOCK_RENEW_MAX_S)
         self._body, self._wait = member("value", value), math.inf if wait is None else wait
         self._query = {"ttl": duration(self.ttl), "limit": None if limit == 1 else limit}
 
-    async def _check_cluster(self) -> None:
-        """Raises Unavailable unless the cluster answers a read within the client's timeout."""
-        query = {"prefix": self._name + "/", "limit": 1, "keys_only": True}
-        try:
-            await self._caller.call(Request("GET", "/kv", query))
-        except Unavailable:
-            raise
-        except Error:
-            pass  # The request for the lock reports any other error better.
-
-    async def _obtain(self, begun: float) -> str:
-        # A wait without a limit outlasts any outage, so it would hide a wrong address for ever.
-        if self._wait == math.inf:
-            await self._check_cluster()
+    async def _obtain(self, begun: float) -> Response:
         while True:
-            left = begun + self._wait - now()
-            wait = min(max(left, WAIT_MIN_S), WAIT_MAX_S) if left > 0 else 0
-            query = self._query | {"wait": duration(wait or None)}
-            request = Request("POST", "/locks/" + self._name, query, self._body, keyed=True,
-                              wait=wait)
+            # Each poll renews the lease, so a process that hangs keeps its place for only one ttl.
+            request = Request("POST", "/locks/" + self._name, dict(self._query), self._body, keyed=True,
+                              wait=max(begun + self._wait - now(), 0), poll=min(POLL_S, self.ttl / _RENEWALS))
             try:
-                response = await self._caller.call(request)
+                response = await self._caller.send(request)
             except _INTERRUPTS:
-                await self._withdraw(request.sent_key)
+                if request.sent_key and not self._caller.inherited:
+                    self._caller.chores.add(lambda caller: self._withdraw(caller, request))
                 raise
             except (Locked, Unavailable) as error:
-                if now() >= begun + self._wait or error.code == "tls":
+                self._has_waited |= isinstance(error, Locked)  # and has lost its place
+                if now() >= begun + self._wait or not self._has_waited:
                     raise
             else:
-                self.key, self.token = read_key(response), response["token"]
-                return str(response["lease"])
+                self.key, self.token = read_key(response.json), response.json["token"]
+                return response
 
     async def _check_key(self, lease: str, timeout: float) -> None:
         query = {"prefix": self.key, "limit": 1, "keys_only": True}
-        page = await self._caller.call(Request("GET", "/kv", query, timeout=timeout))
+        page = await self._caller.call(Request("GET", "/kv", query, renews=True, timeout=timeout))
         if [(kv["create_revision"], kv.get("lease")) for kv in page["kvs"]] != [(self.token, lease)]:
             raise LeaseLost({"code": "no_such_lease", "message": "the key of the lock is gone"})
 
-    async def _withdraw(self, key: str | None) -> None:
+    async def _withdraw(self, caller: Caller, waiting: Request) -> None:
         """A copy of the request that does not wait leaves the queue, or gets the lock."""
-        if key is None:
-            return
-        request = Request("POST", "/locks/" + self._name, dict(self._query), self._body,
-                          keyed=True, key=key, timeout=min(self.ttl, self._caller.timeout))
-        with contextlib.suppress(Error):
-            await self._revoke((await self._caller.call(request))["lease"])
+        request = Request("POST", waiting.path, self._query | {"resume": waiting.query.get("resume")},
+                          self._body, keyed=True, key=waiting.sent_key, brief_key=True)
+        await self._revoke(caller, (await caller.call(request))["lease"])

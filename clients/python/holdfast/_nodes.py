@@ -8,10 +8,11 @@ import threading
 from typing import NamedTuple, Sequence
 
 from ._http import Connection
-from ._io import now
+from ._io import PROBE_S, now
+from ._pool import POOL_SIZE
 
 _LEARNED_MAX = 16
-_IDLE_MAX = 32  # connections to each node
+_IDLE_MAX = 2 * POOL_SIZE  # connections to each node
 _AVOID_S = 30.0  # a leader may be reachable for the other nodes only
 
 
@@ -66,7 +67,7 @@ class Nodes:
         self._idle: dict[Endpoint, list[tuple[float, Connection]]] = {}
         self._mutex = threading.Lock()
 
-    def for_child(self) -> Nodes:
+    def copy(self) -> Nodes:
         """The same nodes, without the connections, and with a mutex that no thread holds."""
         nodes = copy.copy(self)
         nodes._all, nodes._avoided = self._all.copy(), self._avoided.copy()
@@ -97,10 +98,11 @@ class Nodes:
             if self.current == node:
                 self.current = min(self._all, key=lambda each: self._avoided.get(each, 0))
 
-    def take_idle(self, node: Endpoint, idle_max_s: float) -> Connection | None:
+    def take_idle(self, node: Endpoint) -> Connection | None:
+        """Proxies and firewalls drop idle connections without notice, so old ones are not used."""
         with self._mutex:
             idle = self._idle.get(node)
-            if idle and now() - idle[-1][0] < idle_max_s:
+            if idle and now() - idle[-1][0] < PROBE_S:
                 return idle.pop()[1]
             self._drop_idle(node)
             return None

@@ -64,7 +64,7 @@ def seconds(time: Duration) -> float:
     if isinstance(time, timedelta):
         return time.total_seconds()
     if not isinstance(time, str):
-        return time
+        return float(time)
     if not time or _DURATION_PART.sub("", time):
         raise ValueError(f'invalid duration {time!r}; give seconds, or text such as "30s" or "1h30m"')
     return sum(float(number) * _UNIT_S[unit] for number, unit in _DURATION_PART.findall(time))
@@ -88,7 +88,7 @@ def when_text(when: When | None) -> str | None:
 
 
 def _bytes(json: Json, name: str) -> bytes | None:
-    if name + "_b64" in json:
+    if json.get(name + "_b64") is not None:
         return base64.b64decode(json[name + "_b64"])
     return None if json.get(name) is None else to_bytes(json[name])
 
