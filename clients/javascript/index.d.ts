@@ -320,11 +320,15 @@ export interface Tests {
   count?: Relation<Integer>;
 }
 
-export interface Transaction {
+export interface Transaction<Then = Iterable<Operation>, Else = Iterable<Operation>> {
   if?: Iterable<Comparison> | undefined;
-  then?: Iterable<Operation> | undefined;
-  else?: Iterable<Operation> | undefined;
+  then?: Then | undefined;
+  else?: Else | undefined;
 }
+/** Test `succeeded` to get the types of that branch's results. */
+export type BranchResult<Then extends readonly Operation[], Else extends readonly Operation[]> =
+  | TxnResult<ResultsOf<Then>> & { readonly succeeded: true }
+  | TxnResult<ResultsOf<Else>> & { readonly succeeded: false };
 
 /** Builds operations, which work like the methods of `Client`. Conditions are for batches only. */
 export const op: {
@@ -430,6 +434,8 @@ export class Client {
    * Atomically applies `then` if all comparisons hold, and otherwise `else`. With `wait`, it applies
    * `then` as soon as they hold, and `else` when the time is up.
    */
+  txn<Then extends readonly Operation[] = [], Else extends readonly Operation[] = []>(
+    transaction: Transaction<readonly [...Then], readonly [...Else]>, options?: WaitOptions): Promise<BranchResult<Then, Else>>;
   txn(transaction: Transaction, options?: WaitOptions): Promise<TxnResult>;
 
   /** Watches a prefix, or one key. Resolves once the watch has begun, so it sees every later write. */

@@ -15,6 +15,7 @@ import tempfile
 import threading
 import unittest
 
+from support import npm
 from support.browser import Browser
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, main
 from support.guides import blocks
@@ -229,6 +230,10 @@ class Package(unittest.TestCase):
         mistakes = """
             const { results: [got, sum] } = await db.batch([op.get("a"), op.add("n")]);
             const typed: [string | undefined, bigint] = [got.item?.text, sum.value];
+            const done = await db.txn({ then: [op.add("n")], else: [op.get("n")] });
+            const branch: bigint | string | undefined = done.succeeded ? done.results[0].value : done.results[0].item?.text;
+            // @ts-expect-error It is not known which branch has run.
+            done.results[0].value;
             // @ts-expect-error A value is not a number.
             await db.put("a", 5);
             // @ts-expect-error The key may be absent.

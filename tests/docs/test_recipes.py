@@ -8,6 +8,7 @@ import concurrent.futures
 import contextlib
 import glob
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -17,7 +18,7 @@ import sys
 import tempfile
 import unittest
 
-from support import ram_disk
+from support import npm, ram_disk
 from support.cluster import HANG_S, TOP, holdfast, main, wait_for
 from support.commands import Program
 from support.guides import PATH, Page, ReadmeCluster, assert_shows, file_name
@@ -348,6 +349,19 @@ class Recipes(unittest.TestCase):
     @unittest.skipUnless(shutil.which("node"), "node is not installed")
     def test_the_javascript_programs(self):
         self.check_all(".mjs")
+
+    @unittest.skipUnless(shutil.which("tsc"), "tsc is not installed (Debian: node-typescript)")
+    def test_the_javascript_programs_pass_a_strict_type_check(self):
+        folder = pathlib.Path(self.cluster.directory)
+        (folder / "node_modules/@types").symlink_to(os.path.dirname(npm.package("@types/node", "18.11.9")))
+        for path in glob.glob(f"{TOP}/docs/recipes/*.md") + glob.glob(f"{TOP}/docs/clients/*.md"):
+            for block in Page(path).blocks:
+                if (file_name(block.text) or "").endswith(".mjs"):
+                    (folder / file_name(block.text)).write_text(block.text, "utf-8")
+        checked = subprocess.run(["tsc", "--strict", "--noEmit", "--allowJs", "--checkJs", "--skipLibCheck", "--target", "es2022",
+                                  "--module", "node16", *glob.glob("*.mjs", root_dir=folder)],
+                                 cwd=folder, capture_output=True, text=True, timeout=HANG_S, check=False)
+        self.assertEqual((checked.returncode, checked.stdout), (0, ""))
 
     def test_each_page_has_a_scenario_and_each_program_has_a_tested_language(self):
         pages = {os.path.basename(path).removesuffix(".md") for path in glob.glob(f"{TOP}/docs/recipes/*.md")}

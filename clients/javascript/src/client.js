@@ -245,7 +245,11 @@ export class BaseClient {
     return this.#run("/batch", { operations: all }, all, options);
   }
 
-  /** @type {Api["txn"]} */
+  /**
+   * @param {import("../index.js").Transaction} transaction
+   * @param {WaitOptions} options
+   * @returns {Promise<any>} index.d.ts gives each result the type that its operation has.
+   */
   async txn(transaction, options = {}) {
     checkOptions(transaction, ["if", "then", "else"]);
     const body = { if: [...transaction.if ?? []], then: [...transaction.then ?? []], else: [...transaction.else ?? []] };
