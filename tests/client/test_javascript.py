@@ -26,6 +26,15 @@ TEST_NAMES = re.findall(r"(?m)^export async function (?!run\()(\w+)", TESTS.read
 README = (PACKAGE / "README.md").read_text("utf-8")
 # No cluster reaches such revisions.  The value has a long number too, which must stay text.
 MADE_UP_ITEM = {"key": "any", "value": '\\":9007199254740993,\\', "revision": 2**64 - 1, "create_revision": 2**53 + 1, "version": 7}
+JEST_TEST = """
+    const holdfast = require("holdfast");
+    test("the client works", async () => {
+      const db = new holdfast.Client();
+      await db.withLock("jest", {}, () => db.batch([holdfast.op.put("jest", Buffer.from("1"))]));
+      expect((await db.get("jest")).text).toBe("1");
+      await expect(db.put("jest", "2", { ifRevision: 0 })).rejects.toThrow(holdfast.ConditionFailedError);
+      db.close();
+    });"""
 
 
 def need(*programs):
@@ -258,6 +267,12 @@ class Package(unittest.TestCase):
             cluster.wait_ready()
             printed = run("node", "readme.js", cwd=folder, env=cluster.client_environment())
             self.assertEqual(printed.splitlines()[:7], ["red", "1n [ 'app/colour', 'app/visits' ]", "[ 'app/' ]", "1", "mine", "30n", "30n"])
+
+            (folder / "required.cts").write_text('import { Client } from "holdfast"; void new Client().get("a");', "utf-8")
+            run("tsc", "--strict", "--noEmit", "--skipDefaultLibCheck", "--target", "es2022", "--module", "node16", "required.cts", cwd=folder)
+            (folder / "package.json").write_text("{}", "utf-8")
+            (folder / "client.test.js").write_text(JEST_TEST, "utf-8")
+            run(npm.package("jest", "29.7.0") + "/bin/jest.js", "--no-cache", "client.test.js", cwd=folder, env=cluster.client_environment())
 
 
 if __name__ == "__main__":
