@@ -27,7 +27,7 @@ export type Outcome = "applied" | "not_applied" | "unknown";
 
 export interface ClientOptions {
   token?: string | undefined;
-  /** The time for a request with all its retries. Default: 10 seconds. */
+  /** The time for a call, with all its pages and retries. Default: 10 seconds. */
   timeout?: Duration | undefined;
   /** Whether to send requests to the leader even if it is not an endpoint. Default: only in Node.js. */
   followLeader?: boolean | undefined;
@@ -54,7 +54,7 @@ export interface WriteOptions extends CallOptions {
 }
 
 export interface WaitOptions extends WriteOptions {
-  /** How long the node may wait until the request can succeed. The timeout begins after that. */
+  /** How long the call may wait until it can succeed, or Infinity. The timeout begins after that. */
   wait?: Duration | undefined;
 }
 
@@ -409,7 +409,7 @@ export class Client {
 
   /** Adds to a decimal 64-bit integer (by default 1), and resolves to the sum. An absent key counts as 0. */
   add(key: Data, by?: Integer, options?: WriteOptions & CounterOptions): Promise<bigint>;
-  /** Creates the next key of a queue, and resolves to its name. */
+  /** Creates the next key of a queue, and resolves to its name. A queue's prefix must end in a separator, such as "/". */
   append(prefix: Data, value: Data, options?: WriteOptions & Expiry): Promise<string>;
   /** Claims the first free key of a queue. Resolves to undefined if there is none within `wait`. */
   pop(prefix: Data, options: WaitOptions & ClaimOptions & { to: Data }): Promise<ClaimedJob | undefined>;

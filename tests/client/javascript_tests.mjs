@@ -204,7 +204,7 @@ export async function an_aborted_waiter_leaves_the_queue({ db }) {
     await until(waiters);
     controller.abort(new RangeError("stop"));
     await rejects(waiting, RangeError, /stop/);
-    equal(await waiters(), 0);
+    await until(async () => await waiters() === 0);
   });
 }
 
@@ -219,6 +219,36 @@ export async function many_calls_share_a_client_and_a_signal_in_node({ db }) {
   const { signal } = new AbortController(); // Node.js would print a warning, which fails the test, at the eleventh listener
   const sums = await Promise.all(range(50).map(() => db.add("shared", 1, { signal })));
   equal(new Set(sums).size, 50);
+}
+
+export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node({ db, connect, holdfast, endpoints }) {
+  const sockets = () => process.getActiveResourcesInfo().filter(kind => kind === "TCPSocketWrap").length;
+  const single = connect(endpoints[0], { followLeader: false }), before = sockets();
+  let done = 0, most = 0;
+  const burst = range(2000).map(() => single.add("burst").then(() => { done++; most = Math.max(most, sockets() - before); }));
+  await rejects(single.get("burst", { timeout: 1 }), holdfast.UnavailableError, /behind other requests/);
+  equal([(await single.txn({}, { wait: "1m" })).succeeded, done < 1900], [true, true]);
+  await Promise.all(burst);
+  equal([(await db.get("burst")).text, most <= 34], ["2000", true]);
+}
+
+export async function an_aborted_pop_gives_its_claim_back_even_if_its_client_is_closed({ db, connect, endpoints }) {
+  for (const _ of range(10)) { // Both jobs arrive together, so the second pop is usually aborted too late.
+    const controller = new AbortController(), options = { to: "claims/", ttl: "1h", wait: "10m" };
+    const worker = connect(endpoints), pops = ["mail/", "sms/"].map(queue => worker.pop(queue, { ...options, signal: controller.signal }));
+    await db.batch(["mail/", "sms/"].map(prefix => ({ type: "append", prefix, value: "" })));
+    await Promise.race(pops);
+    controller.abort();
+    worker.close();
+    for (const [i, { value }] of (await Promise.allSettled(pops)).entries())
+      await db.delete((value ?? await db.pop(["mail/", "sms/"][i], options)).key);
+  }
+}
+
+export async function a_key_that_is_given_as_text_is_not_printed_in_node({ connect, endpoints }) {
+  const pem = "-----BEGIN PRIVATE KEY-----";
+  for (const key of [pem, new TextEncoder().encode(pem)])
+    await rejects((async () => connect(endpoints, { cert: "/dev/null", key }))(), TypeError, /^key must be the name of a file[^-]*$/);
 }
 
 // ---- failures

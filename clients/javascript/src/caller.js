@@ -3,12 +3,17 @@
 // All attempts of a write carry the same Idempotency-Key, so the cluster applies it at most once.
 // A later write acknowledges the key, which frees its entry in the cluster.  That is only safe if
 // every attempt was answered: one that is still in flight would be applied as a new write.
+//
+// A request that waits is sent as a series of short polls.  So no proxy times out, a node that hangs
+// is noticed, and a client that hangs loses its place in the queue of a lock.
 import { durationText, visibleAscii } from "./arguments.js";
 import { isBytes, isData, percentEncode, toBytes, toText } from "./bytes.js";
+import { Chores } from "./chores.js";
 import { HoldfastError, UnavailableError, errorFrom } from "./errors.js";
 import { Exchange } from "./exchange.js";
 import { parseJson, stringifyJson } from "./json.js";
-import { now, settlesBefore, sleepUntil, stopwatch } from "./timers.js";
+import { Pool } from "./pool.js";
+import { now, sleepUntil, stopwatch } from "./timers.js";
 
 /** @typedef {import("./exchange.js").Transport} Transport */
 /** @typedef {Record<string, string | Uint8Array | number | bigint | boolean | undefined>} Query */
@@ -21,16 +26,23 @@ import { now, settlesBefore, sleepUntil, stopwatch } from "./timers.js";
  * @property {string} path Already percent-encoded.
  * @property {Query} [query] Members that are undefined or false are left out.
  * @property {Uint8Array | Record<string, unknown>} [body]
- * @property {string} [idempotencyKey] A key that the application has chosen, and may use again.
- * @property {(key: string) => void} [onKey] Receives the idempotency key that is sent.
- * @property {number} [waitMs] How long the node may wait until the request can succeed.
+ * @property {string} [idempotencyKey] A key that the application has chosen, or that was used before.
+ * @property {boolean} [isKeyBrief] True if `idempotencyKey` will not be used again.
+ * @property {boolean} [claims] True if its result may be needed long after it, to give claims back.
+ * @property {(state: Unfinished) => void} [onUnfinished] Called before the call fails or is aborted,
+ *   if the request may have been applied or has a place in a queue.
+ * @property {number} [waitMs] How long the request may wait until it can succeed.
+ * @property {number} [pollMs] The longest poll, if that must be shorter than usual.
+ * @property {boolean} [renews] True if it keeps a lease alive, and so must not wait behind other requests.
  * @property {number} [timeoutMs] The time for all attempts, in addition to `waitMs`.
  * @property {AbortSignal} [signal]
  * @property {boolean} [streams] If true, the receiver reads a successful response, and closes its exchange.
  */
+/** @typedef {{ idempotencyKey: string | undefined, resume: string | undefined, maybeApplied: boolean }} Unfinished */
 /**
  * @typedef {object} Response
  * @property {string} node
+ * @property {number} status
  * @property {Exchange} exchange
  * @property {any} json The bytes of the body if that is not JSON.
  * @property {() => number} sinceSent The milliseconds since the attempt that was answered began.
@@ -42,14 +54,20 @@ import { now, settlesBefore, sleepUntil, stopwatch } from "./timers.js";
  * @property {Record<string, string>} headers
  * @property {Uint8Array | undefined} body
  * @property {number} waitEnd When the request's `waitMs` is over.
+ * @property {number} timeoutMs
  * @property {number} deadline
- * @property {number} attemptMs How long a node may be silent.  It doubles when an attempt times out.
+ * @property {number} pollMs
+ * @property {number} attemptMs How long a node may be silent, after its poll.  It doubles when an attempt times out.
+ * @property {number} pauseMs The pause after the next failure.
+ * @property {string | undefined} resume What the last poll has answered.
  * @property {boolean} maybeApplied True once an attempt has failed with the outcome "unknown" or "applied".
  *   A node reports "applied" if it lacks the memory to send the results of a write.
  */
 
-/** The limits of a node for the parameter `wait`. */
-export const WAIT_MIN_MS = 100, WAIT_MAX_MS = 600_000;
+// The limits of a node for the parameters `wait` and `poll`.
+const WAIT_MIN_MS = 100, WAIT_MAX_MS = 600_000;
+const POLL_MS = 5000;
+const STILL_WAITING = 202;
 const FIRST_ATTEMPT_MS = 2000;
 // A short timeout is divided so that it is enough to try three nodes.
 const ATTEMPTS_MIN = 3;
@@ -71,18 +89,39 @@ function queryText(query) {
 }
 
 /**
+ * Returns the wait that the next attempt asks for.
+ * @param {Call} call
+ */
+function attemptWaitMs({ waitEnd }) {
+  const leftMs = waitEnd - now();
+  return leftMs > 0 ? Math.min(Math.max(leftMs, WAIT_MIN_MS), WAIT_MAX_MS) : 0;
+}
+
+/**
+ * The times with which a call goes on after each sign that the cluster works.
+ * @param {Request} request
+ * @param {number} waitEnd
+ * @param {number} timeoutMs
+ */
+function freshTimes(request, waitEnd, timeoutMs) {
+  const pollMs = Math.max(Math.min(request.pollMs ?? POLL_MS, POLL_MS), WAIT_MIN_MS);
+  const attemptMs = Math.min(FIRST_ATTEMPT_MS, timeoutMs / ATTEMPTS_MIN, pollMs);
+  return { deadline: waitEnd + timeoutMs, pollMs, attemptMs, pauseMs: PAUSE_MIN_MS };
+}
+
+/**
  * The parameters that change from one attempt to the next.
  * @param {Call} call
+ * @param {number} waitMs
  * @returns {Query}
  */
-function attemptQuery({ request, waitEnd, deadline, maybeApplied }) {
+function attemptQuery({ request, waitEnd, timeoutMs, pollMs, resume, maybeApplied }, waitMs) {
   /** @type {Query} */
-  const query = {};
-  const waitLeft = Math.min(waitEnd - now(), WAIT_MAX_MS); // The difference of floats can be slightly too large.
-  if (waitLeft > 0) query.wait = durationText(Math.max(waitLeft, WAIT_MIN_MS));
+  const query = waitMs > 0 ? { wait: durationText(waitMs), poll: durationText(pollMs) } : {};
+  if (resume !== undefined) query.resume = resume;
   if (request.kind === "keyed") {
-    const mayBeRepeatedLater = maybeApplied || request.idempotencyKey !== undefined;
-    const brief = deadline - now() + WINDOW_SLACK_MS;
+    const mayBeRepeatedLater = maybeApplied || request.claims || (request.idempotencyKey !== undefined && !request.isKeyBrief);
+    const brief = waitEnd + timeoutMs - now() + WINDOW_SLACK_MS;
     query.idempotency_window = durationText(mayBeRepeatedLater ? WINDOW_FULL_MS : Math.min(brief, WINDOW_FULL_MS));
   }
   return query;
@@ -109,8 +148,9 @@ export class Caller {
   #closing = new AbortController();
   /** @type {string[]} The idempotency keys that later writes may acknowledge. */
   #done = [];
-  /** @type {Map<string, Promise<boolean>>} The probes in flight, by node.  Waiting requests share them. */
-  #probes = new Map();
+  #pool = new Pool();
+  #renewals = new Pool();
+  chores = new Chores(this);
 
   /**
    * @param {Transport} transport
@@ -125,6 +165,13 @@ export class Caller {
     this.timeoutMs = timeoutMs;
     /** Aborts when the client is closed. */
     this.closed = this.#closing.signal;
+  }
+
+  /** Returns an open caller with the same settings. */
+  copy() {
+    const caller = new Caller(this.#transport, this.nodes, { token: undefined, timeoutMs: this.timeoutMs, followLeader: this.#followLeader });
+    caller.#headers = this.#headers;
+    return caller;
   }
 
   close() {
@@ -146,31 +193,66 @@ export class Caller {
    */
   async send(request) {
     const call = this.#prepare(request);
-    for (let pauseMs = PAUSE_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS)) {
+    const pool = request.waitMs || request.streams ? undefined : request.renews ? this.#renewals : this.#pool;
+    // A request without the time for one attempt would only break its connection, and end in doubt.
+    if (pool && !await pool.enter(call.deadline - call.attemptMs, [request.signal, this.closed])) {
       this.#throwIfStopped(call);
-      const node = this.nodes.current, begun = now();
-      try {
-        const response = await this.#attempt(node, call);
+      throw errorFrom({ code: "timeout", message: "the request timed out behind other requests of this client",
+        hint: "send fewer at once, or raise the timeout" });
+    }
+    try {
+      return await this.#send(call);
+    } catch (error) {
+      const { headers, resume, maybeApplied } = call;
+      if (maybeApplied || resume) request.onUnfinished?.({ idempotencyKey: headers["Idempotency-Key"], resume, maybeApplied });
+      throw error;
+    } finally {
+      pool?.leave();
+    }
+  }
+
+  /** @param {Call} call */
+  async #send(call) {
+    if (call.request.kind === "keyed" && this.#done.length > 0)
+      call.headers["Idempotency-Done"] = this.#done.splice(0, DONE_PER_REQUEST).join(" ");
+    for (;;) {
+      this.#throwIfStopped(call);
+      const node = this.nodes.current;
+      const response = await this.#attempt(node, call).catch(error => this.#prepareRetry(node, call, error));
+      if (!response) continue;
+      if (!call.request.waitMs || response.status !== STILL_WAITING) {
         this.#finish(call);
         return response;
-      } catch (error) {
-        if (!(error instanceof HoldfastError)) throw error;
-        call.maybeApplied ||= error.outcome !== "not_applied";
-        this.#throwIfStopped(call);
-        if (this.#mayDropKey(call, error)) return this.send({ ...request, kind: "once", waitMs: Math.max(call.waitEnd - now(), 0) });
-        const isTransient = error instanceof UnavailableError;
-        if (isTransient) this.nodes.failed(node);
-        const isUnsafe = call.maybeApplied && request.kind === "once";
-        if (!isTransient || isUnsafe || now() + pauseMs >= call.deadline) {
-          this.#finish(call);
-          const hidesEarlierAttempt = call.maybeApplied && error.outcome === "not_applied" && !STORED_STATUSES.includes(error.status);
-          throw hidesEarlierAttempt ? errorFrom({ ...error.details, outcome: "unknown" }, error.status) : error;
-        }
       }
-      // A request that waits takes long on a healthy node too, so its duration says nothing.
-      if (now() - Math.max(begun, call.waitEnd) >= call.attemptMs) call.attemptMs *= 2;
-      await sleepUntil(now() + pauseMs * (1 + Math.random()) / 2, [request.signal, this.closed]);
+      Object.assign(call, freshTimes(call.request, call.waitEnd, call.timeoutMs), { resume: response.json.resume });
     }
+  }
+
+  /**
+   * Handles the failure of an attempt.  Throws unless there is to be another one.
+   * @param {string} node
+   * @param {Call} call
+   * @param {unknown} error
+   */
+  async #prepareRetry(node, call, error) {
+    if (!(error instanceof HoldfastError)) throw error;
+    call.maybeApplied ||= error.outcome !== "not_applied";
+    this.#throwIfStopped(call);
+    if (this.#mayDropKey(call, error)) {
+      call.request = { ...call.request, kind: "once" };
+      delete call.headers["Idempotency-Key"];
+      return;
+    }
+    const isTransient = error instanceof UnavailableError;
+    if (isTransient) this.nodes.failed(node);
+    const isUnsafe = call.maybeApplied && call.request.kind === "once";
+    if (!isTransient || isUnsafe || now() + call.pauseMs >= call.deadline) {
+      this.#finish(call);
+      const hidesEarlierAttempt = call.maybeApplied && error.outcome === "not_applied" && !STORED_STATUSES.includes(error.status);
+      throw hidesEarlierAttempt ? errorFrom({ ...error.details, outcome: "unknown" }, error.status) : error;
+    }
+    await sleepUntil(now() + call.pauseMs * (1 + Math.random()) / 2, [call.request.signal, this.closed]);
+    call.pauseMs = Math.min(2 * call.pauseMs, PAUSE_MAX_MS);
   }
 
   /**
@@ -180,22 +262,21 @@ export class Caller {
   #prepare(request) {
     const headers = { ...this.#headers }, { body, timeoutMs = this.timeoutMs } = request;
     if (body) headers["Content-Type"] = isBytes(body) ? "application/octet-stream" : "application/json";
-    if (request.kind === "keyed") {
-      const key = visibleAscii("idempotency key", request.idempotencyKey ?? this.#transport.randomId());
-      headers["Idempotency-Key"] = key;
-      request.onKey?.(key);
-      if (this.#done.length > 0) headers["Idempotency-Done"] = this.#done.splice(0, DONE_PER_REQUEST).join(" ");
-    }
+    if (request.kind === "keyed")
+      headers["Idempotency-Key"] = visibleAscii("idempotency key", request.idempotencyKey ?? this.#transport.randomId());
     const queryEntries = Object.entries(request.query ?? {}).map(([name, value]) => [name, isBytes(value) ? toBytes(value) : value]);
     const bytes = !body || isBytes(body) ? body : toBytes(stringifyJson(body));
     const waitEnd = now() + (request.waitMs ?? 0);
     return {
-      request, headers, waitEnd,
+      request, headers, waitEnd, timeoutMs,
       query: Object.fromEntries(queryEntries),
       body: bytes,
-      deadline: waitEnd + timeoutMs,
-      attemptMs: Math.min(FIRST_ATTEMPT_MS, timeoutMs / ATTEMPTS_MIN),
+      resume: undefined,
       maybeApplied: false,
+      ...freshTimes(request, waitEnd, timeoutMs),
+      // A wait without a limit outlasts any outage, so it would hide a wrong address for ever.
+      // It begins with a brief poll, which must be answered within the timeout.
+      ...waitEnd === Infinity ? { deadline: now() + timeoutMs, pollMs: WAIT_MIN_MS } : {},
     };
   }
 
@@ -232,24 +313,27 @@ export class Caller {
    * @returns {Promise<Response>}
    */
   async #attempt(node, call) {
-    const { request, headers, body } = call, sinceSent = stopwatch();
-    const target = request.path + queryText({ ...call.query, ...attemptQuery(call) });
+    const { request, headers, body } = call, sinceSent = stopwatch(), waitMs = attemptWaitMs(call);
+    const target = request.path + queryText({ ...call.query, ...attemptQuery(call, waitMs) });
+    // A request that cannot be retried gets the whole timeout for its one attempt.
+    const silenceMs = Math.min(waitMs, call.pollMs) + (request.kind === "once" ? call.timeoutMs : call.attemptMs);
+    const answerBy = Math.min(now() + silenceMs, call.deadline);
     const exchange = new Exchange(this.#transport,
       { node, method: request.method, target, headers, body, needsNewConnection: request.kind === "once" },
       [request.signal, this.closed]);
     const soon = () => Math.min(now() + call.attemptMs, call.deadline);
     let status, bytes, json;
     try {
-      const isSlow = call.waitEnd > now() || request.kind === "once";
-      const head = await exchange.readHead(isSlow ? await this.#whileAlive(node, exchange, call) : soon());
+      const head = await exchange.readHead(answerBy, soon());
       const leader = head.header("holdfast-leader");
       if (leader && this.#followLeader) this.nodes.learnLeader(leader, node);
       status = head.status;
-      if (request.streams && status === 200) return { node, exchange, json, sinceSent };
+      if (request.streams && status === 200) return { node, status, exchange, json, sinceSent };
       bytes = await exchange.readBody(soon);
       json = bytes.length > 0 && head.header("content-type")?.includes("json") ? parseJson(toText(bytes)) : bytes;
     } catch (problem) {
       exchange.close();
+      if (now() >= answerBy) call.attemptMs *= 2;
       const { message, code } = /** @type {Error & { code?: string }} */ (problem);
       throw errorFrom(unanswered(request, exchange.progress, `${node}: ${message || code}`));
     }
@@ -257,51 +341,9 @@ export class Caller {
       call.query.redirect = 0; // The token may go only to nodes that `Nodes` accepts, so this node must forward.
       return this.#attempt(node, call);
     }
-    if (status < 300) return { node, exchange, json, sinceSent };
+    if (status < 300) return { node, status, exchange, json, sinceSent };
     if (typeof json?.error?.code === "string") throw errorFrom(json.error, status);
     const details = unanswered(request, exchange.progress, `${node}: status ${status}: ${toText(bytes.subarray(0, 200))}`);
     throw status >= 500 ? new UnavailableError(details, status) : new HoldfastError(details, status);
-  }
-
-  /**
-   * Waits for a slow response for as long as its node shows that it is running.  Resolves to the
-   * deadline for reading the head, which by then has either arrived or is overdue.
-   * @param {string} node
-   * @param {Exchange} exchange
-   * @param {Call} call
-   */
-  async #whileAlive(node, exchange, { attemptMs, deadline }) {
-    const arrived = exchange.head.then(() => true, () => true);
-    while (!await settlesBefore(arrived, Math.min(now() + attemptMs, deadline)) && now() < deadline) {
-      const isAlive = Promise.race([arrived, this.#probe(node, attemptMs)]);
-      if (!await settlesBefore(isAlive, deadline) || !await isAlive) break;
-    }
-    return now();
-  }
-
-  /**
-   * Resolves to true if the node answers GET /livez in time.
-   * @param {string} node
-   * @param {number} attemptMs
-   */
-  #probe(node, attemptMs) {
-    // Leaving a node by mistake costs a waiting request its place, so a probe gets the time of two attempts.
-    const ask = async (deadline = now() + 2 * attemptMs) => {
-      const request = { node, method: "GET", target: "/livez", headers: {}, body: undefined, needsNewConnection: false };
-      const exchange = new Exchange(this.#transport, request, [this.closed]);
-      try {
-        const { status } = await exchange.readHead(deadline);
-        await exchange.readBody(() => deadline);
-        return status < 500;
-      } catch {
-        exchange.close();
-        return false;
-      } finally {
-        this.#probes.delete(node);
-      }
-    };
-    const probe = this.#probes.get(node) ?? ask();
-    this.#probes.set(node, probe);
-    return probe;
   }
 }

@@ -3,7 +3,8 @@ import {
   changedPrefix, checkOptions, durationText, expiry, milliseconds, optionalInteger, optionalMilliseconds, whenText,
 } from "./arguments.js";
 import { isBytes, isData, member, percentEncode, toBytes } from "./bytes.js";
-import { Caller, WAIT_MAX_MS } from "./caller.js";
+import { Caller } from "./caller.js";
+import { giveBackClaims, makesClaim } from "./claims.js";
 import { symbols } from "./disposal.js";
 import { HoldfastError } from "./errors.js";
 import { acquireLease, acquireLock, whileHolding } from "./lease.js";
@@ -156,12 +157,14 @@ export class BaseClient {
    * @param {import("../index.js").HistoryOptions} options
    */
   async *#pages(path, query, options) {
+    const deadline = now() + milliseconds(options.timeout ?? this.#caller.timeoutMs);
     let left = options.limit ?? Infinity;
     /** @type {any} */
     let page;
     do {
       const paging = { limit: Math.min(left, PAGE_SIZE_MAX), keys_only: options.keysOnly, cursor: page?.cursor };
-      page = await this.#caller.call({ kind: "read", method: "GET", path, query: { ...query, ...paging }, ...common(options) });
+      const limits = { signal: options.signal, timeoutMs: deadline - now() };
+      page = await this.#caller.call({ kind: "read", method: "GET", path, query: { ...query, ...paging }, ...limits });
       left -= page.count;
       yield page;
     } while (page.more && left > 0);
@@ -227,11 +230,16 @@ export class BaseClient {
   async #run(path, body, operations, options) {
     checkOptions(options, [...WRITE, "wait"]);
     operations.forEach(checkOperation);
-    const settings = common(options);
-    if (settings.waitMs !== undefined && settings.waitMs > WAIT_MAX_MS) throw new RangeError("one request can wait for at most 10 minutes");
     // Without an idempotency key, a node serves a request that only reads without writing to its log.
     const onlyReads = options.idempotencyKey === undefined && operations.every(({ type }) => type === "get" || type === "list");
-    return readTxn(await this.#caller.call({ kind: onlyReads ? "read" : "keyed", method: "POST", path, body, ...settings }));
+    const claims = operations.some(makesClaim);
+    /** @param {import("./caller.js").Unfinished} state */
+    const onUnfinished = ({ idempotencyKey, maybeApplied }) => {
+      // With a key of its own, the application can still fetch the result.
+      if (claims && maybeApplied && idempotencyKey && options.idempotencyKey === undefined)
+        this.#caller.chores.add(caller => giveBackClaims(caller, { path, body, idempotencyKey }));
+    };
+    return readTxn(await this.#caller.call({ kind: onlyReads ? "read" : "keyed", method: "POST", path, body, claims, onUnfinished, ...common(options) }));
   }
 
   /**
@@ -277,16 +285,8 @@ export class BaseClient {
    */
   async pop(prefix, options = {}) {
     checkOptions(options, [...WRITE, "wait", "to", "value", "ttl", "lease"]);
-    const { to, value, ttl, lease, wait = 0, ...write } = options;
-    const operation = op.pop(prefix, { to, value, ttl, lease });
-    // An empty pop changes nothing, so a wait that is too long for one request can be split into several.
-    // That fails with the application's idempotency key, for which the cluster stores the empty result.
-    const oneWaitMaxMs = write.idempotencyKey === undefined ? WAIT_MAX_MS : Infinity;
-    const waitEnd = now() + milliseconds(wait);
-    for (let leftMs = milliseconds(wait); ; leftMs = Math.max(waitEnd - now(), 0)) {
-      const { item } = (await this.batch([operation], { ...write, wait: Math.min(leftMs, oneWaitMaxMs) })).results[0];
-      if (item || leftMs <= oneWaitMaxMs) return item;
-    }
+    const { to, value, ttl, lease, ...write } = options;
+    return (await this.batch([op.pop(prefix, { to, value, ttl, lease })], write)).results[0].item;
   }
 
   // ---- watches, leases and locks

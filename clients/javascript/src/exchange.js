@@ -1,5 +1,5 @@
 // One HTTP request and its response, with deadlines.  The platform (node.js or browser.js) moves the bytes.
-import { atDeadline, onAbort } from "./timers.js";
+import { atDeadline, onAbort, settlesBefore } from "./timers.js";
 
 /**
  * @typedef {object} HttpRequest
@@ -94,9 +94,13 @@ export class Exchange {
     }
   }
 
-  /** @param {number} deadline */
-  readHead(deadline) {
-    return this.#before(this.head, deadline);
+  /**
+   * @param {number} deadline
+   * @param {number} sendDeadline An earlier deadline, which holds only while nothing has been sent.
+   */
+  async readHead(deadline, sendDeadline) {
+    const isLate = sendDeadline < deadline && !await settlesBefore(this.head, sendDeadline) && !this.progress.maybeSent;
+    return this.#before(this.head, isLate ? sendDeadline : deadline);
   }
 
   /** @param {() => number} nextDeadline Returns the deadline for the next piece of the body. */

@@ -4,10 +4,9 @@
 // client counts from that moment too, so it gives a lease up before the cluster ends it.
 import { durationText } from "./arguments.js";
 import { percentEncode, readText } from "./bytes.js";
-import { WAIT_MAX_MS } from "./caller.js";
 import { symbols } from "./disposal.js";
 import { HoldfastError, LeaseLostError, LockedError, UnavailableError, ignore } from "./errors.js";
-import { atDeadline, now, onAbort, sleepUntil, stopwatch } from "./timers.js";
+import { atDeadline, now, onAbort, sleepUntil } from "./timers.js";
 
 /** @typedef {import("./caller.js").Caller} Caller */
 /**
@@ -44,11 +43,12 @@ async function revoke(caller, id, ttlMs) {
  * @param {Grant} grant
  * @param {{ timeoutMs?: number, signal?: AbortSignal }} limits
  */
-async function renew(caller, grant, limits) {
-  const { sinceSent } = await caller.send({ kind: "repeatable", method: "POST", path: `/leases/${grant.id}/keepalive`, ...limits });
+async function renew(caller, grant, { timeoutMs = caller.timeoutMs, signal }) {
+  const deadline = now() + timeoutMs, limits = () => ({ renews: true, timeoutMs: deadline - now(), signal });
+  const { sinceSent } = await caller.send({ kind: "repeatable", method: "POST", path: `/leases/${grant.id}/keepalive`, ...limits() });
   if (grant.lock) {
     const query = { prefix: grant.lock.key, limit: 1, keys_only: true };
-    const { kvs: [item] } = await caller.call({ kind: "read", method: "GET", path: "/kv", query, ...limits });
+    const { kvs: [item] } = await caller.call({ kind: "read", method: "GET", path: "/kv", query, ...limits() });
     if (item?.lease !== grant.id || BigInt(item.create_revision) !== grant.lock.token) throw lost("the key of the lock is gone");
   }
   return sinceSent;
@@ -155,7 +155,7 @@ async function acquire(caller, signal, obtain) {
       if (grant.sinceRenewed() > grant.ttlMs / RENEWALS_PER_TTL) grant.sinceRenewed = await renew(caller, grant, { signal });
       return grant;
     } catch (error) {
-      await revoke(caller, grant.id, grant.ttlMs).catch(ignore(HoldfastError));
+      caller.chores.add(other => revoke(other, grant.id, grant.ttlMs));
       if (!(error instanceof LeaseLostError)) throw error;
     }
   }
@@ -167,9 +167,9 @@ async function acquire(caller, signal, obtain) {
  */
 export async function acquireLease(caller, { ttlMs, signal }) {
   return new Lease(caller, await acquire(caller, signal, async () => {
-    const sinceRenewed = stopwatch();
-    const { lease } = await caller.call({ kind: "keyed", method: "POST", path: "/leases", body: { ttl: durationText(ttlMs) }, signal });
-    return { id: lease, ttlMs, sinceRenewed };
+    // Each attempt that is answered has granted the lease, or has renewed it.
+    const { json, sinceSent } = await caller.send({ kind: "keyed", method: "POST", path: "/leases", body: { ttl: durationText(ttlMs) }, signal });
+    return { id: json.lease, ttlMs, sinceRenewed: sinceSent };
   }));
 }
 
@@ -185,30 +185,24 @@ export async function acquireLock(caller, name, { ttlMs, waitMs, limit, body, si
   const request = { kind: "keyed", method: "POST", path: `/locks/${percentEncode(name)}`, query: { ttl: durationText(ttlMs), limit }, body };
 
   // A copy of the request that does not wait leaves the queue, or gets the lock, which is then released.
-  const withdraw = async (/** @type {string} */ idempotencyKey) => {
-    const { lease } = await caller.call({ ...request, idempotencyKey, timeoutMs: Math.min(ttlMs, caller.timeoutMs) });
-    await revoke(caller, lease, ttlMs);
-  };
+  const withdraw = (/** @type {import("./caller.js").Unfinished} */ { idempotencyKey, resume }) => caller.chores.add(async other => {
+    const { lease } = await other.call({ ...request, query: { ...request.query, resume }, idempotencyKey, isKeyBrief: true });
+    await revoke(other, lease, ttlMs);
+  });
 
-  // A wait without a limit outlasts any outage, so it would hide a wrong address for ever.  The
-  // request for the lock reports any other error better than this read does.
-  if (waitMs === Infinity) {
-    await caller.call({ kind: "read", method: "GET", path: "/kv", query: { prefix: `${name}/`, limit: 1, keys_only: true }, signal })
-      .catch(error => {
-        if (error instanceof UnavailableError || !(error instanceof HoldfastError)) throw error;
-      });
-  }
-
+  let hasWaited = false;
   return new Lock(caller, await acquire(caller, signal, async () => {
-    signal?.throwIfAborted();
-    const sinceRenewed = stopwatch(), waitLeftMs = Math.min(Math.max(waitEnd - now(), 0), WAIT_MAX_MS);
-    let sentKey = "";
+    /** @type {import("./caller.js").Unfinished | undefined} */
+    let unfinished;
     try {
-      const json = await caller.call({ ...request, waitMs: waitLeftMs, signal, onKey: key => { sentKey = key; } });
-      return { id: json.lease, ttlMs, sinceRenewed, lock: { key: readText(json, "key") ?? "", token: BigInt(json.token) } };
+      // Each poll renews the lease, so a process that hangs keeps its place for only one ttl.
+      const times = { waitMs: Math.max(waitEnd - now(), 0), pollMs: ttlMs / RENEWALS_PER_TTL };
+      const { json, sinceSent } = await caller.send({ ...request, ...times, signal, onUnfinished: state => { unfinished = state; } });
+      return { id: json.lease, ttlMs, sinceRenewed: sinceSent, lock: { key: readText(json, "key") ?? "", token: BigInt(json.token) } };
     } catch (error) {
-      if (signal?.aborted) await withdraw(sentKey).catch(ignore(HoldfastError));
-      const mayQueueAgain = error instanceof LockedError || (error instanceof UnavailableError && error.code !== "tls");
+      if ((signal?.aborted || caller.closed.aborted) && unfinished) withdraw(unfinished);
+      hasWaited ||= error instanceof LockedError; // It has lost its place.
+      const mayQueueAgain = hasWaited && (error instanceof LockedError || error instanceof UnavailableError);
       if (!mayQueueAgain || now() >= waitEnd) throw error;
       return undefined;
     }

@@ -8,6 +8,7 @@ import { env } from "node:process";
 
 import { checkOptions } from "./arguments.js";
 import { BaseClient, CLIENT_OPTIONS } from "./client.js";
+import { POOL_SIZE } from "./pool.js";
 
 export {
   CompactedError, ConditionFailedError, HoldfastError, LeaseLostError, LockedError, OutOfRangeError, UnavailableError,
@@ -15,7 +16,7 @@ export {
 export { op } from "./op.js";
 
 // Proxies and firewalls drop idle connections without notice, so the agents close theirs after `timeout`.
-const POOL = { keepAlive: true, maxFreeSockets: 32, timeout: 5000 };
+const POOL = { keepAlive: true, maxFreeSockets: 2 * POOL_SIZE, timeout: 5000 };
 
 /**
  * @param {{ ca?: Uint8Array, cert?: Uint8Array, key?: Uint8Array }} tls

@@ -20,13 +20,15 @@ export function stopwatch() {
  * Calls `action` at the deadline.  Returns a function that cancels the call.
  * @param {number} deadline
  * @param {() => void} action
+ * @param {boolean} isBackground If true, Node.js may exit before the deadline.
  */
-export function atDeadline(deadline, action) {
+export function atDeadline(deadline, action, isBackground = false) {
   /** @type {ReturnType<typeof setTimeout>} */
   let timer;
   const start = () => {
     const delay = Math.min(Math.max(Math.ceil(deadline - now()), 0), DELAY_MAX_MS);
     timer = setTimeout(() => now() >= deadline ? action() : start(), delay);
+    if (isBackground) /** @type {any} */ (timer).unref?.();
   };
   start();
   return () => clearTimeout(timer);
@@ -64,13 +66,14 @@ export function onAbort(signals, action) {
  * Resolves at the deadline, or as soon as one of the signals aborts.
  * @param {number} deadline
  * @param {Array<AbortSignal | undefined>} signals
+ * @param {boolean} isBackground As for `atDeadline`.
  */
-export async function sleepUntil(deadline, signals) {
+export async function sleepUntil(deadline, signals, isBackground = false) {
   /** @type {Array<() => void>} */
   const cancels = [];
   await new Promise(resolve => {
     const wake = () => resolve(undefined);
-    cancels.push(atDeadline(deadline, wake), onAbort(signals, wake));
+    cancels.push(atDeadline(deadline, wake, isBackground), onAbort(signals, wake));
   });
   cancels.forEach(cancel => cancel());
 }

@@ -1,0 +1,43 @@
+// Limits how many requests are in progress, and so how many connections a burst of them opens.
+import { atDeadline, now, onAbort } from "./timers.js";
+
+export const POOL_SIZE = 32;
+
+/** Admits requests in the order of their arrival. */
+export class Pool {
+  #free = POOL_SIZE;
+  /** @type {Set<() => void>} */
+  #waiting = new Set();
+
+  /**
+   * Resolves to true once the caller has a place, which it must `leave`.  Resolves to false at the
+   * deadline, or when one of the signals aborts.
+   * @param {number} deadline
+   * @param {Array<AbortSignal | undefined>} signals
+   */
+  async enter(deadline, signals) {
+    if (this.#free > 0) {
+      this.#free--;
+      return true;
+    }
+    /** @type {Array<() => void>} */
+    const cancels = [];
+    const isAdmitted = await new Promise(resolve => {
+      const admit = () => resolve(true);
+      const giveUp = () => this.#waiting.delete(admit) && resolve(false);
+      this.#waiting.add(admit);
+      cancels.push(atDeadline(deadline, giveUp), onAbort(signals, giveUp));
+    });
+    cancels.forEach(cancel => cancel());
+    if (!isAdmitted || now() < deadline) return isAdmitted;
+    this.leave();
+    return false;
+  }
+
+  leave() {
+    const [admit] = this.#waiting;
+    this.#waiting.delete(admit);
+    if (admit) admit();
+    else this.#free++;
+  }
+}
