@@ -1,6 +1,8 @@
 """Runs the configurations of examples/load-balancers."""
 import base64
+import contextlib
 import http.client
+import math
 import os
 import pathlib
 import re
@@ -8,7 +10,7 @@ import ssl
 import subprocess
 
 from support import grpc_client as g
-from support.cluster import HANG_S, Connection, Ports, wait_for
+from support.cluster import HANG_S, Connection, Ports, holdfast, wait_for
 from support.secure_cluster import SecureCluster
 from support.watcher import Watch
 
@@ -18,13 +20,13 @@ EXAMPLES = os.path.join(os.environ.get("top_srcdir", "."), "examples", "load-bal
 class Balancer:
     """The program with its example configuration, which names our nodes and a free port instead."""
 
-    def __init__(self, cluster, example, command):
+    def __init__(self, cluster, example, command, edit=lambda text: text):
         self.ports = Ports()
         self.port = self.http_port = self.ports.take()
         self.cluster = cluster
         self.grpc_port = self.port if cluster.tls else self.ports.take()
         with open(os.path.join(EXAMPLES, example), encoding="utf-8") as file:
-            text = file.read()
+            text = edit(file.read())
         for number in range(3):
             node = cluster.nodes[number % len(cluster.nodes)]
             text = text.replace(f"node{number + 1}.example.net:8001", node.http_addr)
@@ -50,6 +52,22 @@ class Balancer:
             return connection.request(method, path, body, headers)
         finally:
             connection.close()
+
+    def pass_a_job_to_an_idle_worker(self, test):
+        """The worker waits in polls."""
+        trust = {"cacert": self.cluster.path("ca.crt")} if self.cluster.tls else {}
+        with holdfast.Client(f"127.0.0.1:{self.port}", follow_leader=False, timeout=HANG_S, **trust) as db:
+            job = db.append("idle/", "")
+            db.put(f"claims/{job}", "", ttl=6) # hides the job for longer than one poll
+            test.assertEqual(db.pop("idle/", to="claims/", ttl=600, wait=math.inf).key, job)
+
+    def abandon_a_waiting_pop(self):
+        def waiting():
+            return sum(node.request("GET", "/stats").json()["state"]["waiting_requests"] for node in self.cluster.nodes if node.running)
+        with contextlib.closing(self.connect()) as connection:
+            connection.http.request("POST", "/batch?wait=10m", '{"operations":[{"type":"pop","prefix":"abandoned/"}]}')
+            wait_for("the pop waits", waiting)
+        wait_for("the node learns that its client has left", lambda: not waiting())
 
     def exchange(self):
         """Returns how many events a gRPC watch and a REST watch get for a write through the gateway."""
@@ -88,6 +106,8 @@ class Balancer:
         wait_for("the key arrives unchanged", lambda: self.cluster.nodes[0].get("a//b").status == 200)
         test.assertEqual(attempt(lambda: status("/kv/a", {"Origin": "http://evil.example.org"})), 403)
         test.assertEqual(attempt(lambda: status("/kv/a", {"Host": "store.example.org"})), 200 if self.cluster.tls else 403)
+        self.pass_a_job_to_an_idle_worker(test)
+        self.abandon_a_waiting_pop()
 
     def close(self):
         self.process.terminate()

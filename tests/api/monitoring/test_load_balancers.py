@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The example configurations work: a cluster behind a real load balancer serves while its leader dies."""
+import contextlib
 import http.client
 import shutil
 import unittest
@@ -10,6 +11,8 @@ from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 from support.watcher import Watch
 
 setUpModule = ram_disk.use_in_module
+HAPROXY = ["haproxy", "-db", "-f"]
+NGINX = ["nginx", "-g", "daemon off; pid nginx.pid; error_log stderr;", "-p", ".", "-c"]
 
 
 class LoadBalancers(unittest.TestCase):
@@ -60,16 +63,34 @@ class LoadBalancers(unittest.TestCase):
             response = get(key)
             self.assertEqual((response.status, response.body), (200, key.encode()))
 
+    def wait_beyond_the_timeout(self, example, command):
+        """The balancer's timeout for a silent node is cut from 70 seconds to one."""
+        if shutil.which(command[0]) is None:
+            self.skipTest(f"{command[0]} is not installed")
+        with Cluster(1) as cluster:
+            cluster.wait_ready()
+            with contextlib.closing(Balancer(cluster, example, command, lambda text: text.replace(" 70s", " 1s"))) as balancer:
+                def waits():
+                    with contextlib.suppress(OSError):
+                        return balancer.request("POST", "/batch?wait=2s", '{"operations":[{"type":"pop","prefix":"jobs/"}]}').status == 200
+                wait_for("a request waits to its end", waits)
+
     def test_haproxy_serves_through_a_failover(self):
-        self.serve("haproxy.cfg", ["haproxy", "-db", "-f"])
+        self.serve("haproxy.cfg", HAPROXY)
+
+    def test_haproxy_lets_a_request_wait(self):
+        self.wait_beyond_the_timeout("haproxy.cfg", HAPROXY)
+
+    def test_nginx_lets_a_request_wait(self):
+        self.wait_beyond_the_timeout("nginx.conf", NGINX)
 
     def test_haproxy_passes_all_protocols_with_tls(self):
         if shutil.which("haproxy") is None:
             self.skipTest("haproxy is not installed")
-        serve_with_tls(self, "haproxy-tls.cfg", ["haproxy", "-db", "-f"])
+        serve_with_tls(self, "haproxy-tls.cfg", HAPROXY)
 
     def test_nginx_serves_through_a_failover(self):
-        self.serve("nginx.conf", ["nginx", "-g", "daemon off; pid nginx.pid; error_log stderr;", "-p", ".", "-c"])
+        self.serve("nginx.conf", NGINX)
 
 
 if __name__ == "__main__":
