@@ -63,7 +63,7 @@ class Tutorial(unittest.TestCase):
         text = re.sub(r"localhost:([89]00\d)", lambda match: f"localhost:{self.ports[match[1]]}", text)
         text = re.sub(r"localhost:([89]00\$n)", r"localhost:${port[\1]}", text)
         text = text.replace("add orders 1", "add orders 1 --timeout=2m")
-        return text.replace("--ttl=10s", "--ttl=6s").replace("sleep 3", "sleep 1")
+        return text.replace("grant 10s", "grant 6s").replace("sleep 3", "sleep 1")
 
     def type(self, commands):
         self.shell.lines.clear()
