@@ -57,7 +57,7 @@ class ClientPages(unittest.TestCase):
     def test_each_page_with_blocks_has_a_test(self):
         for path in glob.glob(f"{TOP}/docs/clients/*.md"):
             name = os.path.basename(path).removesuffix(".md").replace("-", "_")
-            self.assertTrue(hasattr(self, f"test_{name}") or not Page(path).blocks, path)
+            self.assertTrue(hasattr(self, f"test_{name}") or os.path.exists(f"{TOP}/tests/docs/test_{name}.py") or not Page(path).blocks, path)
 
     def test_command_line(self):
         page = self.open_page("command-line")
