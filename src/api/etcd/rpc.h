@@ -112,7 +112,8 @@ void rpc_defer(struct call *call, void (*next)(struct call *));
  * return fewer, and that counts as a failure too. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
-/* Returns the node's current revision, for the header of a response that involves no keys.
+/* Returns the node's current revision, for the header of a response that involves no keys.  It
+ * includes the writes that the node has answered, even if it has not applied them yet.
  *
  * A node that is catching up after a restart may be behind revisions that clients have already
  * seen.  Such a node returns 0 instead, which stands for "no revision". */
