@@ -100,4 +100,4 @@ EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scrip
 	scripts/coverage.sh scripts/kubernetes.sh scripts/render-manifest scripts/suites.sh \
 	scripts/libevent_probe.c scripts/static scripts/static_program.c scripts/systems.sh \
 	$(wildcard $(srcdir)/src/*/.may_include) debian \
-	examples/kubernetes examples/load-balancers examples/monitoring
+	deploy

@@ -43,7 +43,7 @@ class References:
             has_own_flags = page.origin == COMMAND_LINE_PAGE
             return self._section(page.origin if has_own_flags else SERVER_PAGE, parts["flag"])
         path = parts.get("file") or ""
-        if path.startswith(("docs/", "examples/")) and os.path.exists(os.path.join(self.top, path)):
+        if path.startswith(("deploy/", "docs/", "examples/")) and os.path.exists(os.path.join(self.top, path)):
             return path
         return None
 

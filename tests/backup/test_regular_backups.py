@@ -196,7 +196,7 @@ class RegularBackups(unittest.TestCase):
 
     def test_the_commands_of_the_timer_and_the_cron_job_keep_seven(self):
         unit = pathlib.Path(TOP, "debian/holdfast.holdfast-backup.service").read_text("utf-8")
-        manifest = pathlib.Path(TOP, "examples/kubernetes/holdfast.yaml").read_text("utf-8")
+        manifest = pathlib.Path(TOP, "deploy/kubernetes/holdfast.yaml").read_text("utf-8")
         timer = re.search(r"(?m)^ExecStart=/usr/bin/holdfast (.*)", unit)[1].split()
         job = re.search(r"args: \[(backup, .*)\]", manifest)[1].replace('"', "").split(", ")
         self.assertIn(f"StateDirectory={os.path.relpath(timer[1], '/var/lib')}\n", unit)

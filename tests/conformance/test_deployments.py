@@ -9,7 +9,7 @@ import unittest
 from support.balancer import serve_with_tls
 from support.cluster import Cluster, main, wait_for
 
-MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
+MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "deploy", "kubernetes", "holdfast.yaml")
 
 
 class Deployments(unittest.TestCase):

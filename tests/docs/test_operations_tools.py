@@ -15,8 +15,8 @@ BALANCER = "docs/operations/load-balancer.md"
 setUpModule = ram_disk.use_in_module
 
 
-def copy_examples(cluster, folder):
-    return pathlib.Path(shutil.copytree(f"{TOP}/examples/{folder}", f"{cluster.directory}/examples/{folder}",
+def copy_deploy_folder(cluster, folder):
+    return pathlib.Path(shutil.copytree(f"{TOP}/deploy/{folder}", f"{cluster.directory}/deploy/{folder}",
                                         copy_function=shutil.copyfile))
 
 
@@ -24,7 +24,7 @@ class Tools(unittest.TestCase):
     def test_haproxy_passes_requests(self):
         need("haproxy")
         cluster = self.enterContext(PracticeCluster())
-        example = copy_examples(cluster, "load-balancers") / "haproxy.cfg"
+        example = copy_deploy_folder(cluster, "load-balancers") / "haproxy.cfg"
         text = re.sub("bind :2379", f"bind :{cluster.ports.take()}", example.read_text())
         example.write_text(text.replace("bind :8000", cluster.localize("bind localhost:8000")))
         cluster.follow(BALANCER, "Start HAProxy")
@@ -36,7 +36,7 @@ class Tools(unittest.TestCase):
     def test_promtool_accepts_the_example(self):
         need("promtool")
         cluster = self.enterContext(ManualCluster())
-        copy_examples(cluster, "monitoring")
+        copy_deploy_folder(cluster, "monitoring")
         cluster.follow("docs/operations/monitor.md", "Check the Prometheus configuration")
 
 

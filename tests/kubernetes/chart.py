@@ -200,7 +200,7 @@ class ChartTest(unittest.TestCase):
 
     def setUp(self):
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
-        os.symlink(f"{TOP}/examples", "examples")
+        os.symlink(f"{TOP}/deploy", "deploy")
         machine.add_volumes(20)
         self.addCleanup(self.remove_everything)
         for block in blocks(GUIDE, "Install")[:2]:

@@ -157,7 +157,7 @@ def load_holdfast_image():
     write("policy.json", {"default": [{"type": "insecureAcceptAnything"}]})
     buildah = ["buildah", f"--root={os.getcwd()}/buildah", "--runroot=/run/buildah", "--storage-driver=vfs"]
     run(*buildah, "build", "--signature-policy=policy.json", "--isolation=chroot", "--tag=holdfast",
-        f"--file={TOP}/examples/kubernetes/Containerfile", os.path.dirname(PROGRAM))
+        f"--file={TOP}/deploy/kubernetes/Containerfile", os.path.dirname(PROGRAM))
     run(*buildah, "push", "--signature-policy=policy.json", "holdfast", f"docker-archive:image.tar:{IMAGES[0]}")
     import_image("image.tar")
     run("ctr", "--namespace=k8s.io", "images", "tag", "--force", *IMAGES)

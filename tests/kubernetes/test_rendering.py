@@ -18,7 +18,7 @@ from support.dns import Dns
 from support.examples import inline_command, inline_commands
 from support.namespaces import ip
 
-CHART = f"{TOP}/examples/kubernetes/chart"
+CHART = f"{TOP}/deploy/kubernetes/chart"
 SUPPLIED = "clusterKey.existingSecret=key,tls.existingSecret=tls,auth.existingSecret=token"
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
@@ -39,10 +39,10 @@ def render(*settings):
 class Rendering(unittest.TestCase):
     def test_the_plain_manifest_is_what_the_chart_renders(self):
         with tempfile.TemporaryDirectory() as copy:
-            for folder in "scripts", "examples/kubernetes", "examples/monitoring":
+            for folder in "scripts", "deploy/kubernetes", "deploy/monitoring":
                 shutil.copytree(f"{TOP}/{folder}", f"{copy}/{folder}")
             subprocess.run([f"{copy}/scripts/render-manifest"], check=True)
-            rendered, committed = (list(yaml.safe_load_all(pathlib.Path(top, "examples/kubernetes/holdfast.yaml").read_text("utf-8")))
+            rendered, committed = (list(yaml.safe_load_all(pathlib.Path(top, "deploy/kubernetes/holdfast.yaml").read_text("utf-8")))
                                    for top in (copy, TOP))
         self.assertEqual(rendered, committed)
         self.assertNotIn("Secret", [item["kind"] for item in committed])

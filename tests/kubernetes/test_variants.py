@@ -36,7 +36,7 @@ class Variants(ChartTest):
         self.assertEqual(members()["holdfast-witness-0"]["role"], "witness")
 
     def test_the_plain_manifest_bootstraps_and_backs_up(self):
-        manifest, began = pathlib.Path("examples/kubernetes/holdfast.yaml").read_text("utf-8"), time.monotonic()
+        manifest, began = pathlib.Path("deploy/kubernetes/holdfast.yaml").read_text("utf-8"), time.monotonic()
         # All pods must fit on this one machine.
         pathlib.Path("holdfast.yaml").write_text(manifest.replace("kubernetes.io/hostname", "none").replace("500m", "50m"), "utf-8")
         paste("\n".join([line[1:] for line in manifest.splitlines() if line.startswith("#   ")][:3]))

@@ -7,7 +7,7 @@ import re
 
 import sources
 
-FOLDERS = ["clients", "completion", "debian", "docs", "examples", "include", "m4", "man", "scripts", "src", "tests"]
+FOLDERS = ["clients", "completion", "debian", "deploy", "docs", "examples", "include", "m4", "man", "scripts", "src", "tests"]
 # A word is a path if it begins with one of these folders, or ends like a source file.  A system header, as in <stdio.h>, is left out.
 WORD = re.compile(r"(?<![\w./*$<-])(?:\.\.?/)*([\w*][\w./*@-]*)")
 PATH = re.compile(rf"^({'|'.join(FOLDERS)})/|[\w*]\.(c|h|py|sh|md|am|ac|proto|script)$")

@@ -91,7 +91,7 @@ class Image(Commands):
         podman = ["podman", f"--root={folder}/root", f"--runroot={folder}/run", "--storage-driver=vfs",
                   "--cgroup-manager=cgroupfs", "--events-backend=none", "--runtime=runc"]
         start = [*podman, "run", "--rm", "--network=none", "--ulimit=nofile=1024:1024", "--ulimit=nproc=1024:1024"]
-        self.succeeds(*podman, "build", "-t", "holdfast", "-f", f"{TOP}/examples/kubernetes/Containerfile", RELEASE)
+        self.succeeds(*podman, "build", "-t", "holdfast", "-f", f"{TOP}/deploy/kubernetes/Containerfile", RELEASE)
         self.addCleanup(run, *podman, "rm", "--force", "--ignore", "node")
         self.succeeds(*start, "--detach", "--name=node", "holdfast")
         self.succeeds(*podman, "exec", "node", "holdfast", "put", "greeting", "hello", "--timeout=60s")

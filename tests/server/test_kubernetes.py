@@ -24,7 +24,7 @@ from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, Node, 
 from support.disk_faults import HOLD_WAITING, SIZE_LIMIT, STATE_HOLD, Faults
 from support.dns import Dns
 
-MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
+MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "deploy", "kubernetes", "holdfast.yaml")
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
 
 setUpModule = ram_disk.use_in_module

@@ -1,4 +1,4 @@
-"""Runs the configurations of examples/load-balancers."""
+"""Runs the configurations of deploy/load-balancers."""
 import base64
 import contextlib
 import http.client
@@ -14,7 +14,7 @@ from support.cluster import HANG_S, Connection, Ports, holdfast, wait_for
 from support.secure_cluster import SecureCluster
 from support.watcher import Watch
 
-EXAMPLES = os.path.join(os.environ.get("top_srcdir", "."), "examples", "load-balancers")
+DEPLOY = os.path.join(os.environ.get("top_srcdir", "."), "deploy", "load-balancers")
 
 
 class Balancer:
@@ -25,7 +25,7 @@ class Balancer:
         self.port = self.http_port = self.ports.take()
         self.cluster = cluster
         self.grpc_port = self.port if cluster.tls else self.ports.take()
-        with open(os.path.join(EXAMPLES, example), encoding="utf-8") as file:
+        with open(os.path.join(DEPLOY, example), encoding="utf-8") as file:
             text = edit(file.read())
         for number in range(3):
             node = cluster.nodes[number % len(cluster.nodes)]

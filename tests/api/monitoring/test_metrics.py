@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""GET /metrics, and what examples/monitoring does with it in a real Prometheus."""
+"""GET /metrics, and what deploy/monitoring does with it in a real Prometheus."""
 import contextlib
 import json
 import os
@@ -17,7 +17,7 @@ from support.cluster import PATIENT, STABLE_LEADER, Cluster, Connection, Ports, 
 from support.watcher import Watch
 
 TOP = os.environ.get("top_srcdir", ".")
-EXAMPLES = os.path.join(TOP, "examples", "monitoring")
+DEPLOY = os.path.join(TOP, "deploy", "monitoring")
 
 setUpModule = ram_disk.use_in_module
 
@@ -43,12 +43,12 @@ class Prometheus:
     def __init__(self, cluster):
         self.ports = Ports()
         self.port = self.ports.take()
-        with open(os.path.join(EXAMPLES, "prometheus.yml"), encoding="utf-8") as file:
+        with open(os.path.join(DEPLOY, "prometheus.yml"), encoding="utf-8") as file:
             text = file.read()
         for number, node in enumerate(cluster.nodes, 1):
             text = text.replace(f"localhost:800{number}", node.http_addr)
         text = text.replace("interval: 15s", "interval: 1s")
-        shutil.copy(os.path.join(EXAMPLES, "holdfast-alerts.yml"), cluster.directory)
+        shutil.copy(os.path.join(DEPLOY, "holdfast-alerts.yml"), cluster.directory)
         config = os.path.join(cluster.directory, "prometheus.yml")
         with open(config, "w", encoding="utf-8") as file:
             file.write(text)
@@ -177,7 +177,7 @@ class Metrics(unittest.TestCase):
             wait_for("there is no leader, and failures are counted", shown, every=0.2)
 
     def test_each_alert_has_a_runbook(self):
-        with open(f"{EXAMPLES}/holdfast-alerts.yml", encoding="utf-8") as rules, \
+        with open(f"{DEPLOY}/holdfast-alerts.yml", encoding="utf-8") as rules, \
                 open(f"{TOP}/man/holdfast-metrics.7", encoding="utf-8") as manual:
             self.assertEqual(re.findall(r"alert: (\w+)", rules.read()),
                              re.findall(r"\.It (Holdfast\w+)", manual.read()))
@@ -188,14 +188,14 @@ class Metrics(unittest.TestCase):
             text = metrics(cluster.wait_ready())
         for arguments, stdin_text in ((["check", "metrics"], text), (["check", "config", "prometheus.yml"], None),
                                 (["test", "rules", "holdfast-alerts-test.yml"], None)):
-            end = subprocess.run(["promtool", *arguments], input=stdin_text, cwd=EXAMPLES, text=True, check=False,
+            end = subprocess.run(["promtool", *arguments], input=stdin_text, cwd=DEPLOY, text=True, check=False,
                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
             self.assertEqual(end.returncode, 0, end.stdout)
         self.assertIn("SUCCESS", end.stdout)
 
     def test_the_dashboard_shows_data_and_an_alert_fires(self):
         need("prometheus")
-        with open(os.path.join(EXAMPLES, "grafana-dashboard.json"), encoding="utf-8") as file:
+        with open(os.path.join(DEPLOY, "grafana-dashboard.json"), encoding="utf-8") as file:
             panels = json.load(file)["panels"]
         queries = [target["expr"].replace("$__rate_interval", "10s") for panel in panels for target in panel["targets"]]
         self.assertGreater(len(queries), 10)
