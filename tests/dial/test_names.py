@@ -71,6 +71,20 @@ class Names(unittest.TestCase):
                                       "--timeout=6s"], capture_output=True, text=True, check=False)
                 self.assertEqual(ran.returncode, 0, ran.stderr)
 
+    def test_the_largest_cluster_forms_and_restarts_with_the_longest_names(self):
+        cluster = Cluster(7, "--insecure", environment=STABLE_LEADER)
+        names = [".".join([letter * 63] * 4)[:253] for letter in "abcdefg"]
+        hosts = "".join(f"127.0.8.{number} {name}\n" for number, name in enumerate(names, 1))
+        for node, name in zip(cluster.nodes, names):
+            node.raft_addr, node.inside = f"{name}:{node.raft_port}", with_files(node.log_path, hosts, "")
+        with cluster:
+            self.assertEqual(cluster.wait_ready().put("a", b"1").status, 200)
+            for node in cluster.nodes:
+                node.kill()
+            for node in cluster.nodes:
+                node.start()
+            self.assertEqual(cluster.wait_ready().get("a").body, b"1")
+
     def test_a_lookup_that_hangs_does_not_keep_a_command_running_without_its_lock(self):
         with Dns(("127.0.9.1", 53)) as dns, Cluster(1, "--allow-host=store.test") as cluster:
             node, dns.addresses = cluster.wait_ready(), {"store.test": ["127.0.0.1"]}

@@ -108,7 +108,7 @@ static void stop(struct node *node, const char *what)
 {
     char why[REFUSAL_MAX];
     snprintf(why, sizeof why,
-             "%s: this is an old copy of the data directory, or the disk has lost writes; it "
+             "%.512s: this is an old copy of the data directory, or the disk has lost writes; it "
              "must not vote again: move the directory aside, and replace the member",
              what);
     node->host.refused(node->host.arg, why);

@@ -26,7 +26,7 @@
 
 enum {
     TERM_ROWS_MAX = 32,
-    TERM_ROW_BYTES = META_TEXT_MAX - 1,
+    TERM_ROW_BYTES = 511, /* This is part of the format on disk. */
     TERM_TEXT_MAX = TERM_ROWS_MAX * TERM_ROW_BYTES,
 };
 

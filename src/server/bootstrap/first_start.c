@@ -23,6 +23,7 @@
 #include <holdfast/memory_limit.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
+#include <holdfast/panic.h>
 #include <holdfast/protections.h>
 #include <holdfast/raft.h>
 #include <holdfast/random.h>
@@ -51,21 +52,15 @@ static void add_member(struct node_config *config, const char *raft_addr)
     memcpy(member->raft_addr, raft_addr, strlen(raft_addr) + 1);
 }
 
-static bool format_member_list(struct node_config *config, char *why)
+static void format_member_list(struct node_config *config)
 {
+    _Static_assert(VOTERS_MAX * (ADDRESS_MAX + 1) <= META_TEXT_MAX, "the list fits in its row");
+    ASSERT(config->n_members <= VOTERS_MAX);
     char *out = config->identity.members;
     size_t used = 0;
-    for (uint32_t i = 0; i < config->n_members; i++) {
-        int printed = snprintf(out + used, META_TEXT_MAX - used, "%s%s", i > 0 ? "," : "",
-                               config->members[i].raft_addr);
-        if (printed < 0 || (size_t)printed >= META_TEXT_MAX - used)
-            return reject(why,
-                          "the members' raft addresses exceed %d bytes in total: use shorter "
-                          "names or IP addresses",
-                          META_TEXT_MAX - 1);
-        used += (size_t)printed;
-    }
-    return true;
+    for (uint32_t i = 0; i < config->n_members; i++)
+        used += (size_t)snprintf(out + used, META_TEXT_MAX - used, "%s%s", i > 0 ? "," : "",
+                                 config->members[i].raft_addr);
 }
 
 void server_live_settings(const struct options *options, struct node_config *config)
@@ -259,8 +254,7 @@ bool server_first_members(const struct options *options, struct node_config *con
     for (uint32_t i = 0; i < options->peers.n; i++)
         add_member(config, options->peers.at[i]);
     qsort(config->members, config->n_members, sizeof config->members[0], by_address);
-    if (!format_member_list(config, why))
-        return false;
+    format_member_list(config);
 
     raft_id ids[MEMBERS_MAX];
     for (uint32_t i = 0; i < config->n_members; i++) {
