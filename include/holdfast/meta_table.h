@@ -5,7 +5,8 @@
 #ifndef HOLDFAST_META_TABLE_H
 #define HOLDFAST_META_TABLE_H
 
-/* The longest text is the list of a cluster's first members, with seven of the longest addresses. */
+/* The longest text is the list of a cluster's first members, with seven of the longest addresses.
+ */
 enum { META_KEY_MAX = 64, META_TEXT_MAX = 2048 };
 
 /* One row of the `meta` table.  Both strings end with a NUL. */

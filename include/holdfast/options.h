@@ -94,7 +94,7 @@ struct options {
     char peer_ca[OPTION_PATH_MAX], peer_crl[OPTION_PATH_MAX];
     /* The file with a secret key that all nodes share.  It is an alternative to `peer_cert`,
      * `peer_key` and `peer_ca`. */
-    char cluster_key_file[OPTION_PATH_MAX];
+    char cluster_key_file[OPTION_PATH_MAX], cluster_key_scope[NODE_NAME_MAX + 1];
     /* True if the operator lets the node start with settings that it would otherwise refuse as
      * unsafe (--insecure).  Examples are an exposed raft port without TLS, and clients that send
      * their tokens without TLS. */

@@ -36,6 +36,8 @@ struct tls_files {
     /* If this path is set, TLS authenticates with a shared key instead of certificates.  The file
      * holds one or two keys, and either key is accepted. */
     const char *cluster_key;
+    /* If this text is set, each key is replaced by the HMAC-SHA256 of the text under that key. */
+    const char *key_scope;
     bool required; /* True if each client must present a certificate. */
     /* True if the settings are for links between nodes.  They then apply to incoming and outgoing
      * connections, and each side presents a certificate. */

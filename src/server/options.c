@@ -143,6 +143,8 @@ static bool check_tls(const struct options *out, char *why)
     if (peers && is_set(out->cluster_key_file))
         return reject(why, "nodes authenticate with either cluster-key-file or peer-cert, "
                            "peer-key and peer-ca, not both");
+    if (is_set(out->cluster_key_scope) && !is_set(out->cluster_key_file))
+        return reject(why, "cluster-key-scope needs the key: add cluster-key-file");
     if (peers && !(is_set(out->peer_cert) && is_set(out->peer_key) && is_set(out->peer_ca)))
         return reject(why, "peer-cert, peer-key and peer-ca go together: give all three");
     return true;

@@ -264,6 +264,8 @@ const struct flag options_table[] = {
     { "cluster-key-file", "FILE", "key that all nodes share; holdfast keygen creates one",
       read_path, AT(cluster_key_file),
       .heading = "TLS between nodes (a shared key, or certificates)" },
+    { "cluster-key-scope", "NAME", "only nodes with the same key and scope accept each other",
+      read_name, AT(cluster_key_scope) },
     { "peer-cert", "FILE", "certificate that this node presents to other nodes", read_path,
       AT(peer_cert) },
     { "peer-key", "FILE", "private key of --peer-cert", read_path, AT(peer_key) },

@@ -124,6 +124,7 @@ bool server_open_tls(struct process *process, char *why)
                                      .ca = options->peer_ca,
                                      .crl = options->peer_crl,
                                      .cluster_key = options->cluster_key_file,
+                                     .key_scope = options->cluster_key_scope,
                                      .is_peer_link = true,
                                      .optional = options->optional.peer_tls };
     if (!check_tokens(options, why))

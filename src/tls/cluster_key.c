@@ -17,6 +17,7 @@
 #include <holdfast/values.h>
 
 #include <openssl/evp.h>
+#include <openssl/hmac.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -65,7 +66,7 @@ static void make_indexes(void)
 
 /* ---- reading the key file */
 
-static bool read_key(const char *line, size_t size, struct cluster_key *out)
+static bool read_key(const char *line, size_t size, const char *scope, struct cluster_key *out)
 {
     static const char label[] = "holdfast cluster key";
     unsigned char digest[EVP_MAX_MD_SIZE], text[sizeof label + SECRET_SIZE];
@@ -77,16 +78,19 @@ static bool read_key(const char *line, size_t size, struct cluster_key *out)
         decoded != SECRET_SIZE)
         return false;
     memcpy(out->secret, secret, SECRET_SIZE);
+    bool good =
+        scope == NULL || HMAC(EVP_sha256(), secret, SECRET_SIZE, (const unsigned char *)scope,
+                              strlen(scope), out->secret, NULL) != NULL;
     memcpy(text, label, sizeof label);
-    memcpy(text + sizeof label, secret, SECRET_SIZE);
-    bool good = EVP_Digest(text, sizeof text, digest, NULL, EVP_sha256(), NULL) == 1;
+    memcpy(text + sizeof label, out->secret, SECRET_SIZE);
+    good &= EVP_Digest(text, sizeof text, digest, NULL, EVP_sha256(), NULL) == 1;
     memcpy(out->name, digest, NAME_SIZE);
     OPENSSL_cleanse(text, sizeof text);
     OPENSSL_cleanse(secret, sizeof secret);
     return good;
 }
 
-static bool read_keys(const char *path, struct cluster_keys *out, char *why)
+static bool read_keys(const char *path, const char *scope, struct cluster_keys *out, char *why)
 {
     char text[FILE_MAX + 1];
     size_t size_read;
@@ -97,7 +101,7 @@ static bool read_keys(const char *path, struct cluster_keys *out, char *why)
     for (const char *at = text; *at != '\0' && good;) {
         size_t size = strcspn(at, "\r\n");
         if (size > 0 && at[0] != '#') {
-            good = out->n < KEYS_MAX && read_key(at, size, &out->at[out->n]);
+            good = out->n < KEYS_MAX && read_key(at, size, scope, &out->at[out->n]);
             if (good)
                 out->n++;
         }
@@ -184,7 +188,8 @@ SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *w
     pthread_once(&once, make_indexes);
     struct cluster_keys *keys = OPENSSL_zalloc(sizeof *keys);
     require_memory(keys != NULL);
-    SSL_CTX *context = read_keys(path, keys, why) ? context_new(files, server, why) : NULL;
+    SSL_CTX *context =
+        read_keys(path, files->key_scope, keys, why) ? context_new(files, server, why) : NULL;
     if (context == NULL || SSL_CTX_set_ex_data(context, keys_index, keys) != 1) {
         OPENSSL_clear_free(keys, sizeof *keys);
         SSL_CTX_free(context);

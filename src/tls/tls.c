@@ -113,6 +113,7 @@ struct tls *tls_new(const struct tls_files *files, char *why)
                                      .ca = copy_path(files->ca),
                                      .crl = copy_path(files->crl),
                                      .cluster_key = copy_path(files->cluster_key),
+                                     .key_scope = copy_path(files->key_scope),
                                      .required = files->required,
                                      .is_peer_link = files->is_peer_link,
                                      .optional = files->optional,
@@ -133,6 +134,7 @@ void tls_free(struct tls *tls)
                                        tls->files.crl, tls->files.cluster_key };
     for (int i = 0; i < FILES; i++)
         free((char *)paths[i]);
+    free((char *)tls->files.key_scope);
     pthread_mutex_destroy(&tls->lock);
     free(tls);
 }

@@ -130,6 +130,15 @@ class Joining(unittest.TestCase):
         with keyed(3, "--log-keep=10", "--flush-interval=50ms") as cluster:
             self.check_joining(cluster, by_key(cluster.nodes[0]), {"--cluster-key-file=FILE": []})
 
+    def test_a_member_with_the_same_key_but_another_scope_is_refused(self):
+        with keyed(3, "--cluster-key-scope=production") as cluster:
+            leader = cluster.wait_announced()
+            copy = next(node for node in cluster.nodes if node is not leader)
+            copy.kill()
+            copy.start("--cluster-key-scope=drill")
+            wait_for("the handshake fails", lambda: "step=tls" in copy.log())
+            self.assertIsNone(copy.status()["leader"])
+
     def test_joining_needs_a_valid_certificate(self):
         with certified(3, "--log-keep=10", "--flush-interval=50ms") as cluster:
             cluster.make("cert", "issue", "elsewhere", "db9.example")

@@ -397,7 +397,7 @@ class RestoreRunning(PodTest):
         threading.Thread(target=mirror.serve_forever, args=[0.05]).start()
         self.addCleanup(mirror.shutdown)
         self.dns.addresses[DOMAIN].pop()
-        pod.words = [word for word in pod.words if not word.startswith("--cluster-key-file")]
+        pod.words = [word for word in pod.words if not word.startswith("--cluster-key")]
         self.wait_for_refusal(pod.start("--expect=2"), "twin:1 is being restored")
 
     def test_of_restores_that_race_only_one_succeeds(self):
