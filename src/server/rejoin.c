@@ -30,6 +30,7 @@
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/server.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_members.h>
@@ -169,8 +170,8 @@ static bool may_return(const struct process *process, enum removal cause)
 static int stay_out(const struct process *process, enum removal cause)
 {
     waiting_begin();
-    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
-                                               "this node was removed from the cluster");
+    struct stand_in *stand_in =
+        stand_in_start(&process->options, process->client_tls, SERVER_REMOVED);
     char *command = server_aside_command(process->path);
     if (cause == REMOVAL_UNTIL_RESTART)
         log_info("waiting to be stopped; at its next start this node joins as a new member", "");

@@ -130,6 +130,7 @@ class Kubernetes(PodTest):
             self.remove(pods[0], pods[3])
             wait_for("the pod does not exit", lambda: "waiting to be stopped" in pods[3].log())
             self.assertEqual([pods[3].request("GET", path).status for path in ("/livez", "/readyz")], [200, 503])
+            self.assertIn("kubectl delete pod", command("doctor", f"--endpoints={pods[3].url}").stdout)
             self.assertEqual(pods[3].stop(), 0)
         self.returns(pods[3], remove_while_running)
         wait_for_voters(pods)

@@ -471,10 +471,10 @@ static bool any_responds(const struct observed_cluster *cluster)
     return false;
 }
 
-static bool any_waits_without_data(const struct observed_cluster *cluster)
+static bool any_says(const struct observed_cluster *cluster, const char *reason)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        if (strstr(cluster->nodes[i].why, SERVER_NOT_JOINED) != NULL)
+        if (strstr(cluster->nodes[i].why, reason) != NULL)
             return true;
     return false;
 }
@@ -501,7 +501,13 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
         doctor_diagnose(report, cluster);
     else if (cluster->refused[0] != '\0')
         problem(report, "cluster", cluster->hint, "%s", cluster->refused);
-    else if (any_waits_without_data(cluster))
+    else if (any_says(cluster, SERVER_REMOVED))
+        problem(report, "cluster",
+                "stop it; or, if it was removed with --until-restart and is still wanted, restart "
+                "it (on Kubernetes: kubectl delete pod NAME); in other cases its log says how to "
+                "bring it back",
+                "the node at %s was removed from its cluster, but still runs", connect->endpoints);
+    else if (any_says(cluster, SERVER_NOT_JOINED))
         problem(report, "cluster",
                 "its log says what it waits for; if all nodes have lost their data, stop them and "
                 "restore a backup; nodes that wait because of --bootstrap-marker need no stop, "
