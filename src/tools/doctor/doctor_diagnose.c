@@ -227,6 +227,13 @@ static const char *join_address(const struct observed_cluster *cluster,
     return join;
 }
 
+/* Returns true if the member has the DNS name of a pod, which is POD.SERVICE.NAMESPACE.svc.DOMAIN.
+ */
+static bool is_pod(const struct observed_member *member)
+{
+    return strstr(member->raft_addr, ".svc.") != NULL;
+}
+
 /* Writes to `out` the advice for the unreachable member `gone`.  The advice depends on whether
  * `cluster` has formed yet, and on whether a node of a different cluster now runs at the address of
  * `gone`, or has its id. */
@@ -258,6 +265,16 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  "backup on each; to keep this cluster, start that node with its old --data-dir, "
                  "or with an empty one and --join=%s --replace=%s",
                  join_address(cluster, gone), doctor_member_argument(cluster, gone));
+    else if (is_pod(gone) && !cluster->from_leader)
+        snprintf(out, size,
+                 "see why with `kubectl describe pod %.64s`; if there is no such pod, raise the "
+                 "value `replicas` again",
+                 member_label(gone));
+    else if (is_pod(gone))
+        snprintf(out, size,
+                 "see why with `kubectl describe pod %.64s`; if there is no such pod: holdfast "
+                 "member remove --until-restart %.64s",
+                 member_label(gone), doctor_member_argument(cluster, gone));
     else if (!cluster->from_leader) /* Replacing a member needs a leader, so do not suggest it. */
         snprintf(out, size, "start it again with its own flags%s",
                  replacement ? " and its old --data-dir" : "");
@@ -638,7 +655,7 @@ static void suggest_removing_dead_voters(struct report *report,
                                          const struct observed_cluster *cluster, struct votes count)
 {
     unsigned down = count.all - count.reachable - count.cut_off;
-    if (cluster->from_leader && down > 0 && count.reachable >= 3)
+    if (cluster->from_leader && down > 0 && count.reachable >= 3 && !is_pod(&cluster->members[0]))
         noted(
             report, "members",
             "remove a voter that is gone for good with `holdfast member remove NAME`; if machines "
