@@ -113,3 +113,26 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: stopped }
             exp_annotations: { summary: "The continuous backup is more than a minute behind the cluster." }
+  - interval: 1m
+    input_series: # a healthy cluster must not hide the others of the same name
+      - { series: 'up{namespace="healthy",job="holdfast",instance="a"}', values: "1x5" }
+      - { series: 'holdfast_ready{namespace="healthy",job="holdfast",instance="a"}', values: "1x5" }
+      - { series: 'holdfast_is_leader{namespace="healthy",job="holdfast",instance="a"}', values: "1x5" }
+      - { series: 'up{namespace="down",job="holdfast",instance="b"}', values: "0x5" }
+      - { series: 'up{namespace="unready",job="holdfast",instance="c"}', values: "1x5" }
+      - { series: 'holdfast_ready{namespace="unready",job="holdfast",instance="c"}', values: "0x5" }
+      - { series: 'holdfast_is_leader{namespace="unready",job="holdfast",instance="c"}', values: "0x5" }
+      - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="a"}', values: "0x5" }
+      - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="c"}', values: "90x5" }
+    promql_expr_test:
+      - eval_time: 3m
+        expr: count by (alertname, namespace, instance) (ALERTS{severity="critical",alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastNoNodeServes",namespace="down"}', value: 1 }
+          - { labels: '{alertname="HoldfastNoNodeServes",namespace="unready"}', value: 1 }
+          - { labels: '{alertname="HoldfastNoLeader",namespace="unready"}', value: 1 }
+          - { labels: '{alertname="HoldfastCertificateExpired",instance="c"}', value: 1 }
+      - eval_time: 15m # all targets are gone
+        expr: count by (alertname, job) (ALERTS{severity="critical",alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastNoNodeServes",job="holdfast"}', value: 1 }

@@ -20,8 +20,12 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ $name }}
-  labels: {{ toJson .Values.alertRules.labels }}
+  {{- include "holdfast.metadata" (dict "root" . "component" "monitoring" "suffix" "" "labels" .Values.alertRules.labels) | nindent 2 }}
 spec:
-  {{- .Files.Get "files/holdfast-alerts.yml" | replace "job=\"holdfast\"" (printf "job=%q" $name) | trim | nindent 2 }}
+  {{- /* Each selector of a metric is narrowed to this release. */}}
+  {{- $release := printf "namespace=%q,job=%q" .Release.Namespace $name }}
+  {{- $rules := .Files.Get "files/holdfast-alerts.yml" }}
+  {{- $rules = regexReplaceAll `(holdfast_\w+)\{` $rules (printf "${1}{%s," $release) }}
+  {{- $rules = regexReplaceAll `(holdfast_\w+)([^\w{])` $rules (printf "${1}{%s}${2}" $release) }}
+  {{- replace `up{job="holdfast"}` (printf "up{%s}" $release) $rules | trim | nindent 2 }}
 {{- end }}
