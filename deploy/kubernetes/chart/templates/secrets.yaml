@@ -1,44 +1,70 @@
 {{- /*
-Each secret is generated once.  Later renderings find it with `lookup`, and repeat it.  Without a
-connection to the cluster, `lookup` finds nothing, and each rendering would replace the secrets of
-the running nodes.  So the chart then refuses to generate any.
+A secret is generated only while it is missing, and as a hook.  So Helm does not manage it:
+neither a rollback nor an uninstall touches it.  Without a connection to the cluster, `lookup` finds
+nothing, and each rendering would replace the secrets of the running nodes.  So the chart then refuses
+to generate any.
 */ -}}
-{{- $name := include "holdfast.name" . }}
-{{- $wanted := list }}
-{{- if not .Values.clusterKey.existingSecret }}{{ $wanted = append $wanted "cluster-key" }}{{ end }}
-{{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}{{ $wanted = append $wanted "tls" }}{{ end }}
-{{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}{{ $wanted = append $wanted "root-token" }}{{ end }}
-{{- /* With a connection, the result for a list is not empty even if the list has no items. */}}
-{{- if and $wanted (not (lookup "v1" "ConfigMap" .Release.Namespace "")) }}
-  {{- fail "without a connection to the cluster, as in `helm template` or Argo CD, the chart cannot keep generated secrets: set clusterKey.existingSecret, tls.existingSecret and auth.existingSecret (see docs/operations/kubernetes.md), or preview with --dry-run=server" }}
-{{- end }}
-{{- range $kind := $wanted }}
-{{- $existing := lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s" $name $kind) }}
+{{- define "holdfast.secret" }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $name }}-{{ $kind }}
+  {{- include "holdfast.metadata" (dict "root" .root "component" "node" "suffix" .suffix) | nindent 2 }}
   annotations:
-    helm.sh/resource-policy: keep # like the volumes, so that clients still work after a reinstall
-type: {{ eq $kind "tls" | ternary "kubernetes.io/tls" "Opaque" }}
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-1" # before the Job that shrinks
+    {{- with .names }}
+    holdfast/names: {{ join "," . | quote }}
+    {{- end }}
+type: {{ .type | default "Opaque" }}
 data:
-  {{- if $existing }}
-  {{- toYaml $existing.data | nindent 2 }}
-  {{- else if eq $kind "cluster-key" }}
+  {{- range $key, $value := .data }}
+  {{ $key }}: {{ b64enc $value }}
+  {{- end }}
+{{- end }}
+
+{{- $name := include "holdfast.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $makesKey := not .Values.clusterKey.existingSecret }}
+{{- $makesToken := and .Values.auth.enabled (not .Values.auth.existingSecret) }}
+{{- $makesCertificate := and .Values.tls.enabled (not .Values.tls.existingSecret) }}
+{{- /* With a connection, the result for a list is not empty even if the list has no items. */}}
+{{- if and (or $makesKey $makesToken $makesCertificate) (not (lookup "v1" "ConfigMap" $namespace "")) }}
+  {{- fail "without a connection to the cluster, as in `helm template` or Argo CD, the chart cannot keep generated secrets: set clusterKey.existingSecret, tls.existingSecret and auth.existingSecret (see docs/operations/kubernetes-secrets.md), or preview with --dry-run=server" }}
+{{- end }}
+
+{{- if and $makesKey (not (lookup "v1" "Secret" $namespace (include "holdfast.clusterKeySecret" .))) }}
   {{- /* The format of `holdfast keygen`: 32 random bytes in unpadded base64url. */}}
-  cluster.key: {{ randBytes 32 | replace "+" "-" | replace "/" "_" | trimSuffix "=" | printf "hfk1_%s\n" | b64enc }}
-  {{- else if eq $kind "root-token" }}
-  root.token: {{ randAlphaNum 43 | b64enc }}
+  {{- $key := randBytes 32 | replace "+" "-" | replace "/" "_" | trimSuffix "=" | printf "hfk1_%s\n" }}
+  {{- include "holdfast.secret" (dict "root" . "suffix" "-cluster-key" "data" (dict "cluster.key" $key)) }}
+{{- end }}
+
+{{- /* A generated token that has given way to a supplied one is overwritten, or a rollback would revive it. */}}
+{{- $tokenName := printf "%s-root-token" $name }}
+{{- $token := lookup "v1" "Secret" $namespace $tokenName }}
+{{- $isRetired := and (dig "metadata" "annotations" "helm.sh/hook" "" $token) (ne $tokenName (include "holdfast.authSecret" .)) }}
+{{- if or $isRetired (and $makesToken (not $token)) }}
+  {{- include "holdfast.secret" (dict "root" . "suffix" "-root-token" "data" (dict "root.token" (randAlphaNum 43))) }}
+{{- end }}
+
+{{- if $makesCertificate }}
+  {{- $authority := lookup "v1" "Secret" $namespace (printf "%s-ca" $name) }}
+  {{- if $authority }}
+    {{- $authority = buildCustomCert (get $authority.data "ca.crt") (get $authority.data "ca.key") }}
   {{- else }}
-  {{- $service := printf "%s.%s" $name $.Release.Namespace }}
-  {{- $domain := printf "%s.svc.%s" $.Release.Namespace $.Values.clusterDomain }}
+    {{- /* Authorities need different names, because a client trusts two while one replaces the other. */}}
+    {{- $authority = genCA (printf "%s authority %s" $name (randAlphaNum 8)) 3650 }}
+    {{- include "holdfast.secret" (dict "root" . "suffix" "-ca" "data" (dict "ca.crt" $authority.Cert "ca.key" $authority.Key)) }}
+  {{- end }}
+  {{- $service := printf "%s.%s" $name $namespace }}
+  {{- $domain := printf "%s.svc.%s" $namespace .Values.clusterDomain }}
   {{- $names := list $name $service (printf "%s.svc" $service) (printf "%s.%s" $name $domain) (printf "*.%s-peers.%s" $name $domain) "localhost" }}
-  {{- /* The authority's key is not stored, so it can never sign another certificate. */}}
-  {{- $authority := genCA (printf "%s authority" $name) 3650 }}
-  {{- $certificate := genSignedCert $name (list "127.0.0.1" "::1") (concat $names $.Values.tls.extraNames) 3650 $authority }}
-  ca.crt: {{ $authority.Cert | b64enc }}
-  tls.crt: {{ $certificate.Cert | b64enc }}
-  tls.key: {{ $certificate.Key | b64enc }}
+  {{- /* A new certificate keeps the old names, which a rollback may need again. */}}
+  {{- $had := lookup "v1" "Secret" $namespace (include "holdfast.tlsSecret" .) | dig "metadata" "annotations" "holdfast/names" "" | splitList "," | compact }}
+  {{- $names = concat $had $names .Values.tls.extraNames | uniq }}
+  {{- if gt (len $names) (len $had) }}
+    {{- $certificate := genSignedCert $name (list "127.0.0.1" "::1") $names 3650 $authority }}
+    {{- $files := dict "ca.crt" $authority.Cert "tls.crt" $certificate.Cert "tls.key" $certificate.Key }}
+    {{- include "holdfast.secret" (dict "root" . "suffix" "-tls" "type" "kubernetes.io/tls" "names" $names "data" $files) }}
   {{- end }}
 {{- end }}
