@@ -121,8 +121,6 @@ const struct flag client_flags[] = {
       flag_true, AT(until_restart), .groups = FLAG_MEMBER },
     { "if-present", NULL, "with remove: skip the names that no member has", flag_true,
       AT(if_present), .groups = FLAG_MEMBER },
-    { "if-running", NULL, "with remove --if-present: succeed if no member of a cluster answers",
-      flag_true, AT(if_running), .groups = FLAG_MEMBER },
     { "role", "ROLE", "with create: the token's roles, separated by commas", flag_text, AT(role),
       .groups = FLAG_TOKEN },
     { "ttl", "DURATION",

@@ -46,7 +46,7 @@ struct client_flags {
     size_t consistency;
     uint64_t max_stale_ms;
     bool raw, percent, keys_only, count, reverse, force, learner, certificate;
-    bool if_present, if_running, until_restart;
+    bool if_present, until_restart;
     bool exact, initial, previous;
     uint64_t from_revision; /* The revision at which a watch begins.  0 means the next revision. */
     char *prefix, *start, *end, *delimiter, *match;

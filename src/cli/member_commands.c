@@ -201,15 +201,6 @@ static int remove_member(struct session *session, const char *member, const char
     return show_change(session, result, done);
 }
 
-/* Returns true if the request failed because it reached no member of a running cluster. */
-static bool found_no_cluster(const struct holdfast_result *result)
-{
-    bool got_no_response = result->error == HOLDFAST_UNREACHABLE ||
-                           (result->error == HOLDFAST_TIMEOUT && result->http_status == 0);
-    /* HOLDFAST_SHUTTING_DOWN also comes from a starting node that has not found its cluster yet. */
-    return got_no_response || result->error == HOLDFAST_SHUTTING_DOWN;
-}
-
 /* Removes every member whose name, id or Raft address is among the `n` strings in `names`.  Each
  * removal request gives the id, because a name can be ambiguous: a member and its replacement have
  * the same name. */
@@ -217,11 +208,6 @@ static int remove_present(struct session *session, int n, char **names)
 {
     struct holdfast_result *list =
         holdfast_document(session->db, "/cluster/members", &session->call);
-    if (session->flags.if_running && found_no_cluster(list)) {
-        fprintf(stderr, "holdfast: no member answers, so none was removed: %s\n", list->message);
-        holdfast_result_free(list);
-        return COMMAND_OK;
-    }
     if (list->error != HOLDFAST_OK)
         return client_show(session, list, NULL);
     cJSON *json = cJSON_ParseWithLength(list->json.data, list->json.size), *member;
@@ -260,9 +246,8 @@ int client_member(struct session *session, int argc, char **argv)
         return usage_error("--learner is only for: holdfast member add HOST:RAFTPORT");
     if (session->flags.until_restart && strcmp(what, "remove") != 0)
         return usage_error("--until-restart is only for: holdfast member remove MEMBER...");
-    if (session->flags.if_present ? strcmp(what, "remove") != 0 : session->flags.if_running)
-        return usage_error("--if-present and --if-running are only for: holdfast member remove "
-                           "--if-present [--if-running] MEMBER...");
+    if (session->flags.if_present && strcmp(what, "remove") != 0)
+        return usage_error("--if-present is only for: holdfast member remove MEMBER...");
     if (strcmp(what, "list") == 0 && argc <= 1)
         return client_show_members(
             session, holdfast_document(session->db, "/cluster/members", &session->call),

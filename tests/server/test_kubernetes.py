@@ -144,7 +144,6 @@ class Kubernetes(PodTest):
         for pod in pods:
             pod.kill()
         self.assertNotEqual(command(*shrink, "--timeout=300ms").returncode, 0)
-        self.assertEqual(command(*shrink, "--timeout=300ms", "--if-running").returncode, 0)
 
     def test_recover_pauses_a_running_node_only_if_it_has_no_leader(self):
         pods = self.start_pods()

@@ -1,35 +1,38 @@
-{{- /* A Job that runs one command of the client.  Takes `root`, `suffix`, `hooks`, `retries`, `endpoints` and `args`. */ -}}
+{{- /* A Job that runs one command of the client.  Takes `root`, `name`, `hooks`, `limits`, `endpoints` and `args`. */ -}}
 {{- define "holdfast.hook" -}}
+{{- $pod := dict "root" .root "own" .root.Values.jobs "component" .name "isJob" true -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "holdfast.name" .root }}-{{ .suffix }}
+  {{- include "holdfast.metadata" (dict "root" .root "component" .name "suffix" (printf "-%s" .name)) | nindent 2 }}
   annotations:
     helm.sh/hook: {{ .hooks }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  backoffLimit: {{ .retries }}
+  {{- toYaml .limits | nindent 2 }}
   template:
     metadata:
-      labels: { holdfast-release: {{ include "holdfast.name" .root }} }
+      {{- include "holdfast.podMetadata" $pod | nindent 6 }}
     spec:
       restartPolicy: Never
-      {{- include "holdfast.pod" .root | nindent 6 }}
-      {{- with include "holdfast.placement" .root.Values }}{{ trim . | nindent 6 }}{{ end }}
+      {{- include "holdfast.pod" $pod | nindent 6 }}
+      {{- with include "holdfast.sidecars" $pod }}
+      initContainers: {{- indent 8 . }}
+      {{- end }}
       containers:
         - name: holdfast
-          {{- include "holdfast.container" .root | nindent 10 }}
+          {{- include "holdfast.container" $pod | nindent 10 }}
           args: {{ toJson .args }}
           env:
             {{- include "holdfast.env" .root | nindent 12 }}
             - { name: HOLDFAST_ENDPOINTS, value: {{ join "," .endpoints | quote }} }
-          resources:
-            requests: { cpu: 10m, memory: 32Mi }
-            limits: { memory: 128Mi }
+          resources: {{- toYaml $pod.own.resources | nindent 12 }}
           volumeMounts:
             - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
+            {{- include "holdfast.more" $pod.own.extraVolumeMounts | indent 12 }}
       volumes:
         {{- include "holdfast.secrets" (dict "root" .root "isServer" false) | nindent 8 }}
+        {{- include "holdfast.more" $pod.own.extraVolumes | indent 8 }}
 {{- end }}
 
 {{- if not .Values.standalone }}
@@ -44,18 +47,10 @@ Shrinking.  A pod that receives SIGTERM cannot know whether it will return.  So 
 cluster by themselves, and a rolling update or a drain changes no membership.  Instead, this Job
 removes the members that the new values lack, before Kubernetes stops their pods.  The cluster
 refuses a removal that would cost its quorum, and the upgrade then fails without stopping a pod.
-
-The Job is part of every revision, because a rollback runs the hooks of the revision that it returns
-to.  With --if-running, it does not block the upgrade of a cluster that is down.  That flag is left
-out if `lookup` shows that this upgrade stops pods.
+The deadline keeps a Job that cannot start from removing members after Helm has given up.
 */}}
+{{- if include "holdfast.shrinks" . }}
 {{- $remove := list "member" "remove" "--until-restart" "--if-present" "--timeout=20s" }}
-{{- /* The Service also reaches the surplus pods, in case all of the remaining pods are down. */}}
-{{- $anyPod := append $endpoints (printf "%s://%s:8001" (include "holdfast.scheme" .) $name) }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- if le (dig "spec" "replicas" 0 $running | int) (int .Values.replicas) }}
-  {{- $remove = append $remove "--if-running" }}
-{{- end }}
 {{- if not .Values.witness.enabled }}
   {{- $remove = append $remove (printf "%s-witness-0" $name) }}
 {{- end }}
@@ -64,7 +59,8 @@ out if `lookup` shows that this upgrade stops pods.
   {{- $remove = append $remove (printf "%s-%d" $name .) }}
 {{- end }}
 ---
-{{ include "holdfast.hook" (dict "root" . "suffix" "shrink" "hooks" "pre-upgrade,pre-rollback" "retries" 1 "endpoints" $anyPod "args" $remove) }}
+{{ include "holdfast.hook" (dict "root" . "name" "shrink" "hooks" "pre-upgrade" "limits" (dict "backoffLimit" 1 "activeDeadlineSeconds" 180) "endpoints" $endpoints "args" $remove) }}
+{{- end }}
 
 {{- /*
 The marker.  Empty volumes look the same at the first install and after a disaster.  So once the
@@ -73,12 +69,12 @@ and never create an empty cluster again.  As a hook, the ConfigMap also outlives
 */}}
 {{- if and .Values.createCluster (not (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-created" $name))) }}
 ---
-{{ include "holdfast.hook" (dict "root" . "suffix" "wait" "hooks" "post-install,post-upgrade" "retries" 6 "endpoints" $endpoints "args" (list "list" "--count" "--timeout=5m" "holdfast-wait/")) }}
+{{ include "holdfast.hook" (dict "root" . "name" "wait" "hooks" "post-install,post-upgrade" "limits" (dict "backoffLimit" 6) "endpoints" $endpoints "args" (list "list" "--count" "--timeout=5m" "holdfast-wait/")) }}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}-created
+  {{- include "holdfast.metadata" (dict "root" . "component" "node" "suffix" "-created") | nindent 2 }}
   annotations:
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-weight: "1" # after the Job
