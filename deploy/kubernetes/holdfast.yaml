@@ -19,24 +19,39 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: holdfast
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/name: holdfast
 spec:
   maxUnavailable: 1
   selector:
     matchLabels: { app: holdfast }
 ---
+# Preferably on other storage than the nodes; for eight times the data.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: holdfast-backups # preferably on other storage than the nodes; for eight times the data
+  name: holdfast-backups
+  labels:
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/name: holdfast
 spec:
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: 40Gi } }
 ---
+# How the nodes find each other, before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: holdfast-peers # how the nodes find each other, before any of them is ready
-  labels: { app: holdfast, component: peers }
+  name: holdfast-peers
+  labels:
+    app: holdfast
+    app.kubernetes.io/component: peers
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/name: holdfast
+    component: peers
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -45,10 +60,15 @@ spec:
     - { name: raft, port: 9001 }
     - { name: http, port: 8001 }
 ---
+# For clients: any node takes any request.
 apiVersion: v1
 kind: Service
 metadata:
-  name: holdfast # for clients: any node takes any request
+  name: holdfast
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/name: holdfast
 spec:
   selector: { app: holdfast, component: node }
   ports:
@@ -58,7 +78,11 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: holdfast
-  labels: { app: holdfast }
+  labels:
+    app: holdfast
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/name: holdfast
 spec:
   serviceName: holdfast-peers
   replicas: 3
@@ -67,18 +91,26 @@ spec:
     matchLabels: { app: holdfast, component: node }
   template:
     metadata:
-      labels: { app: holdfast, component: node, holdfast-release: holdfast }
+      labels:
+        app: holdfast
+        app.kubernetes.io/component: node
+        app.kubernetes.io/instance: holdfast
+        app.kubernetes.io/name: holdfast
+        component: node
+        holdfast-release: holdfast
       annotations:
-        prometheus.io/scrape: "true"
+        kubectl.kubernetes.io/default-container: holdfast
         prometheus.io/port: "8001"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with HOLDFAST_, like the options
       securityContext:
+        fsGroup: 1000
         runAsNonRoot: true
         runAsUser: 1000
-        fsGroup: 1000
-        seccompProfile: { type: RuntimeDefault }
+        seccompProfile:
+          type: RuntimeDefault
       terminationGracePeriodSeconds: 30 # on SIGTERM a node hands leadership over first
       affinity:
         podAntiAffinity:
@@ -92,8 +124,10 @@ spec:
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           args:
             - server
             - --id=$(POD_NAME)
@@ -107,6 +141,7 @@ spec:
             - "--http-listen=[::]:8001"
             - --discover=dns:holdfast-peers.$(POD_NAMESPACE).svc.cluster.local:9001
             - --cluster-key-file=/etc/holdfast/cluster.key
+            - --cluster-key-scope=$(POD_NAMESPACE)
             - --allow-host=holdfast.$(POD_NAMESPACE)
           env:
             - name: POD_NAME
@@ -160,7 +195,12 @@ spec:
             sources:
               - secret: { name: holdfast-cluster-key }
   volumeClaimTemplates:
-    - metadata: { name: data }
+    - metadata:
+        name: data
+        labels:
+          app.kubernetes.io/name: holdfast
+          app.kubernetes.io/instance: "holdfast"
+          app.kubernetes.io/component: node
       spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: 10Gi } }
@@ -169,6 +209,10 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: holdfast-backup
+  labels:
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/name: holdfast
 spec:
   schedule: "17 3 * * *"
   concurrencyPolicy: Forbid
@@ -177,24 +221,31 @@ spec:
       backoffLimit: 3
       template:
         metadata:
-          labels: { holdfast-release: holdfast }
+          labels:
+            app.kubernetes.io/component: nightly
+            app.kubernetes.io/instance: holdfast
+            app.kubernetes.io/name: holdfast
+            holdfast-release: holdfast
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           enableServiceLinks: false # their variables would begin with HOLDFAST_, like the options
           securityContext:
+            fsGroup: 1000
             runAsNonRoot: true
             runAsUser: 1000
-            fsGroup: 1000
-            seccompProfile: { type: RuntimeDefault }
+            seccompProfile:
+              type: RuntimeDefault
           containers:
             - name: backup
               image: localhost/holdfast:latest
               imagePullPolicy: Never
               securityContext:
                 allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                  - ALL
                 readOnlyRootFilesystem: true
-                capabilities: { drop: [ALL] }
               # Old backups are deleted only after the new one is verified.
               args: [backup, /backups, --keep=7, --timeout=60s, "--endpoints=http://holdfast:8001"]
               resources:
@@ -206,4 +257,4 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: holdfast-backups }
-# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: 7e8c292dc32a24e6
+# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: ec62ca74ea2e831e

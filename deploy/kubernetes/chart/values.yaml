@@ -1,4 +1,4 @@
-# The guides are docs/operations/kubernetes.md and docs/operations/kubernetes-restore.md.
+# The guides are docs/operations/kubernetes.md and the pages that it links to.
 
 image:
   # No image is published yet.  Build one from ../Containerfile, and push it to your registry.
@@ -16,11 +16,15 @@ replicas: 3
 # install over the backup of a cluster that is lost.
 createCluster: true
 
+# An upgrade that restarts the pods is refused while one of them is down.  If that upgrade is the
+# repair, give the number of its revision here, as the refusal says.  Later upgrades are checked again.
+repairRevision: 0
+
 # More flags for `holdfast server`, such as --quota=8GiB.
 extraArgs: []
 
-# The volume of each node.  Plan for twice the size of the data plus 1 GiB.  Kubernetes does not let
-# an upgrade change these two values.
+# The volume of each node.  Plan for twice the size of the data plus 1 GiB.  An upgrade alone cannot
+# change these two values; the guide shows how to grow the volumes.
 storage:
   size: 10Gi
   # Empty selects the default class.
@@ -37,8 +41,37 @@ antiAffinity: required
 topologyKey: kubernetes.io/hostname
 nodeSelector: {}
 tolerations: []
-priorityClassName: ""
+
+# These lists are added to the pods of the nodes.  `witness`, `backup` and `jobs` have their own.
+# A sidecar gets `securityContext` as its default.
+extraVolumes: []
+extraVolumeMounts: []
+sidecars: []
+
+# These apply to every pod.  `witness`, `backup` and `jobs` can add labels and annotations.
+podLabels: {}
 podAnnotations: {}
+priorityClassName: ""
+# The defaults meet the "restricted" level of pod security.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  fsGroup: 1000
+  seccompProfile: { type: RuntimeDefault }
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+# True leaves the ids of the user and the group to the platform, as OpenShift demands.
+assignedUserId: false
+
+# Labels for every object and every pod.  The chart selects by these, so no value may set them: app,
+# component, holdfast-release, and app.kubernetes.io/name, instance and component.
+commonLabels: {}
+# The name of the Service and of the StatefulSet, and the prefix of all other names.  Choose it before you install.
+fullnameOverride: ""
+# Only for `condition: holdfast.enabled` in a parent chart.
+enabled: true
 
 # A pod keeps serving for this long after its deletion, until the Service has stopped sending to it.
 drainSeconds: 5
@@ -47,7 +80,7 @@ drainSeconds: 5
 dnsCacheSeconds: 30
 clusterDomain: cluster.local
 
-# The chart generates each of the three secrets once, and keeps it through upgrades and uninstalls.
+# The chart generates each of the three secrets while it is missing.  Rollbacks and uninstalls leave it alone.
 # To supply one instead, name a Secret in `existingSecret`.  `helm template` and Argo CD need that.
 
 # The key with which the nodes authenticate each other and encrypt their traffic.
@@ -78,6 +111,11 @@ witness:
     limits: { memory: 256Mi }
   nodeSelector: {}
   tolerations: []
+  podLabels: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+  sidecars: []
 
 backup:
   # none, continuous or nightly.  With continuous, each write is in the backup within a second.
@@ -97,8 +135,26 @@ backup:
     existingClaim: ""
   resources:
     requests: { cpu: 100m, memory: 256Mi }
+  podLabels: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+  sidecars: []
+
+# The pods of the Jobs: one waits for a new cluster, one shrinks the cluster, and one makes each nightly
+# backup, with `backup.resources`.
+jobs:
+  resources:
+    requests: { cpu: 10m, memory: 32Mi }
+    limits: { cpu: 500m, memory: 128Mi }
+  podLabels: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+  sidecars: []
 
 # These two need the Prometheus operator.  `labels` are those by which your Prometheus selects them.
+# The rules expect the labels `job` and `namespace` that the ServiceMonitor gives.
 serviceMonitor:
   enabled: false
   interval: 15s
@@ -116,6 +172,6 @@ networkPolicy:
   monitoring:
     - namespaceSelector: {} # all pods of all namespaces
 
-# Render only what `kubectl apply` can use without Helm: no hooks, and no ConfigMap.  ../holdfast.yaml
+# Render a manifest for any namespace, without hooks and without a ConfigMap.  ../holdfast.yaml
 # is made that way.  Such a cluster does not notice the loss of all volumes, and is shrunk by hand.
 standalone: false

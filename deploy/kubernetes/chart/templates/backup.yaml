@@ -4,10 +4,11 @@
 {{- $folder := printf "name: backups, subPath: %s, mountPath: /backups" .Values.backup.mode }}
 {{- if and (ne .Values.backup.mode "none") (not .Values.backup.storage.existingClaim) }}
 ---
+# Preferably on other storage than the nodes; for eight times the data.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ $name }}-backups # preferably on other storage than the nodes; for eight times the data
+  {{- include "holdfast.metadata" (dict "root" . "component" "backup" "suffix" "-backups") | nindent 2 }}
   {{- if not .Values.standalone }}
   annotations:
     helm.sh/resource-policy: keep
@@ -18,11 +19,12 @@ spec:
 {{- end }}
 
 {{- if eq .Values.backup.mode "nightly" }}
+{{- $pod := dict "root" . "own" .Values.jobs "component" "nightly" "isJob" true }}
 ---
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ $name }}-backup
+  {{- include "holdfast.metadata" (dict "root" . "component" "backup" "suffix" "-backup") | nindent 2 }}
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
   concurrencyPolicy: Forbid
@@ -31,11 +33,10 @@ spec:
       backoffLimit: 3
       template:
         metadata:
-          labels: { holdfast-release: {{ $name }} }
+          {{- include "holdfast.podMetadata" $pod | nindent 10 }}
         spec:
           restartPolicy: Never
-          {{- include "holdfast.pod" . | nindent 10 }}
-          {{- with include "holdfast.placement" .Values }}{{ trim . | nindent 10 }}{{ end }}
+          {{- include "holdfast.pod" $pod | nindent 10 }}
           {{- if not .Values.standalone }}
           affinity:
             podAffinity: # the volume is attached to the machine of the backup pod
@@ -44,11 +45,14 @@ spec:
                   labelSelector:
                     matchLabels: { app: {{ $name }}-backup }
           {{- end }}
+          {{- with include "holdfast.sidecars" $pod }}
+          initContainers: {{- indent 12 . }}
+          {{- end }}
           containers:
             - name: backup
-              {{- include "holdfast.container" . | nindent 14 }}
+              {{- include "holdfast.container" $pod | nindent 14 }}
               # Old backups are deleted only after the new one is verified.
-              args: [backup, /backups, --keep={{ .Values.backup.keep }}, --timeout=60s, "--endpoints={{ $endpoint }}"]
+              args: [backup, /backups, --keep={{ include "holdfast.intOrString" .Values.backup.keep }}, --timeout=60s, "--endpoints={{ $endpoint }}"]
               resources: {{- toYaml .Values.backup.resources | nindent 16 }}
               {{- if .Values.tls.enabled }}
               env:
@@ -59,20 +63,23 @@ spec:
                 {{- if .Values.tls.enabled }}
                 - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
                 {{- end }}
+                {{- include "holdfast.more" $pod.own.extraVolumeMounts | indent 16 }}
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: {{ include "holdfast.backupClaim" . }} }
             {{- if .Values.tls.enabled }}
             {{- include "holdfast.secrets" (dict "root" . "isServer" false) | nindent 12 }}
             {{- end }}
+            {{- include "holdfast.more" $pod.own.extraVolumes | indent 12 }}
 {{- end }}
 
 {{- if and (ne .Values.backup.mode "none") (not .Values.standalone) }}
+{{- $pod := dict "root" . "own" .Values.backup "component" "backup" "labels" (dict "app" (printf "%s-backup" $name)) "annotations" (dict "kubectl.kubernetes.io/default-container" "reader") }}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ $name }}-backup
+  {{- include "holdfast.metadata" (dict "root" . "component" "backup" "suffix" "-backup") | nindent 2 }}
 spec:
   replicas: 1
   strategy: { type: Recreate } # only one process may write to the folder
@@ -80,12 +87,9 @@ spec:
     matchLabels: { app: {{ $name }}-backup }
   template:
     metadata:
-      labels: { app: {{ $name }}-backup, holdfast-release: {{ $name }} }
-      annotations:
-        kubectl.kubernetes.io/default-container: reader
+      {{- include "holdfast.podMetadata" $pod | nindent 6 }}
     spec:
-      {{- include "holdfast.pod" . | nindent 6 }}
-      {{- with include "holdfast.placement" .Values }}{{ trim . | nindent 6 }}{{ end }}
+      {{- include "holdfast.pod" $pod | nindent 6 }}
       affinity:
         podAntiAffinity: # if possible, away from the data that it protects
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -99,24 +103,27 @@ spec:
         # This container is for `kubectl exec`, and only waits for input that never comes.  So the backup
         # can be read between two nightly Jobs, and while an error keeps the follower from running.
         - name: reader
-          {{- include "holdfast.container" . | nindent 10 }}
+          {{- include "holdfast.container" $pod | nindent 10 }}
           args: [shell]
           stdin: true
           resources: {{- toYaml .Values.backup.resources | nindent 12 }}
           volumeMounts:
             - { {{ $folder }}, readOnly: true }
             - { name: scratch, mountPath: /var/tmp }
+            {{- include "holdfast.more" $pod.own.extraVolumeMounts | indent 12 }}
         {{- if eq .Values.backup.mode "continuous" }}
         - name: follow
-          {{- include "holdfast.container" . | nindent 10 }}
-          args: [backup, /backups, --follow, --keep={{ .Values.backup.keep }}, "--endpoints={{ $endpoint }}"]
+          {{- include "holdfast.container" $pod | nindent 10 }}
+          args: [backup, /backups, --follow, --keep={{ include "holdfast.intOrString" .Values.backup.keep }}, "--endpoints={{ $endpoint }}"]
           env:
             {{- include "holdfast.env" . | nindent 12 }}
           resources: {{- toYaml .Values.backup.resources | nindent 12 }}
           volumeMounts:
             - { {{ $folder }} }
             - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
+            {{- include "holdfast.more" $pod.own.extraVolumeMounts | indent 12 }}
         {{- end }}
+        {{- include "holdfast.sidecars" $pod | indent 8 }}
       volumes:
         - name: backups
           persistentVolumeClaim: { claimName: {{ include "holdfast.backupClaim" . }} }
@@ -125,4 +132,5 @@ spec:
         {{- if eq .Values.backup.mode "continuous" }}
         {{- include "holdfast.secrets" (dict "root" . "isServer" false) | nindent 8 }}
         {{- end }}
+        {{- include "holdfast.more" $pod.own.extraVolumes | indent 8 }}
 {{- end }}

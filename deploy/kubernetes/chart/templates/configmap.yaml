@@ -2,9 +2,9 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "holdfast.name" . }}
+  {{- include "holdfast.metadata" (dict "root" . "component" "node" "suffix" "") | nindent 2 }}
 data:
-  # These options are not flags of the pods, so that scaling restarts none.
+  # These options are not flags of the pods, so that changing them restarts none.
   holdfast.conf: |
     expect = {{ include "holdfast.members" . }}
     min-voters = {{ include "holdfast.members" . }}

@@ -4,8 +4,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ $name }}
-  labels: {{ toJson .Values.serviceMonitor.labels }}
+  {{- include "holdfast.metadata" (dict "root" . "component" "monitoring" "suffix" "" "labels" .Values.serviceMonitor.labels) | nindent 2 }}
 spec:
   jobLabel: app # the alert rules group the nodes by their job
   selector:

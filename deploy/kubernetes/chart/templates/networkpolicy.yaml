@@ -3,7 +3,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ $name }}
+  {{- include "holdfast.metadata" (dict "root" . "component" "node" "suffix" "") | nindent 2 }}
 spec:
   podSelector:
     matchLabels: { holdfast-release: {{ $name }} }

@@ -1,9 +1,9 @@
 {{- $name := include "holdfast.name" . -}}
+# How the nodes find each other, before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-peers # how the nodes find each other, before any of them is ready
-  labels: { app: {{ $name }}, component: peers }
+  {{- include "holdfast.metadata" (dict "root" . "component" "peers" "suffix" "-peers" "labels" (dict "app" $name "component" "peers")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -15,10 +15,11 @@ spec:
     - { name: monitoring, port: 8002 }
     {{- end }}
 ---
+# For clients: any node takes any request.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }} # for clients: any node takes any request
+  {{- include "holdfast.metadata" (dict "root" . "component" "node" "suffix" "") | nindent 2 }}
 spec:
   selector: { app: {{ $name }}, component: node }
   ports:
@@ -27,7 +28,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ $name }}
+  {{- include "holdfast.metadata" (dict "root" . "component" "node" "suffix" "") | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
