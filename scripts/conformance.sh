@@ -46,7 +46,7 @@ fetch_unstable_source() {
 }
 
 fetch_conda() {
-    command -v micromamba >/dev/null || die "--conformance needs micromamba on PATH"
+    command -v micromamba >/dev/null || die "this needs micromamba on PATH, to fetch programs from conda-forge"
     micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$@"
 }
 

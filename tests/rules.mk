@@ -43,6 +43,7 @@ ARM64_RUN = tests/platforms/test_mixed_cluster.py \
     $(filter-out tests/storage/test_crash%,$(filter tests/storage/% tests/wire/%,$(C_TESTS)))
 CONFORMANCE_RUN = $(call tests_in,tests/conformance/% tests/tools/etcd_import/%) $(NEED_REAL_ETCD) \
     tests/auth/test_etcd_auth.py tests/docs/test_etcd_guide.py
+CHART_RUN = tests/kubernetes/test_rendering.py
 VALGRIND_RUN = tests/server/test_valgrind.py
 LONG_RUN = $(LONG_ONLY_TESTS) $(ALL_TESTS)
 

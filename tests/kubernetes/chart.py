@@ -1,4 +1,4 @@
-"""The fixture for tests of the Helm chart on real pods, under continuous writes.  The commands come from the two guides.
+"""The fixture for tests of the Helm chart on real pods, under continuous writes.  The commands come from the guides.
 
 Each step of a test prints its time, and what the clients saw, in a RESULT line."""
 import collections
@@ -47,8 +47,16 @@ def logs_on_failure():
     try:
         yield
     except Exception:
-        print(attempt("kubectl get pod,pvc -o wide; kubectl logs -l holdfast-release --all-containers --prefix --tail=40")[1], flush=True)
+        print(attempt("kubectl get pod,pvc --all-namespaces -o wide; kubectl logs -l holdfast-release --all-containers --prefix --tail=40")[1], flush=True)
         raise
+
+
+def upgrade(flags):
+    return attempt(f"helm upgrade holdfast deploy/kubernetes/chart --reset-then-reuse-values {flags}")
+
+
+def apply(*objects, namespace="default"):
+    run("kubectl", "apply", f"--namespace={namespace}", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
 
 def get(*what):
@@ -69,7 +77,7 @@ def pod_ids():
 
 
 def secrets():
-    return [get("secret", f"holdfast-{name}")["data"] for name in ("cluster-key", "tls", "root-token")]
+    return [get("secret", f"holdfast-{name}")["data"] for name in ("cluster-key", "ca", "tls", "root-token")]
 
 
 def volume_of(claim):
@@ -211,7 +219,7 @@ class ChartTest(unittest.TestCase):
         if self.clients:
             self.clients.stop()
         paste("helm uninstall --ignore-not-found holdfast; kubectl delete statefulset,deploy,cronjob,job,pod,pdb,pvc,secret --all --now;"
-              "kubectl delete --ignore-not-found configmap/holdfast-created service/holdfast service/holdfast-peers")
+              "kubectl delete --ignore-not-found configmap/holdfast configmap/holdfast-created service/holdfast service/holdfast-peers")
 
     @contextlib.contextmanager
     def step(self, name, is_graceful=False, may_lose=False):
@@ -254,5 +262,5 @@ class ChartTest(unittest.TestCase):
         key = f"shop/backed-up/{time.time_ns()}"
         with self.clients.client() as client:
             client.put(key, "x")
-        export = f"kubectl exec deploy/holdfast-backup -- holdfast export --backup=/backups {key}"
+        export = f"kubectl exec deployment/holdfast-backup -- holdfast export --backup=/backups {key}"
         wait_for("the backup has the newest write", lambda: f'"key":"{key}"' in attempt(export)[1], every=1)

@@ -30,7 +30,7 @@ from support.cluster import PROGRAM, TOP, wait_for
 WORK = "HOLDFAST_MACHINE_FOLDER" # this variable is set only on the machine
 ADDRESS, STORE_ADDRESSES = "192.0.2.10", ["192.0.2.11", "192.0.2.12", "192.0.2.13"]
 IMAGES = ["registry.example.com/holdfast:1", "registry.example.com/holdfast:2", "localhost/holdfast:latest"]
-PROGRAMS = "helm kubeadm kubelet kubectl kube-proxy coredns containerd ctr runc ptp nft buildah".split()
+PROGRAMS = "helm kubeadm kubelet kubectl kube-proxy coredns containerd ctr runc ptp nft buildah rclone".split()
 LIFETIME_S = 3600 # the machine ends after this time, even if its command hangs
 DNS_CACHE_S = int(os.environ.get("HOLDFAST_MACHINE_DNS_CACHE_S", 30)) # the default is that of kubeadm
 CGROUPS = "/sys/fs/cgroup"
@@ -128,19 +128,21 @@ def import_image(archive):
     os.remove(archive)
 
 
-def pack_image(name, program):
-    """Imports an image that has only this program and its libraries."""
-    path = f"/usr/bin/{os.path.basename(program)}"
-    libraries = re.findall(r"(/\S+) \(0x", subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout)
-    # ldd does not list the loader of a Go program that needs no library.
-    libraries += re.findall(r"interpreter: (\S+)]", run("readelf", "--program-headers", program))
+def pack_image(name, *programs):
+    """Imports an image that has only these programs and their libraries.  The first is its entry point."""
+    paths = [f"/usr/bin/{os.path.basename(program)}" for program in programs]
+    files = dict(zip(paths, programs))
+    for program in programs:
+        libraries = re.findall(r"(/\S+) \(0x", subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout)
+        # ldd does not list the loader of a Go program that needs no library.
+        libraries += re.findall(r"interpreter: (\S+)]", run("readelf", "--program-headers", program))
+        files |= {os.path.normpath(library): library for library in libraries}
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w", dereference=True) as tar:
-        tar.add(program, path[1:])
-        for library in set(libraries):
-            tar.add(library, os.path.normpath(library)[1:])
+        for path, source in files.items():
+            tar.add(source, path[1:])
     config = {"architecture": run("dpkg", "--print-architecture").strip(), "os": "linux",
-              "config": {"Env": ["PATH=/usr/bin"], "Entrypoint": [path]},
+              "config": {"Env": ["PATH=/usr/bin"], "Entrypoint": paths[:1]},
               "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer.getbuffer()).hexdigest()]}}
     files = {"layer.tar": layer.getvalue(), "config.json": json.dumps(config).encode(),
              "manifest.json": json.dumps([{"Config": "config.json", "RepoTags": [name], "Layers": ["layer.tar"]}]).encode()}
@@ -220,13 +222,18 @@ def start_kubernetes(version):
     run("kubectl", "wait", "--for=create", "serviceaccount/default", "--timeout=5m")
 
 
-def add_volumes(count):
-    """Creates empty volumes, to which Kubernetes binds the next claims.  A volume is never used for a second claim."""
+def add_volumes(count, storage_class=""):
+    """Creates empty volumes, to which Kubernetes binds the next claims.  A volume is never used for a second claim.
+    A storage class is like the default of most clouds: it binds a volume only when a pod needs it, and lets it grow."""
+    if storage_class:
+        run("kubectl", "apply", "-f", "-", input=json.dumps({
+            "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": storage_class}, "allowVolumeExpansion": True,
+            "provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}))
     folders = [tempfile.mkdtemp(prefix="volume-", dir=os.environ[WORK]) for _ in range(count)]
     on_this_machine = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}
     volumes = [{"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"generateName": "volume-"},
                 "spec": {"capacity": {"storage": "40Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": folder},
-                         "nodeAffinity": {"required": {"nodeSelectorTerms": [on_this_machine]}}}} for folder in folders]
+                         "storageClassName": storage_class, "nodeAffinity": {"required": {"nodeSelectorTerms": [on_this_machine]}}}} for folder in folders]
     run("kubectl", "create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": volumes}))
 
 

@@ -2,8 +2,6 @@
 """The chart on real pods: one, two and all volumes are lost; restores; and a reinstall."""
 import concurrent.futures
 import datetime
-import json
-import os
 import pathlib
 import signal
 import time
@@ -16,6 +14,7 @@ from support.cluster import main, wait_for
 from support.guides import Page, assert_shows, blocks
 
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
+SECRETS = "docs/operations/kubernetes-secrets.md"
 
 
 def follower_has_failed():
@@ -70,12 +69,13 @@ class LostVolumes(ChartTest):
                            " < root.token")[0] == 0
         self.assertTrue(accepts_the_old_token("holdfast-0"))
         with self.step("rotate the backup's token", is_graceful=True):
-            change = {"stringData": {"root.token": os.urandom(24).hex()}}
-            run("kubectl", "patch", "secret/holdfast-root-token", "--patch", json.dumps(change))
-            # The kubelet updates the files of a changed pod at once, and those of others only after a minute.
-            run("kubectl", "annotate", "pods", "--selector=holdfast-release", "rotated=yes")
+            paste(blocks(SECRETS, "Replace the root token")[0])
             wait_for("all nodes refuse the old token", lambda: not any(map(accepts_the_old_token, nodes(3))), every=1)
             self.wait_for_backup()
+        with self.step("a rollback leaves the new token alone", is_graceful=True):
+            new_secrets = secrets()
+            paste("helm rollback holdfast --wait")
+            self.assertEqual(secrets(), new_secrets)
 
     def lose_all_volumes(self):
         read_log, pipe = blocks(RESTORE, "All volumes are lost")
@@ -149,7 +149,7 @@ class LostVolumes(ChartTest):
             paste("kubectl delete pvc -l app=holdfast; kubectl delete configmap holdfast-created")
             install = blocks(RESTORE, "Restore into a new installation")[0].strip()
             paste(f"{install} --set backup.storage.existingClaim=holdfast-backups")
-            paste("kubectl rollout status deploy/holdfast-backup")
+            paste("kubectl rollout status deployment/holdfast-backup")
             wait_until_waiting(nodes(3))
             statuses = wait_for("the pods find each other", race, every=2)
             self.assertIn(statuses, ([0, 2], [2, 2]), "at least one restore is refused")

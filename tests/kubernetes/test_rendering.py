@@ -20,20 +20,31 @@ from support.namespaces import ip
 
 CHART = f"{TOP}/deploy/kubernetes/chart"
 SUPPLIED = "clusterKey.existingSecret=key,tls.existingSecret=tls,auth.existingSecret=token"
+EVERYTHING = "replicas=2,witness.enabled=true,backup.mode=nightly,serviceMonitor.enabled=true,alertRules.enabled=true,networkPolicy.enabled=true"
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
 
 
-def template(*settings):
-    return subprocess.run(["helm", "template", "holdfast", CHART, *(f"--set={setting}" for setting in settings)],
-                          capture_output=True, text=True, check=False)
+def template(*settings, chart=CHART, namespace="default", values=None):
+    return subprocess.run(["helm", "template", "holdfast", chart, f"--namespace={namespace}", "--values=-",
+                           *(f"--set={setting}" for setting in settings)], input=json.dumps(values or {}),
+                          env={**os.environ, "KUBECONFIG": "missing"}, capture_output=True, text=True, check=False)
 
 
-def render(*settings):
+def render(*settings, **options):
     """The objects by their kind and name."""
-    ran = template(SUPPLIED, *settings)
+    ran = template(SUPPLIED, *settings, **options)
     assert ran.returncode == 0, ran.stderr
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(ran.stdout) if item}
+
+
+def every_pod(values):
+    """The template of each kind of pod, by its component."""
+    specs = [item["spec"] for item in render(EVERYTHING, values=values).values() if "spec" in item]
+    pods = [spec.get("jobTemplate", {"spec": spec})["spec"].get("template") for spec in specs]
+    found = {pod["metadata"]["labels"]["app.kubernetes.io/component"]: pod for pod in pods if pod}
+    assert sorted(found) == ["backup", "nightly", "node", "wait", "witness"], found
+    return found
 
 
 class Rendering(unittest.TestCase):
@@ -56,20 +67,85 @@ class Rendering(unittest.TestCase):
         for setting, words in [("replicas=8", "replicas"), ("replicas=0", "replicas"), ("replica=5", "replica"), ("backup.mode=on", "mode"),
                                ("tls.enabled=false", "needs tls.enabled"), ("witness.enabled=true", "even number"),
                                ("backup.mode=nightly,backup.keep=36h", "not a time"), ("backup.keep=week", "keep"),
-                               ("standalone=true,createCluster=false", "no marker")]:
+                               ("standalone=true,createCluster=false", "no marker"), ("auth.enabled=null", "enabled"),
+                               ("commonLabels.app=holdfast", "app"), ("backup.podLabels.component=node", "component")]:
             with self.subTest(setting):
                 ran = template(SUPPLIED, setting)
                 self.assertNotEqual(ran.returncode, 0)
                 self.assertIn(words, ran.stderr)
 
-    def test_scaling_changes_no_pod_and_removes_only_the_surplus_members(self):
-        pod = render()["StatefulSet", "holdfast"]["spec"]["template"]
-        for replicas in 1, 5, 7:
-            objects = render(f"replicas={replicas}")
-            self.assertEqual(objects["StatefulSet", "holdfast"]["spec"]["template"], pod)
-            words = objects["Job", "holdfast-shrink"]["spec"]["template"]["spec"]["containers"][0]["args"]
-            self.assertEqual([word for word in words if word.startswith("holdfast-")],
-                             ["holdfast-witness-0"] + [f"holdfast-{number}" for number in range(6, replicas - 1, -1)])
+    def test_scaling_and_forbidding_an_empty_cluster_change_no_pod(self):
+        nodes = render()["StatefulSet", "holdfast"]
+        for setting in "replicas=1", "replicas=7", "createCluster=false", "backup.mode=continuous":
+            changed = render(setting)["StatefulSet", "holdfast"]
+            self.assertEqual((changed["metadata"], changed["spec"]["template"]), (nodes["metadata"], nodes["spec"]["template"]))
+
+    def test_without_a_cluster_no_hook_runs_first(self):
+        hooks = {item["metadata"].get("annotations", {}).get("helm.sh/hook") for item in render(EVERYTHING).values()}
+        self.assertEqual(hooks, {None, "post-install,post-upgrade"})
+
+    def test_each_object_has_the_namespace_and_the_standard_labels(self):
+        standard = {"helm.sh/chart", *(f"app.kubernetes.io/{name}" for name in ("name", "instance", "version", "component", "managed-by"))}
+        for name, item in render(EVERYTHING, "commonLabels.team=a", namespace="data").items():
+            self.assertEqual((item["metadata"]["namespace"], {"team", *standard} - set(item["metadata"]["labels"])), ("data", set()), name)
+
+    def test_the_values_reach_each_pod(self):
+        def own(part):
+            return {"podLabels": {part: "a"}, "podAnnotations": {part: "a"}, "sidecars": [{"name": part}], "extraVolumes": [{"name": part}],
+                    "extraVolumeMounts": [{"name": part}], "resources": {"limits": {part: 1}}}
+        values = {**own("node"), **{part: own(part) for part in ("witness", "backup", "jobs")}, "commonLabels": {"team": "a"},
+                  "podSecurityContext": {"runAsGroup": 7}, "securityContext": {"privileged": False}}
+        for component, pod in every_pod(values).items():
+            part, spec = "jobs" if component in ("wait", "nightly") else component, pod["spec"]
+            main_container, *sidecars = spec["containers"] + spec.get("initContainers", [])
+            with self.subTest(component):
+                self.assertLessEqual({"team", "node", part}, set(pod["metadata"]["labels"]))
+                self.assertLessEqual({"node", part}, set(pod["metadata"]["annotations"]))
+                self.assertEqual([each[-1]["name"] for each in (sidecars, spec["volumes"], main_container["volumeMounts"])], [part] * 3)
+                self.assertIn("backup" if component == "nightly" else part, main_container["resources"]["limits"])
+                self.assertEqual(sidecars[0].get("restartPolicy"), "Always" if part == "jobs" else None)
+                self.assertEqual((spec["securityContext"]["runAsGroup"], sidecars[0]["securityContext"]["privileged"]), (7, False))
+
+    def test_null_stands_for_an_empty_map_or_list(self):
+        names = "podLabels podAnnotations commonLabels jobs.podLabels sidecars extraVolumes alertRules.labels".split()
+        self.assertEqual(render(EVERYTHING, *(f"{name}=null" for name in names)), render(EVERYTHING))
+
+    def test_a_platform_can_assign_the_user(self):
+        for pod in every_pod({"assignedUserId": True}).values():
+            self.assertEqual(set(pod["spec"]["securityContext"]), {"runAsNonRoot", "seccompProfile"})
+
+    def test_a_number_from_a_file_stays_a_number(self):
+        self.assertRegex(every_pod({"image": {"tag": 20261225}})["node"]["spec"]["containers"][0]["image"], ":20261225$")
+
+    def test_it_is_a_subchart_with_a_condition_and_aliases(self):
+        parent = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copytree(CHART, parent / "charts/holdfast")
+        aliases = {"locks": True, "mySettings": True, "unused": False}
+        (parent / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": [
+            {"name": "holdfast", "version": "*", "alias": alias, "condition": f"{alias}.enabled"} for alias in aliases]}), "utf-8")
+        ran = template(*(f"{alias}.{setting}" for alias, is_enabled in aliases.items()
+                         for setting in [f"enabled={is_enabled}", *SUPPLIED.split(",")]), chart=parent)
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        self.assertEqual(sorted((item["kind"], item["metadata"]["name"]) for item in yaml.safe_load_all(ran.stdout) if item),
+                         sorted((kind, name.replace("holdfast", f"holdfast-{alias}")) for kind, name in render() for alias in ("locks", "mysettings")))
+
+    def test_the_alerts_of_a_release_see_only_its_own_pods(self):
+        """In staging the cluster is healthy.  In each other namespace, it is sick in another way."""
+        series = {"staging": {"up": 1, "holdfast_ready": 1, "holdfast_is_leader": 1}, "down": {"up": 0}, "gone": {},
+                  "leaderless": {"up": 1, "holdfast_ready": 1, "holdfast_is_leader": 0}}
+        expected = [("down", "HoldfastNoNodeServes"), ("gone", "HoldfastNoNodeServes"), ("leaderless", "HoldfastNoLeader")]
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for namespace in series:
+            rules = render("alertRules.enabled=true", namespace=namespace)["PrometheusRule", "holdfast"]["spec"]
+            (folder / f"{namespace}.yml").write_text(json.dumps(rules), "utf-8")
+        (folder / "test.yml").write_text(json.dumps({"rule_files": [f"{namespace}.yml" for namespace in series], "tests": [{
+            "interval": "1m",
+            "input_series": [{"series": f'{metric}{{namespace="{namespace}",job="holdfast"}}', "values": f"{value}x5"}
+                             for namespace, metrics in series.items() for metric, value in metrics.items()],
+            "promql_expr_test": [{"eval_time": "3m", "expr": 'count by (namespace, alertname) (ALERTS{severity="critical"})', "exp_samples": [
+                {"labels": f'{{namespace="{namespace}",alertname="{alert}"}}', "value": 1} for namespace, alert in expected]}]}]}), "utf-8")
+        ran = subprocess.run(["promtool", "test", "rules", "test.yml"], cwd=folder, capture_output=True, text=True, check=False)
+        self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
 
     def test_the_minimum_of_voters_is_the_number_of_pods(self):
         for setting, count in ("replicas=1", 1), ("replicas=7", 7), ("replicas=4,witness.enabled=true", 5):
@@ -95,7 +171,7 @@ class Rendering(unittest.TestCase):
 
 
 class Sentences(unittest.TestCase):
-    """The commands and flags in the sentences of the two guides.  The other tests of this folder run the guides' blocks."""
+    """The commands and flags in the sentences of the guides.  The other tests of this folder run the guides' blocks."""
 
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -125,11 +201,11 @@ class Sentences(unittest.TestCase):
         self.assertIn("success", self.paste(inline_command(GUIDE, "helm rollback "), **in_memory))
 
     def test_the_kubectl_commands_name_objects_of_the_chart(self):
-        kinds, (_, objects) = {"job": "Job", "deploy": "Deployment"}, self.install("holdfast")
+        kinds, (_, objects) = {"job": "Job", "deployment": "Deployment"}, self.install("holdfast")
         named = re.findall(r" (\w+)/([\w-]+)", " ".join(inline_commands("kubectl ")))
         self.assertTrue(named)
-        for kind, name in named:
-            self.assertIn((kinds[kind], name), list(objects))
+        for kind, name in named: # only a running release has the Job that shrinks; test_upgrade_and_scale.py reads its log
+            self.assertIn((kinds[kind], name), [*objects, ("Job", "holdfast-shrink")])
 
     def test_another_release_name_and_namespace_give_the_names_in_the_table(self):
         release, objects = self.install("kv", inline_command(GUIDE, "--namespace .* --create-namespace"))
@@ -183,7 +259,7 @@ class Ipv6(unittest.TestCase):
 
 if __name__ == "__main__":
     if shutil.which("helm") is None:
-        print("SKIPPED: helm is not installed; run scripts/check --kubernetes")
+        print("SKIPPED: helm is not installed; run scripts/check --chart")
         sys.exit(77)
     namespaces.enter_or_skip()
     main(timeouts={})

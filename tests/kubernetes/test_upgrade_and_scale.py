@@ -2,13 +2,15 @@
 """The chart on real pods: a rolling upgrade, an eviction, and scaling in both directions."""
 import json
 import os
+import re
 import signal
 import urllib.request
 
 import machine
-from chart import ChartTest, attempt, get, members, nodes, paste, pod_ids, pods, secrets, signal_pods, volume_of, wait_healthy
+from chart import ChartTest, attempt, get, members, nodes, paste, pod_ids, pods, secrets, signal_pods, upgrade, volume_of, wait_healthy
 from machine import run
 from support.cluster import main, wait_for
+from support.examples import inline_command
 from support.guides import blocks
 
 GUIDE = "docs/operations/kubernetes.md"
@@ -53,17 +55,27 @@ class UpgradeAndScale(ChartTest):
             for name in nodes(5)[3:]:
                 wait_for("the old data is deleted", lambda name=name: os.listdir(volume_of(f"data-{name}")) == [name],
                          every=1)
+        with self.step("a scale-down that may fail later removes no member", is_graceful=True):
+            for setting, words in ("storage.size=20Gi", "Grow the volumes"), ("image.tag=1", "one after the other"), ("fullnameOverride=kv", "an empty one"):
+                self.assertIn(words, upgrade(f"--set replicas=3,{setting}")[1])
+            self.assertEqual(sorted(members()), nodes(5))
         with self.step("a scale-down is refused while two of the remaining nodes hang"):
             signal_pods(nodes(3)[1:], signal.SIGSTOP)
             status, output = attempt(shrink)
             signal_pods(nodes(3)[1:], signal.SIGCONT)
             self.assertNotEqual(status, 0, output)
+            self.assertIn("holdfast: ", paste(inline_command(GUIDE, "kubectl logs job/")))
             self.assertEqual(get("statefulset", "holdfast")["spec"]["replicas"], 5)
             wait_healthy(nodes(5))
         with self.step("helm rollback to 3"):
             paste("helm rollback holdfast 2 --wait")
-            wait_healthy(nodes(3))
             wait_for("the surplus pods are gone", lambda: sorted(pods()) == nodes(3), every=1)
+            remedy = wait_for("doctor names the remedy", lambda: re.search(
+                "holdfast member remove .*holdfast-4", attempt("kubectl exec holdfast-0 -- holdfast doctor")[1]), every=1)[0]
+            self.assertIn("--until-restart", remedy)
+            paste(f"kubectl exec holdfast-0 -- {remedy}")
+            paste(blocks(GUIDE, "If the voters are not the pods")[0])
+            wait_healthy(nodes(3))
         self.assertEqual(pod_ids(), old_pods, "scaling restarts no pod")
         paste("kubectl delete pvc data-holdfast-3 data-holdfast-4")
 
