@@ -53,10 +53,9 @@ class Waiting(SharedCluster):
 
     def test_a_pop_waits_on_any_node_and_the_jobs_go_to_the_waiters_in_order(self):
         for node in self.cluster.nodes:
-            db = self.enterContext(node.client())
-            waiters = [self.begin(node, db.pop, "order/", wait=float("inf")) for _ in range(3)]
+            waiters = [self.begin(node, node.request, "POST", "/batch?wait=10m", pop("order/")) for _ in range(3)]
             self.db.batch([op.append("order/", name) for name in "abc"])
-            self.assertEqual([waiter.result().text for waiter in waiters], [*"abc"])
+            self.assertEqual([waiter.result().json()["results"][0]["value"] for waiter in waiters], [*"abc"])
 
     def test_a_transaction_applies_then_when_its_comparisons_hold(self):
         waiter = self.begin(self.node, self.db.txn, [op.compare("go", exists=True)], [op.get("go")], wait=600)
