@@ -2,7 +2,7 @@
 # in common stands here.
 ACLOCAL_AMFLAGS = -I m4
 ARFLAGS = cr
-AM_CPPFLAGS = -I$(top_srcdir)/include -I$(top_srcdir) $(LIBRARY_CFLAGS)
+AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_builddir)/src -I$(top_srcdir)/include -I$(top_srcdir) $(LIBRARY_CFLAGS)
 # MORE_CFLAGS is for the command line of make: scripts/demo passes -Wno-error.
 AM_CFLAGS = -std=c11 $(HOLDFAST_CFLAGS) $(MORE_CFLAGS)
 AM_LDFLAGS = $(HOLDFAST_LDFLAGS)
@@ -13,31 +13,10 @@ bin_PROGRAMS =
 lib_LTLIBRARIES =
 noinst_LIBRARIES =
 noinst_LTLIBRARIES =
-noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdfast/auth.h include/holdfast/base64.h \
-	include/holdfast/blob.h include/holdfast/kv.h include/holdfast/cgroup.h include/holdfast/clock.h include/holdfast/command_line.h include/holdfast/connect.h \
-	include/holdfast/descriptors.h include/holdfast/err.h include/holdfast/formats.h include/holdfast/hex.h include/holdfast/histogram.h \
-	include/holdfast/admission.h include/holdfast/http.h include/holdfast/http_client.h include/holdfast/lookup.h include/holdfast/json.h include/holdfast/json_tree.h include/holdfast/limits.h include/holdfast/lock_key.h include/holdfast/pattern.h include/holdfast/log.h include/holdfast/readonly.h \
-	include/holdfast/mapped_files.h include/holdfast/memory_limit.h include/holdfast/budget.h include/holdfast/overload.h \
-	include/holdfast/change_page.h \
-	include/holdfast/node.h include/holdfast/obstacle.h include/holdfast/op.h include/holdfast/op_list.h include/holdfast/fair_queue.h \
-	include/holdfast/directory_advice.h include/holdfast/protections.h \
-	include/holdfast/etcd_settings.h include/holdfast/options.h include/holdfast/panic.h include/holdfast/peer.h \
-	include/holdfast/file_user.h include/holdfast/shortage.h include/holdfast/tcp.h include/holdfast/progress.h \
-	include/holdfast/percent.h include/holdfast/raft.h include/holdfast/secret_file.h include/holdfast/settings.h include/holdfast/server.h \
-	include/holdfast/space_reserves.h include/holdfast/statemachine.h include/holdfast/storage.h include/holdfast/backup_checksums.h include/holdfast/backup_file.h \
-	include/holdfast/statemachine_auth.h include/holdfast/statemachine_charges.h include/holdfast/statemachine_compaction.h \
-	include/holdfast/statemachine_import.h include/holdfast/statemachine_leases.h include/holdfast/statemachine_members.h \
-	include/holdfast/statemachine_reads.h include/holdfast/statemachine_restore.h \
-	include/holdfast/data_directory.h include/holdfast/directory_identity.h include/holdfast/directory_recover.h \
-	include/holdfast/directory_release.h include/holdfast/directory_remove.h \
-	include/holdfast/directory_scan.h include/holdfast/lmdb_stores.h include/holdfast/lmdb_version_check.h \
-	include/holdfast/log_store.h include/holdfast/memory_stores.h include/holdfast/meta_table.h \
-	include/holdfast/row_charge.h include/holdfast/set_aside.h include/holdfast/snapshot_file.h \
-	include/holdfast/snapshot_store.h include/holdfast/state_store.h \
-	include/holdfast/backup_source.h \
-	include/holdfast/backup_folder.h include/holdfast/backup_rotation.h \
-	include/holdfast/arithmetic.h include/holdfast/job_queue.h include/holdfast/text.h include/holdfast/thread.h include/holdfast/tls.h include/holdfast/tools.h include/holdfast/trace.h \
-	include/holdfast/cluster_version.h include/holdfast/grpc.h include/holdfast/values.h include/holdfast/mark_row.h include/holdfast/row_stream.h include/holdfast/verify.h include/holdfast/when.h
+
+# The fragments list only .c files.  A build in the source folder adds a generated header, which is left out.
+SOURCE_HEADERS = $(shell cd $(srcdir) && find src -name '*.h' ! -name '*.pb-c.h')
+EXTRA_DIST += $(SOURCE_HEADERS)
 
 # Top to bottom: each archive links only what is behind it.
 PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libbackup.a libadmission.a libnode.a libstatemachine.a libstorage.a \

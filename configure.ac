@@ -1,6 +1,6 @@
 AC_PREREQ([2.69])
 AC_INIT([holdfast], [0.2.0], [], [holdfast])
-AC_CONFIG_SRCDIR([include/holdfast/raft.h])
+AC_CONFIG_SRCDIR([src/raft/raft.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIRS([m4])
 AM_INIT_AUTOMAKE([1.15 foreign subdir-objects no-dist-gzip dist-xz -Wall -Wno-portability])

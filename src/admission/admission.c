@@ -3,21 +3,20 @@
  * The rate limiter tells clients apart by a "client key".  This is a hash of the client's identity,
  * or of its address if it is anonymous.  The hash has a random seed, so a client cannot choose its
  * client key. */
-#include <holdfast/admission.h>
+#include <admission/admission.h>
 
-#include "audit_writer.h"
-#include "credential.h"
-#include "rate_limiter.h"
-#include "recent_keys.h"
-#include "root_tokens.h"
-#include "sealed_token.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/budget.h>
-#include <holdfast/limits.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/random.h>
-#include <holdfast/values.h>
+#include <admission/audit_writer.h>
+#include <admission/credential.h>
+#include <admission/new_credentials.h>
+#include <admission/rate_limiter.h>
+#include <admission/recent_keys.h>
+#include <admission/root_tokens.h>
+#include <admission/sealed_token.h>
+#include <base/arithmetic.h>
+#include <base/budget.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <base/random.h>
 
 #include <arpa/inet.h>
 #include <sha256.h>

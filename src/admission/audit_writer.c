@@ -3,17 +3,17 @@
  * A full or stalled disk never blocks a request.  Lines wait in a queue of limited size, and a line
  * is dropped if it does not fit into the queue or onto the disk.  The number of dropped lines is
  * reported in the node's ordinary log, at most every ten seconds. */
-#include "audit_writer.h"
+#include <admission/audit_writer.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/file_user.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/thread.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/descriptors.h>
+#include <base/file_user.h>
+#include <base/job_queue.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/thread.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 #ifndef ADMISSION_AUDIT_WRITER_H
 #define ADMISSION_AUDIT_WRITER_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 struct audit;
 

@@ -7,15 +7,15 @@
  *
  * A login token is a temporary token that a user gets in exchange for a password.  It contains an
  * Ed25519 signature instead of a random secret (see "login tokens" below). */
-#include "credential.h"
+#include <admission/credential.h>
 
-#include <holdfast/base64.h>
-#include <holdfast/err.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/panic.h>
-#include <holdfast/random.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <admission/new_credentials.h>
+#include <base/config/values.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <base/random.h>
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -4,9 +4,9 @@
 #ifndef ADMISSION_CREDENTIAL_H
 #define ADMISSION_CREDENTIAL_H
 
-#include <holdfast/auth.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <auth/auth.h>
+#include <base/limits.h>
+#include <base/slice.h>
 
 enum { CREDENTIAL_SECRET_MIN = 16, CREDENTIAL_SECRET_MAX = 256 };
 

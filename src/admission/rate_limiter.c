@@ -7,10 +7,10 @@
  * The buckets are kept in a hash table, which is organised like an eight-way set-associative cache.
  * Once a bucket has drained, another client can take its slot.  The table is indexed by a hash of
  * the client's identity or address, and clients cannot choose that hash (admission.c). */
-#include "rate_limiter.h"
+#include <admission/rate_limiter.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
 
 #include <pthread.h>
 #include <stdlib.h>

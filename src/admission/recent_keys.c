@@ -4,7 +4,7 @@
  * Races between threads are harmless.  If two threads write different keys to one slot, one key is
  * lost, just as if it had been evicted.  The key that remains may get the other thread's time, but
  * both times are current. */
-#include "recent_keys.h"
+#include <admission/recent_keys.h>
 
 enum { WAYS = RECENT_WAYS, SETS = SENDERS_MAX / WAYS };
 _Static_assert((int)SENDERS_MAX >= 4 * (int)TOKENS_MAX,

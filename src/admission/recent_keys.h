@@ -4,7 +4,7 @@
 #ifndef ADMISSION_RECENT_KEYS_H
 #define ADMISSION_RECENT_KEYS_H
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
 
 #include <stdatomic.h>
 #include <stdint.h>

@@ -4,16 +4,15 @@
  * Only the digests of the tokens stay in memory.  The node checks the file for changes at most once
  * a second, and only while a root token is in use by a request or an open watch.  So a removed
  * token stops working within a second, and an idle node never touches the file. */
-#include "root_tokens.h"
+#include <admission/root_tokens.h>
 
-#include "credential.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/file_user.h>
-#include <holdfast/log.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <admission/credential.h>
+#include <base/blob.h>
+#include <base/config/values.h>
+#include <base/file_user.h>
+#include <base/log.h>
+#include <base/secret_file.h>
+#include <base/slice.h>
 
 #include <pthread.h>
 #include <stdlib.h>

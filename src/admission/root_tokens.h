@@ -3,7 +3,7 @@
 #ifndef ADMISSION_ROOT_TOKENS_H
 #define ADMISSION_ROOT_TOKENS_H
 
-#include <holdfast/auth.h>
+#include <auth/auth.h>
 
 enum { ROOT_TOKENS_MAX = 16 };
 

@@ -12,12 +12,12 @@
  * The layout of an encrypted token, with sizes in bytes, is:
  *
  *       token id (8), nonce (12), the token encrypted with AES-256-GCM, authentication tag (16) */
-#include "sealed_token.h"
+#include <admission/sealed_token.h>
 
-#include <holdfast/admission.h>
-#include <holdfast/auth.h>
-#include <holdfast/panic.h>
-#include <holdfast/random.h>
+#include <admission/admission.h>
+#include <auth/auth.h>
+#include <base/panic.h>
+#include <base/random.h>
 
 #include <openssl/err.h>
 #include <openssl/evp.h>

@@ -5,10 +5,9 @@
 #ifndef ADMISSION_SEALED_TOKEN_H
 #define ADMISSION_SEALED_TOKEN_H
 
-#include "credential.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/slice.h>
+#include <admission/credential.h>
+#include <base/blob.h>
+#include <base/slice.h>
 
 /* A browser keeps its token in a cookie, in encrypted form.  The encryption key is derived from
  * these two values.  Every node stores them for each token, so any node can decrypt the cookie. */

@@ -1,20 +1,19 @@
 /* api.c - starts and stops the client APIs of a node.  It creates the HTTP workers.  It also orders
  * the steps of the shutdown so that no API call is left waiting for a node that has already been
  * freed. */
-#include <holdfast/api.h>
+#include <api/api.h>
 
-#include "client_budgets.h"
-#include "http_worker.h"
-#include "routes.h"
-#include "security/password_hasher.h"
-#include "status_push.h"
-#include "task_queue.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
+#include <api/client_budgets.h>
+#include <api/http_worker.h>
+#include <api/routes.h>
+#include <api/security/password_hasher.h>
+#include <api/status_push.h>
+#include <api/task_queue.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <http/http.h>
 
 #include <stdio.h>
 #include <stdlib.h>

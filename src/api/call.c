@@ -7,22 +7,21 @@
  * If HTTP is served on the node's own event loop, submission and completion are plain function
  * calls.  If it is served on a worker thread, that thread posts the call to the node's thread,
  * which posts it back when the op is complete. */
-#include "call.h"
+#include <api/call.h>
 
-#include "client_budgets.h"
-#include "monitoring/trace_spans.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/api.h>
-#include <holdfast/auth.h>
-#include <holdfast/budget.h>
-#include <holdfast/command.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/overload.h>
+#include <admission/admission.h>
+#include <api/api.h>
+#include <api/client_budgets.h>
+#include <api/monitoring/trace_spans.h>
+#include <auth/auth.h>
+#include <base/budget.h>
+#include <base/err.h>
+#include <base/overload.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/frame/frame.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -18,21 +18,20 @@
 #ifndef API_CALL_H
 #define API_CALL_H
 
-#include "http_worker.h"
-#include "parameters.h"
-#include "security/unprotected_calls.h"
-#include "task_queue.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/http.h>
-#include <holdfast/member_change.h>
-#include <holdfast/node.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/trace.h>
-#include <holdfast/when.h>
+#include <api/http_worker.h>
+#include <api/parameters.h>
+#include <api/security/unprotected_calls.h>
+#include <api/task_queue.h>
+#include <base/blob.h>
+#include <base/config/when.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <statemachine/statemachine_reads.h>
+#include <trace/trace.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/member_change.h>
 
 /* What a client must prove before a route's handler runs.  request_checks.c enforces it. */
 enum route_needs {

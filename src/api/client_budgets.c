@@ -5,16 +5,16 @@
  * One greedy client must not be able to fill the node's request queues.  So the budgets for reads,
  * writes and watches are smaller than those queues.  The spare space is for clients that hold much
  * less than the greediest one: they may overdraw the budget by a margin (budget.h). */
-#include "client_budgets.h"
+#include <api/client_budgets.h>
 
-#include <holdfast/admission.h>
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/op.h>
-#include <holdfast/overload.h>
+#include <admission/admission.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/limits.h>
+#include <base/memory_limit.h>
+#include <base/overload.h>
+#include <http/http.h>
+#include <node/op.h>
 
 #include <event2/event.h>
 #include <sys/param.h>

@@ -4,8 +4,8 @@
 #ifndef API_CLIENT_BUDGETS_H
 #define API_CLIENT_BUDGETS_H
 
-#include "call.h"
-#include "http_worker.h"
+#include <api/call.h>
+#include <api/http_worker.h>
 
 /* While a budget is exceeded, calls are evicted in rounds (evict_calls.c).  Each round starts after
  * this delay, because the calls evicted in the previous round take a moment to release what they

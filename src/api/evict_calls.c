@@ -9,17 +9,16 @@
  * them, the newest first.  For example, if the excess is a tenth of what the client holds, each
  * worker ends a tenth of the client's calls.  A timer repeats this until the budget is within its
  * limit. */
-#include "evict_calls.h"
+#include <api/evict_calls.h>
 
-#include "call.h"
-#include "client_budgets.h"
-#include "etcd/rpc_stream.h"
-#include "http_worker.h"
-#include "respond.h"
-
-#include <holdfast/budget.h>
-#include <holdfast/err.h>
-#include <holdfast/op.h>
+#include <api/call.h>
+#include <api/client_budgets.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/http_worker.h>
+#include <api/respond.h>
+#include <base/budget.h>
+#include <base/err.h>
+#include <node/op.h>
 
 static bool is_etcd_stream(const struct call *call)
 {

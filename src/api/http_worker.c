@@ -1,23 +1,22 @@
 /* http_worker.c - a worker is one event loop that serves HTTP.  This file sets up its listeners and
  * their limits, starts its thread, and shuts it down.  Each complete request becomes a struct call
  * here, and is passed to routes.c. */
-#include "http_worker.h"
+#include <api/http_worker.h>
 
-#include "call.h"
-#include "etcd/etcd_api.h"
-#include "evict_calls.h"
-#include "respond.h"
-#include "routes.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/grpc.h>
-#include <holdfast/op.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/tcp.h>
-#include <holdfast/thread.h>
+#include <admission/admission.h>
+#include <api/call.h>
+#include <api/etcd/etcd_api.h>
+#include <api/evict_calls.h>
+#include <api/respond.h>
+#include <api/routes.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <base/tcp.h>
+#include <base/thread.h>
+#include <http/grpc/grpc.h>
+#include <node/op.h>
 
 #include <event2/event.h>
 #include <stdio.h>

@@ -10,22 +10,21 @@
 #ifndef API_HTTP_WORKER_H
 #define API_HTTP_WORKER_H
 
-#include "parameters.h"
-#include "security/cross_origin.h"
-#include "security/unprotected_calls.h"
-#include "status_push.h"
-#include "task_queue.h"
-
-#include <holdfast/api.h>
-#include <holdfast/budget.h>
-#include <holdfast/command_program.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
-#include <holdfast/histogram.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/node.h>
-#include <holdfast/trace.h>
+#include <api/api.h>
+#include <api/parameters.h>
+#include <api/security/cross_origin.h>
+#include <api/security/unprotected_calls.h>
+#include <api/status_push.h>
+#include <api/task_queue.h>
+#include <base/budget.h>
+#include <base/err.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <http/http.h>
+#include <node/node.h>
+#include <storage/directory_identity.h>
+#include <trace/trace.h>
+#include <wire/command/command_program.h>
 
 struct call;
 struct route;

@@ -4,18 +4,17 @@
  * retry.  The fingerprint lets it distinguish a retry from a different request that reuses the key.
  * It is a checksum of the HTTP request and not of the encoded command, because the command may
  * contain random ids that differ in each attempt. */
-#include "idempotency.h"
+#include <api/idempotency.h>
 
-#include "call.h"
-#include "parameters.h"
-#include "problem.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <wire/checksum.h>
+#include <wire/command/command_idempotency.h>
 
 static struct slice header(const struct call *call, const char *name)
 {

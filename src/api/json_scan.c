@@ -7,12 +7,12 @@
  *
  * The fast path for batches (batch_parser.c) reads its strings with the same code as the validator,
  * so it cannot accept a string that the validator rejects. */
-#include "json_scan.h"
+#include <api/json_scan.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/hex.h>
-#include <holdfast/json.h>
+#include <base/blob.h>
+#include <base/encoding/hex.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
 
 #include <cjson/cJSON.h>
 #include <stdlib.h>

@@ -5,9 +5,8 @@
 #ifndef API_JSON_SCAN_H
 #define API_JSON_SCAN_H
 
-#include "problem.h"
-
-#include <holdfast/slice.h>
+#include <api/problem.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 

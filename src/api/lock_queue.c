@@ -7,16 +7,16 @@
  * The watch starts right after the store revision at which the keys were listed, so no change is
  * missed.  It times out regularly, so that the waiter can renew its lease and check its
  * deadline. */
-#include "lock_queue.h"
+#include <api/lock_queue.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/statemachine_reads.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/encoding/lock_key.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -21,12 +21,11 @@
 #ifndef API_LOCK_QUEUE_H
 #define API_LOCK_QUEUE_H
 
-#include "call.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <node/op.h>
+#include <wire/kv.h>
 
 enum lock_wait_result {
     LOCK_ACQUIRED,

@@ -3,14 +3,14 @@
  * One table gives each parameter's name, its PARAM_ bit, its parser and its field in struct
  * parameters.  A route lists the bits that it accepts.  Any other parameter is an error, so a typo
  * is never silently ignored. */
-#include "parameters.h"
+#include <api/parameters.h>
 
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/pattern.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/pattern.h>
+#include <wire/checksum.h>
 
 #include <stdio.h>
 #include <string.h>

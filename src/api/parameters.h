@@ -3,13 +3,12 @@
 #ifndef API_PARAMETERS_H
 #define API_PARAMETERS_H
 
-#include "problem.h"
-
-#include <holdfast/command_program.h>
-#include <holdfast/http.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/when.h>
+#include <api/problem.h>
+#include <base/config/when.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command_program.h>
 
 /* Each query parameter has one bit, and each route lists the bits that it accepts.  The bits are
  * macros because an enum could hold only 31 of them. */

@@ -1,8 +1,8 @@
 /* problem.c - builds the error messages for faulty client requests.  respond.c turns the messages
  * into HTTP responses. */
-#include "problem.h"
+#include <api/problem.h>
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
 
 #include <stdarg.h>
 #include <stdio.h>

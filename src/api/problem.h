@@ -5,8 +5,8 @@
 #ifndef API_PROBLEM_H
 #define API_PROBLEM_H
 
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
 
 enum { PROBLEM_TEXT_MAX = 512, PROBLEM_QUOTE_MAX = 96 };
 

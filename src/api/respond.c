@@ -1,31 +1,30 @@
 /* respond.c - turns a call's result into an HTTP response: the common headers, redirects to the
  * leader, and the JSON error object, which says whether the request was applied.  It also counts
  * the requests for the metrics. */
-#include "respond.h"
+#include <api/respond.h>
 
-#include "call.h"
-#include "monitoring/trace_spans.h"
-#include "parameters.h"
-#include "rest/watch_format.h"
-#include "security/audit_line.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/histogram.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/obstacle.h>
-#include <holdfast/op.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/shortage.h>
-#include <holdfast/text.h>
-#include <holdfast/tls.h>
-#include <holdfast/trace.h>
+#include <admission/admission.h>
+#include <api/call.h>
+#include <api/monitoring/trace_spans.h>
+#include <api/parameters.h>
+#include <api/rest/watch_format.h>
+#include <api/security/audit_line.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/memory_limit.h>
+#include <base/panic.h>
+#include <base/shortage.h>
+#include <node/obstacle.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <tls/tls.h>
+#include <trace/trace.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -3,15 +3,14 @@
 #ifndef API_RESPOND_H
 #define API_RESPOND_H
 
-#include "http_worker.h"
-#include "problem.h"
-
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/node.h>
-#include <holdfast/slice.h>
+#include <api/http_worker.h>
+#include <api/problem.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/node.h>
+#include <wire/command/command_result.h>
 
 #include <stdbool.h>
 #include <stddef.h>

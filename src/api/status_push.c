@@ -1,8 +1,8 @@
 /* status_push.c - sends the node's status to the HTTP threads when it changes (status_push.h). */
-#include "status_push.h"
+#include <api/status_push.h>
 
-#include "client_budgets.h"
-#include "http_worker.h"
+#include <api/client_budgets.h>
+#include <api/http_worker.h>
 
 #include <event2/event.h>
 #include <string.h>

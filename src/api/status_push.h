@@ -12,9 +12,8 @@
 #ifndef API_STATUS_PUSH_H
 #define API_STATUS_PUSH_H
 
-#include "task_queue.h"
-
-#include <holdfast/node.h>
+#include <api/task_queue.h>
+#include <node/node.h>
 
 #include <stdatomic.h>
 

@@ -3,10 +3,10 @@
  * The receiving loop has an inbox: a mutex-protected queue of tasks, and an eventfd.  A sender
  * writes to the eventfd only if the queue was empty, because otherwise a wake-up is already on its
  * way to the receiver. */
-#include "task_queue.h"
+#include <api/task_queue.h>
 
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <http/http.h>
 
 #include <errno.h>
 #include <event2/event.h>

@@ -6,7 +6,7 @@
 #ifndef API_TASK_QUEUE_H
 #define API_TASK_QUEUE_H
 
-#include <holdfast/job_queue.h>
+#include <base/job_queue.h>
 
 struct event;
 struct event_base;

@@ -5,24 +5,23 @@
  * members.  In particular it forwards no membership changes, because it cannot know whether the
  * client may make them.  A token that the witness cannot verify may still be valid.  So such a
  * token gets an error that says to ask another node, instead of a 401. */
-#include "witness_port.h"
+#include <api/witness_port.h>
 
-#include "call.h"
-#include "monitoring/health.h"
-#include "monitoring/node_info.h"
-#include "monitoring/prometheus.h"
-#include "monitoring/stats.h"
-#include "problem.h"
-#include "respond.h"
-#include "rest/admin/cluster_info.h"
-#include "rest/admin/reload_options.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/node.h>
-#include <holdfast/op.h>
-#include <holdfast/text.h>
+#include <api/call.h>
+#include <api/monitoring/health.h>
+#include <api/monitoring/node_info.h>
+#include <api/monitoring/prometheus.h>
+#include <api/monitoring/stats.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/admin/cluster_info.h>
+#include <api/rest/admin/reload_options.h>
+#include <auth/auth.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <node/node.h>
+#include <node/op.h>
 
 #include <stdio.h>
 

@@ -1,9 +1,9 @@
 /* missing_permission.c - describes the permission that a refused request lacks, such as `write on
  * key "app/a"`, so that the error message shows the operator what to grant. */
-#include <holdfast/missing_permission.h>
+#include <auth/missing_permission.h>
 
-#include <holdfast/limits.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
 
 #include <stdio.h>
 

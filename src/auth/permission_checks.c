@@ -6,10 +6,10 @@
  * The permissions are first merged into sorted, disjoint ranges of keys, called spans.  For
  * example, the ranges [a, c), [b, d) and [x, z) become the spans [a, d) and [x, z).  A request for
  * a range is allowed if a single span contains the whole range. */
-#include <holdfast/permission_checks.h>
+#include <auth/permission_checks.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
+#include <base/blob.h>
+#include <base/panic.h>
 
 #include <stdlib.h>
 #include <string.h>

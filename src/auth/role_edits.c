@@ -1,8 +1,8 @@
 /* role_edits.c - applies a partial change, such as granting a permission or setting a password, to
  * a role or a token. */
-#include <holdfast/role_edits.h>
+#include <auth/role_edits.h>
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
 
 #include <string.h>
 

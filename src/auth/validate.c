@@ -1,10 +1,10 @@
 /* validate.c - checks that roles, tokens and their names are well-formed.  It also defines the
  * built-in root role, and the names that the API uses for administrative areas, kinds of access and
  * scopes. */
-#include <holdfast/auth.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <auth/auth.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/slice.h>
 
 #include <string.h>
 

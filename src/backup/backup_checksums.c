@@ -1,15 +1,15 @@
 /* backup_checksums.c - computes the XXH3 and the SHA-256 of a backup in one pass.  It also writes
  * and reads the .sha256 file next to a backup, and verifies the SHA-256 trailer that etcd's API
  * appends to a backup. */
-#include <holdfast/backup_checksums.h>
+#include <backup/backup_checksums.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/hex.h>
-#include <holdfast/panic.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/config/values.h>
+#include <base/descriptors.h>
+#include <base/encoding/hex.h>
+#include <base/panic.h>
+#include <base/secret_file.h>
+#include <base/slice.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,8 +1,8 @@
 /* backup_choice.c - collects every state that a moment could name, and accepts exactly one. */
-#include "backup_choice.h"
+#include <backup/backup_choice.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/backup_segment.h>
+#include <backup/backup_segment.h>
+#include <base/arithmetic.h>
 
 static void add_target(struct backup_choice *choice, struct backup_target target)
 {

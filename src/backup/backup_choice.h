@@ -3,9 +3,9 @@
 #ifndef BACKUP_BACKUP_CHOICE_H
 #define BACKUP_BACKUP_CHOICE_H
 
-#include <holdfast/backup_listing.h>
-#include <holdfast/raft.h>
-#include <holdfast/when.h>
+#include <backup/backup_listing.h>
+#include <base/config/when.h>
+#include <raft/raft.h>
 
 enum choice_verdict {
     CHOICE_FOUND,

@@ -2,23 +2,23 @@
  *
  * It first recognizes files that users confuse with a backup, such as a snapshot of etcd, to give
  * specific advice.  Then it verifies the contents and the SHA-256. */
-#include <holdfast/backup_file.h>
+#include <backup/backup_file.h>
 
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_label.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/lmdb_version_check.h>
-#include <holdfast/panic.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine_checks.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/text.h>
-#include <holdfast/thread.h>
-#include <holdfast/values.h>
-#include <holdfast/verify.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_label.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <base/thread.h>
+#include <statemachine/statemachine_checks.h>
+#include <statemachine/statemachine_reads.h>
+#include <storage/lmdb_version_check.h>
+#include <storage/snapshot/verify.h>
+#include <storage/state_store.h>
+#include <wire/row_stream.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,11 +1,11 @@
 /* backup_folder.c - names, lists and deletes the backups in a directory.  A file counts as a backup
  * only if its name matches NAME_PATTERN, so the user's other files are safe. */
-#include <holdfast/backup_folder.h>
+#include <backup/backup_folder.h>
 
-#include <holdfast/backup_checksums.h>
-#include <holdfast/blob.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <backup/backup_checksums.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
 
 #include <dirent.h>
 #include <errno.h>

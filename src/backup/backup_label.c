@@ -1,9 +1,9 @@
 /* backup_label.c - stores each field of a label as a row with a decimal number. */
-#include <holdfast/backup_label.h>
+#include <backup/backup_label.h>
 
-#include <holdfast/slice.h>
-#include <holdfast/state_stream.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <storage/snapshot/state_stream.h>
 
 enum { LABEL_ROWS = 3 };
 /* A stream needs its rows in ascending order. */

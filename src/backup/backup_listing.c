@@ -1,8 +1,8 @@
 /* backup_listing.c - the names in the folder of a continuous backup. */
-#include <holdfast/backup_listing.h>
+#include <backup/backup_listing.h>
 
-#include <holdfast/backup_file.h>
-#include <holdfast/blob.h>
+#include <backup/backup_file.h>
+#include <base/blob.h>
 
 #include <dirent.h>
 #include <errno.h>

@@ -4,27 +4,26 @@
  * The state machine is deterministic, so the copy goes through exactly the states that the cluster
  * had.  The entries are saved in blocks, and most blocks record the digest of the cluster's state
  * after their last entry.  The replay checks the copy against each of those digests. */
-#include "source_message.h"
-
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_source.h>
-#include <holdfast/command_result.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_remove.h>
-#include <holdfast/entry_block.h>
-#include <holdfast/err.h>
-#include <holdfast/log_record.h>
-#include <holdfast/progress.h>
-#include <holdfast/raft.h>
-#include <holdfast/run_reader.h>
-#include <holdfast/snapshot_file.h>
-#include <holdfast/state_flush.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/storage.h>
-#include <holdfast/when.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_file.h>
+#include <backup/backup_source.h>
+#include <backup/run_reader.h>
+#include <backup/source_message.h>
+#include <backup/state_flush.h>
+#include <base/config/when.h>
+#include <base/err.h>
+#include <base/progress_report.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_remove.h>
+#include <storage/snapshot/snapshot_file.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <wire/command/command_result.h>
+#include <wire/entry_block.h>
+#include <wire/log_record.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,13 +1,13 @@
 /* backup_retention.c - finds the *horizon*, the oldest place in the log that must stay restorable,
  * and then cuts at the checkpoint before it. */
-#include <holdfast/backup_retention.h>
+#include <backup/backup_retention.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_segment.h>
-#include <holdfast/err.h>
-#include <holdfast/run_reader.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_file.h>
+#include <backup/backup_segment.h>
+#include <backup/run_reader.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
 
 #include <errno.h>
 #include <unistd.h>

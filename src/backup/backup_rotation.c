@@ -2,7 +2,7 @@
  * may be deleted only if the new backup supersedes it: both come from the same sequence of
  * revisions (timeline), and the new backup's revision is at least as high.  Of the superseded
  * backups, the most recent ones are kept. */
-#include <holdfast/backup_rotation.h>
+#include <backup/backup_rotation.h>
 
 #include <string.h>
 

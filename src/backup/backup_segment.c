@@ -1,11 +1,11 @@
 /* backup_segment.c - encodes and reads the header of a segment. */
-#include <holdfast/backup_segment.h>
+#include <backup/backup_segment.h>
 
-#include <holdfast/checksum.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/file_user.h>
-#include <holdfast/formats.h>
-#include <holdfast/slice.h>
+#include <base/descriptors.h>
+#include <base/file_user.h>
+#include <base/slice.h>
+#include <wire/checksum.h>
+#include <wire/formats.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,22 +2,21 @@
  *
  * In a continuous backup, backup_choice_find says where the requested state is.  This file finds
  * the latest intact checkpoint before that target, and verifies the entries in between. */
-#include <holdfast/backup_source.h>
+#include <backup/backup_source.h>
 
-#include "backup_choice.h"
-#include "source_message.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/backup_folder.h>
-#include <holdfast/backup_rotation.h>
-#include <holdfast/backup_segment.h>
-#include <holdfast/clock.h>
-#include <holdfast/entry_block.h>
-#include <holdfast/log_record.h>
-#include <holdfast/run_reader.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <backup/backup_choice.h>
+#include <backup/backup_folder.h>
+#include <backup/backup_rotation.h>
+#include <backup/backup_segment.h>
+#include <backup/run_reader.h>
+#include <backup/source_message.h>
+#include <base/arithmetic.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <wire/entry_block.h>
+#include <wire/log_record.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,15 +1,15 @@
 /* backup_writer.c - encodes the rows of a state, and inserts the label's rows among them. */
-#include <holdfast/backup_writer.h>
+#include <backup/backup_writer.h>
 
-#include <holdfast/descriptors.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/state_stream.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_checks.h>
-#include <holdfast/statemachine_restore.h>
-#include <holdfast/verify.h>
+#include <base/descriptors.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_checks.h>
+#include <statemachine/statemachine_restore.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/snapshot/verify.h>
+#include <storage/state_store.h>
 
 #include <errno.h>
 #include <stdio.h>

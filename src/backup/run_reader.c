@@ -1,10 +1,10 @@
 /* run_reader.c - reads each segment up to the size that it had when the folder was listed. */
-#include <holdfast/run_reader.h>
+#include <backup/run_reader.h>
 
-#include <holdfast/backup_segment.h>
-#include <holdfast/blob.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/slice.h>
+#include <backup/backup_segment.h>
+#include <base/blob.h>
+#include <base/descriptors.h>
+#include <base/slice.h>
 
 #include <errno.h>
 #include <stdio.h>

@@ -6,18 +6,18 @@
  *
  * A step of the cluster's clock ends a segment.  The headers alone then show which times occurred
  * twice, and which were skipped. */
-#include <holdfast/run_writer.h>
+#include <backup/run_writer.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_file.h>
-#include <holdfast/blob.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/log_record.h>
-#include <holdfast/random.h>
-#include <holdfast/run_reader.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/slice.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_file.h>
+#include <backup/run_reader.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/descriptors.h>
+#include <base/random.h>
+#include <base/secret_file.h>
+#include <base/slice.h>
+#include <wire/log_record.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,10 +1,10 @@
 /* source_message.c - each refusal ends with flags that name exactly one state. */
-#include "source_message.h"
+#include <backup/source_message.h>
 
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_listing.h>
-#include <holdfast/backup_segment.h>
-#include <holdfast/text.h>
+#include <backup/backup_file.h>
+#include <backup/backup_listing.h>
+#include <backup/backup_segment.h>
+#include <base/encoding/text.h>
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -2,11 +2,10 @@
 #ifndef BACKUP_SOURCE_MESSAGE_H
 #define BACKUP_SOURCE_MESSAGE_H
 
-#include "backup_choice.h"
-
-#include <holdfast/backup_source.h>
-#include <holdfast/err.h>
-#include <holdfast/when.h>
+#include <backup/backup_choice.h>
+#include <backup/backup_source.h>
+#include <base/config/when.h>
+#include <base/err.h>
 
 /* Adds a clause to source->file.message, and returns `err`. */
 enum err source_message_add(struct backup_source *source, enum err err, const char *format, ...)

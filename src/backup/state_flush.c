@@ -1,8 +1,8 @@
 /* state_flush.c - passes the write buffer to the store's writer thread, and polls for the end of
  * that flush. */
-#include <holdfast/state_flush.h>
+#include <backup/state_flush.h>
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 #include <unistd.h>
 

@@ -1,8 +1,8 @@
 /* blob.c - implements blobs, which are reference-counted bytes, and the allocation functions that
  * exit the process when memory is exhausted. */
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <stdint.h>
 #include <stdlib.h>

@@ -3,11 +3,11 @@
  *
  * Each client that holds some of the resource is in two red-black trees.  One tree is ordered by
  * client, for lookups.  The other is ordered by amount, to find the largest holder. */
-#include <holdfast/budget.h>
+#include <base/budget.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
-#include <holdfast/rb_tree.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/rb_tree.h>
 
 #include <stdlib.h>
 #include <sys/param.h>

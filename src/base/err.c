@@ -1,7 +1,8 @@
 /* err.c - the table that gives each error code its name, its message and its HTTP status, and says
  * whether a retry may succeed. */
-#include <holdfast/err.h>
-#include <holdfast/panic.h>
+#include <base/err.h>
+
+#include <base/panic.h>
 
 static const struct {
     const char *name, *text;

@@ -1,7 +1,7 @@
 /* histogram.c - sorts values into log-linear buckets.  Each range from one power of two to the next
  * is divided into 16 buckets of equal width.  So the buckets for 16 to 31 are 1 wide, those for 32
  * to 63 are 2 wide, and so on. */
-#include <holdfast/histogram.h>
+#include <base/histogram.h>
 
 enum { STEP_BITS = 4 };
 _Static_assert(1 << STEP_BITS == HISTOGRAM_STEPS, "STEP_BITS must match HISTOGRAM_STEPS");

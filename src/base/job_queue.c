@@ -4,7 +4,7 @@
  * events share one condition variable.  Code that changes the queue calls begin_change before and
  * end_change after.  end_change wakes the waiting threads only if an event has become true in
  * between. */
-#include <holdfast/job_queue.h>
+#include <base/job_queue.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -9,18 +9,17 @@
  *
  * These waits are limited to a total of WAIT_BUDGET_US per second.  Once that time is used up,
  * threads only queue their lines.  If the queue is full, lines are dropped. */
-#include <holdfast/log.h>
+#include <base/log.h>
 
-#include "log_json.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/clock.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/json.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/thread.h>
+#include <base/arithmetic.h>
+#include <base/clock.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/job_queue.h>
+#include <base/log_json.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <base/thread.h>
 
 #include <errno.h>
 #include <inttypes.h>

@@ -7,10 +7,10 @@
  *
  * tests/lint/log_members.py checks that a field has the same type in every log line that uses
  * it. */
-#include "log_json.h"
+#include <base/log_json.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/slice.h>
+#include <base/arithmetic.h>
+#include <base/slice.h>
 
 #include <stdio.h>
 #include <string.h>

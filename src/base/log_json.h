@@ -2,7 +2,7 @@
 #ifndef BASE_LOG_JSON_H
 #define BASE_LOG_JSON_H
 
-#include <holdfast/json.h>
+#include <base/encoding/json.h>
 
 #include <stdarg.h>
 

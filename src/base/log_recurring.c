@@ -5,8 +5,8 @@
  *
  * While the problem lasts, its warning is repeated about once a minute.  When the warning has not
  * appeared for two minutes, this file logs that the problem has ended. */
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
+#include <base/clock.h>
+#include <base/log.h>
 
 #include <inttypes.h>
 #include <stdatomic.h>

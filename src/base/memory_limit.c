@@ -1,8 +1,8 @@
 /* memory_limit.c - detects the limits on this process's memory, tunes glibc's malloc for them, and
  * scales the sizes of buffers and queues to them. */
-#include <holdfast/memory_limit.h>
+#include <base/memory_limit.h>
 
-#include <holdfast/cgroup.h>
+#include <base/cgroup.h>
 
 #include <malloc.h>
 #include <stdatomic.h>

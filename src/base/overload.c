@@ -1,8 +1,9 @@
 /* overload.c - counts the clients that each limit has turned away, and holds the advice that an
  * operator gets for each limit.  The counters are atomic, so recording a refusal takes no lock. */
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/overload.h>
+#include <base/overload.h>
+
+#include <base/clock.h>
+#include <base/log.h>
 
 #include <inttypes.h>
 #include <stdatomic.h>

@@ -1,7 +1,8 @@
 /* panic.c - logs a fatal error, and ends the process with _exit, so that no cleanup code runs on
  * state that may be broken. */
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+
+#include <base/log.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
  * For example, the pattern "a*b" has the states 0, 1 and 2, and the star keeps state 1 set.  For
  * the key "abb", the set of states goes from {0} to {1}, {1, 2} and {1, 2}.  The final set contains
  * the last state, so the key matches. */
-#include <holdfast/pattern.h>
+#include <base/pattern.h>
 
 #include <string.h>
 

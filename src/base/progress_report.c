@@ -1,8 +1,9 @@
 /* progress_report.c - estimates the remaining time of a long task, and formats the task's progress
  * for /status, the log and the terminal. */
-#include <holdfast/clock.h>
-#include <holdfast/progress.h>
-#include <holdfast/text.h>
+#include <base/progress_report.h>
+
+#include <base/clock.h>
+#include <base/encoding/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>

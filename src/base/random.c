@@ -1,7 +1,7 @@
 /* random.c - reads random bytes from the kernel, for ids, seeds and secrets. */
-#include <holdfast/random.h>
+#include <base/random.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <errno.h>
 #include <string.h>

@@ -1,11 +1,12 @@
 /* secret_file.c - reads files with keys and tokens, and refuses or repairs those that other users
  * can access.  It also writes files atomically, through a temporary file. */
-#include <holdfast/descriptors.h>
-#include <holdfast/file_user.h>
-#include <holdfast/log.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/shortage.h>
-#include <holdfast/values.h>
+#include <base/secret_file.h>
+
+#include <base/config/values.h>
+#include <base/descriptors.h>
+#include <base/file_user.h>
+#include <base/log.h>
+#include <base/shortage.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* slice.c - compares slices (borrowed bytes), parses numbers in them, and computes ranges of keys.
  * This file calls no other module, so any code can link it. */
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 #include <string.h>
 

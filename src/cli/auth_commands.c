@@ -3,17 +3,16 @@
  * A permission is written as one word.  For example, read:app/ covers all keys that begin with
  * app/, write=app/a covers one key, and admin:members allows membership changes.  Permissions are
  * printed in the same form. */
-#include "client_flags.h"
-#include "commands.h"
-#include "output.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <base/limits.h>
+#include <base/secret_file.h>
+#include <base/slice.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -1,15 +1,14 @@
 /* backup_command.c - holdfast backup: writes one backup to a file, adds one to a directory that
  * keeps the latest N (--keep=N), or backs up continuously (--follow). */
-#include "backup_follow.h"
-#include "backup_save.h"
-#include "commands.h"
-#include "session.h"
-
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_listing.h>
+#include <backup/backup_file.h>
+#include <backup/backup_listing.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <cli/backup_follow.h>
+#include <cli/backup_save.h>
+#include <cli/commands.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/values.h>
 
 #include <string.h>
 #include <sys/stat.h>

@@ -3,13 +3,13 @@
  * libholdfast moves to another node only if a node is unreachable.  That is not enough here: the
  * nodes keep different lengths of their logs, so one may have the entries that another has dropped.
  * So after any failure, this file asks each node that the library knows. */
-#include "backup_fetch.h"
+#include <cli/backup_fetch.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/connect.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <tools/connect.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,7 +7,7 @@
 #define CLI_BACKUP_FETCH_H
 
 #include <holdfast/client.h>
-#include <holdfast/entry_block.h>
+#include <wire/entry_block.h>
 
 struct fetcher {
     struct holdfast *db;

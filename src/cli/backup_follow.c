@@ -9,27 +9,26 @@
  *
  * The loop waits for an unreachable cluster.  It exits if it cannot write to the folder.  Functions
  * that return an int return 0 or the errno value of such a failure. */
-#include "backup_follow.h"
+#include <cli/backup_follow.h>
 
-#include "backup_fetch.h"
-#include "backup_job.h"
-#include "backup_save.h"
-#include "interrupt.h"
-#include "output.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_listing.h>
-#include <holdfast/backup_segment.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_file.h>
+#include <backup/backup_listing.h>
+#include <backup/backup_segment.h>
+#include <backup/run_writer.h>
+#include <base/arithmetic.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/shortage.h>
+#include <cli/backup_fetch.h>
+#include <cli/backup_job.h>
+#include <cli/backup_save.h>
+#include <cli/interrupt.h>
+#include <cli/output.h>
 #include <holdfast/client.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
-#include <holdfast/entry_block.h>
-#include <holdfast/raft.h>
-#include <holdfast/run_writer.h>
-#include <holdfast/shortage.h>
+#include <raft/raft.h>
+#include <tools/connect.h>
+#include <wire/entry_block.h>
 
 #include <errno.h>
 #include <inttypes.h>

@@ -3,7 +3,7 @@
 #ifndef CLI_BACKUP_FOLLOW_H
 #define CLI_BACKUP_FOLLOW_H
 
-#include "session.h"
+#include <cli/session.h>
 
 #include <stdint.h>
 

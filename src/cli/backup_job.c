@@ -1,18 +1,17 @@
 /* backup_job.c - downloads checkpoints, and checks the folder. */
-#include "backup_job.h"
+#include <cli/backup_job.h>
 
-#include "interrupt.h"
-
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_listing.h>
-#include <holdfast/backup_retention.h>
-#include <holdfast/backup_source.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_file.h>
+#include <backup/backup_listing.h>
+#include <backup/backup_retention.h>
+#include <backup/backup_source.h>
+#include <base/config/command_line.h>
+#include <base/descriptors.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <cli/interrupt.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/err.h>
-#include <holdfast/text.h>
 
 #include <errno.h>
 #include <fcntl.h>

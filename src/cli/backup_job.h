@@ -3,9 +3,8 @@
 #ifndef CLI_BACKUP_JOB_H
 #define CLI_BACKUP_JOB_H
 
-#include "session.h"
-
-#include <holdfast/raft.h>
+#include <cli/session.h>
+#include <raft/raft.h>
 
 #include <sys/types.h>
 

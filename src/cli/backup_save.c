@@ -5,33 +5,32 @@
  * backup, for monitoring.  With --keep, old backups are deleted last (backup_rotation.h).
  *
  * Concurrent backups to the same file or directory take turns, by flock(2). */
-#include "backup_save.h"
+#include <cli/backup_save.h>
 
-#include "client_flags.h"
-#include "interrupt.h"
-#include "output.h"
-
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_folder.h>
-#include <holdfast/backup_rotation.h>
-#include <holdfast/backup_source.h>
-#include <holdfast/backup_writer.h>
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_folder.h>
+#include <backup/backup_rotation.h>
+#include <backup/backup_source.h>
+#include <backup/backup_writer.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/progress_report.h>
+#include <base/secret_file.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <cli/client_flags.h>
+#include <cli/interrupt.h>
+#include <cli/output.h>
 #include <holdfast/client.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/progress.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/statemachine_members.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <statemachine/statemachine_members.h>
+#include <wire/checksum.h>
+#include <wire/row_stream.h>
+#include <wire/snapshot_info.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,9 +3,8 @@
 #ifndef CLI_BACKUP_SAVE_H
 #define CLI_BACKUP_SAVE_H
 
-#include "session.h"
-
-#include <holdfast/backup_file.h>
+#include <backup/backup_file.h>
+#include <cli/session.h>
 
 /* Writes a backup to `file`, or to standard output if `file` is "-", and verifies it.  Sets
  * *position to the point in the cluster's history that the backup captures.  Returns an exit

@@ -1,13 +1,13 @@
 /* client_flags.c - the table of flags for all commands that talk to a cluster.  A name such as
  * --force or --ttl can have several rows, because its meaning and help text depend on the
  * command. */
-#include "client_flags.h"
+#include <cli/client_flags.h>
 
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/limits.h>
 #include <holdfast/client.h>
-#include <holdfast/connect.h>
-#include <holdfast/flags.h>
-#include <holdfast/limits.h>
-#include <holdfast/values.h>
+#include <tools/connect.h>
 
 #include <string.h>
 

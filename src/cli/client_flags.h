@@ -5,10 +5,10 @@
 #ifndef CLI_CLIENT_FLAGS_H
 #define CLI_CLIENT_FLAGS_H
 
+#include <base/config/flags.h>
+#include <base/config/values.h>
 #include <holdfast/client.h>
-#include <holdfast/connect.h>
-#include <holdfast/flags.h>
-#include <holdfast/values.h>
+#include <tools/connect.h>
 
 /* The flags of `holdfast bench`.  A flag that was not given and has no default is 0. */
 struct bench_plan {

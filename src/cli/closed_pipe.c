@@ -1,10 +1,10 @@
 /* closed_pipe.c - ends the process when the reader of its standard output closes the pipe.  A
  * separate thread waits for that, because the main thread is blocked in a call of the client
  * library. */
-#include "closed_pipe.h"
+#include <cli/closed_pipe.h>
 
-#include <holdfast/command_line.h>
-#include <holdfast/thread.h>
+#include <base/config/command_line.h>
+#include <base/thread.h>
 
 #include <errno.h>
 #include <poll.h>

@@ -1,12 +1,12 @@
 /* commands.c - the table of the commands that talk to a cluster.  Each row has, in this order: the
  * command's name, its arguments and its summary as --help shows them, the groups of flags that it
  * accepts, the minimum and maximum number of arguments, and the function that runs it. */
-#include "commands.h"
-#include "client_flags.h"
-#include "session.h"
-#include "split_words.h"
+#include <cli/commands.h>
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
+#include <cli/client_flags.h>
+#include <cli/session.h>
+#include <cli/split_words.h>
 
 const struct client_command client_commands[] = {
     { "get", "KEY", "print the value of a key", FLAG_READ | FLAG_AT | FLAG_RAW | FLAG_PERCENT, 1, 1,

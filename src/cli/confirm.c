@@ -1,12 +1,11 @@
 /* confirm.c - shows what a destructive command would do, and asks whether to go ahead.  The command
  * first sends its request as a dry run, and then passes a description of the effects to
  * client_confirm.  If there is no terminal to ask on, the command proceeds only with --yes. */
-#include "confirm.h"
+#include <cli/confirm.h>
 
-#include "output.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command_line.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <cli/output.h>
 
 #include <stdio.h>
 #include <stdlib.h>

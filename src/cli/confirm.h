@@ -2,9 +2,8 @@
 #ifndef CLI_CONFIRM_H
 #define CLI_CONFIRM_H
 
-#include "client_flags.h"
-#include "session.h"
-
+#include <cli/client_flags.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
 
 /* Returns true if the command will act without asking: --yes was given, and --dry-run was not. */

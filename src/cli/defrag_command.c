@@ -2,18 +2,17 @@
  *
  * The leader goes last, because it may hand over its leadership while it is defragmenting.  Its
  * successor has then been defragmented already, and need not hand over again. */
-#include "commands.h"
-#include "output.h"
-#include "session.h"
-#include "status_commands.h"
-
+#include <base/config/command_line.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/progress_report.h>
+#include <base/thread.h>
+#include <cli/commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
+#include <cli/status_commands.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/json.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/progress.h>
-#include <holdfast/text.h>
-#include <holdfast/thread.h>
 
 #include <cjson/cJSON.h>
 #include <stdatomic.h>

@@ -1,7 +1,7 @@
 /* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT.  After
  * an interrupted command has cleaned up, this module terminates the process with the signal that
  * was caught. */
-#include "interrupt.h"
+#include <cli/interrupt.h>
 
 #include <stdbool.h>
 #include <unistd.h>

@@ -1,15 +1,14 @@
 /* kv_commands.c - the commands get, put, touch, delete and list.  Each is a thin layer over one
  * call of libholdfast.  `list` fetches page after page, and prints each page as it arrives. */
-#include "kv_commands.h"
+#include <cli/kv_commands.h>
 
-#include "commands.h"
-#include "output.h"
-#include "past_commands.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/config/command_line.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <cli/commands.h>
+#include <cli/output.h>
+#include <cli/past_commands.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,9 +3,8 @@
 #ifndef CLI_KV_COMMANDS_H
 #define CLI_KV_COMMANDS_H
 
-#include "client_flags.h"
-#include "session.h"
-
+#include <cli/client_flags.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
 
 /* Fills `range` from flags such as --start and --match, and from the optional prefix in argv[0].

@@ -1,15 +1,14 @@
 /* lease_commands.c - the command `holdfast lease`, which lists, grants, renews or revokes leases.
  * Each subcommand sends one request, so `keepalive` renews a lease only once. */
-#include "commands.h"
-#include "output.h"
-#include "session.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <cli/commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

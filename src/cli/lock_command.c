@@ -8,19 +8,18 @@
  *
  * Without a command, the process prints the fencing token and holds the lock until a signal
  * arrives. */
-#include "client_flags.h"
-#include "commands.h"
-#include "interrupt.h"
-#include "kv_commands.h"
-#include "output.h"
-#include "session.h"
-
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/descriptors.h>
+#include <base/encoding/json_tree.h>
+#include <base/limits.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/interrupt.h>
+#include <cli/kv_commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
 
 #include <cjson/cJSON.h>
 #include <dirent.h>

@@ -2,24 +2,23 @@
  *
  * The subcommand is normally the first argument.  It may also follow its flags, as in `holdfast
  * --endpoints=db1 get a`, or be named by -mode, as in `holdfast -mode=server`. */
-#include "client_flags.h"
-#include "commands.h"
-#include "demo/demo.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/descriptors.h>
+#include <base/log.h>
+#include <base/mapped_files.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/demo/demo.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command_line.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/etcd_settings.h>
-#include <holdfast/flags.h>
-#include <holdfast/formats.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log.h>
-#include <holdfast/mapped_files.h>
-#include <holdfast/server.h>
-#include <holdfast/tools.h>
-#include <holdfast/values.h>
+#include <server/etcd_settings.h>
+#include <server/server.h>
+#include <storage/lmdb_stores.h>
+#include <tools/tools.h>
+#include <wire/cluster_version.h>
+#include <wire/formats.h>
 
 #include <event2/event.h>
 #include <signal.h>

@@ -1,13 +1,12 @@
 /* member_commands.c - the commands `member` and `leader`, which list, add, remove, promote and
  * replace members, and transfer leadership.  The cluster checks and makes each change.  This file
  * sends the request and shows the operator what to do next. */
-#include "member_commands.h"
+#include <cli/member_commands.h>
 
-#include "commands.h"
-#include "output.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <cli/commands.h>
+#include <cli/output.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -2,8 +2,7 @@
 #ifndef CLI_MEMBER_COMMANDS_H
 #define CLI_MEMBER_COMMANDS_H
 
-#include "session.h"
-
+#include <cli/session.h>
 #include <holdfast/client.h>
 
 #include <cjson/cJSON.h>

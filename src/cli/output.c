@@ -2,17 +2,17 @@
  *
  * A result is printed as text, or as the node's raw JSON with --output=json.  An error is printed
  * with a hint on what to do, and is mapped to one of the documented exit statuses. */
-#include "output.h"
+#include <cli/output.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/connect.h>
-#include <holdfast/json.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/percent.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/percent.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <tools/connect.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>

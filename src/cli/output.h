@@ -2,11 +2,10 @@
 #ifndef CLI_OUTPUT_H
 #define CLI_OUTPUT_H
 
-#include "client_flags.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <cli/client_flags.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -1,18 +1,17 @@
 /* past_commands.c - `holdfast history`, which lists old versions of keys, and `holdfast compact`,
  * which discards them.  This file also prints the "to undo: ..." line that follows a delete or a
  * revert. */
-#include "past_commands.h"
+#include <cli/past_commands.h>
 
-#include "client_flags.h"
-#include "commands.h"
-#include "confirm.h"
-#include "output.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/when.h>
+#include <base/config/command_line.h>
+#include <base/config/when.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/confirm.h>
+#include <cli/output.h>
+#include <tools/connect.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,8 +2,7 @@
 #ifndef CLI_PAST_COMMANDS_H
 #define CLI_PAST_COMMANDS_H
 
-#include "session.h"
-
+#include <cli/session.h>
 #include <holdfast/client.h>
 
 /* Prints the `holdfast revert` command that undoes the write which created `revision`.  Prints

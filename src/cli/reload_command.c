@@ -1,12 +1,11 @@
 /* reload_command.c - holdfast reload: makes every node read its options, certificates and keys
  * again.  The command asks the nodes one by one, and continues after a failure. */
-#include "commands.h"
-#include "output.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <cli/commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -2,17 +2,16 @@
  *
  * The command sends the revert as a dry run, shows the preview, and asks for confirmation.  It then
  * sends the real revert, on the condition that the keys have not changed since the preview. */
-#include "client_flags.h"
-#include "commands.h"
-#include "confirm.h"
-#include "kv_commands.h"
-#include "output.h"
-#include "past_commands.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/confirm.h>
+#include <cli/kv_commands.h>
+#include <cli/output.h>
+#include <cli/past_commands.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>

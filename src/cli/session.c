@@ -1,10 +1,10 @@
 /* session.c - finds a client command by its name, parses its flags, and runs it.  A command given
  * on the command line opens its own connection to the cluster.  Commands typed into `holdfast
  * shell` share the shell's connection. */
-#include "session.h"
+#include <cli/session.h>
 
-#include <holdfast/command_line.h>
-#include <holdfast/text.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -2,10 +2,9 @@
 #ifndef CLI_SESSION_H
 #define CLI_SESSION_H
 
-#include "client_flags.h"
-
+#include <cli/client_flags.h>
 #include <holdfast/client.h>
-#include <holdfast/connect.h>
+#include <tools/connect.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

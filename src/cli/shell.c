@@ -1,15 +1,14 @@
 /* shell.c - holdfast shell: runs client commands line by line, over one connection to the cluster.
  * On a terminal, libedit provides line editing, a history and completion.  Otherwise the lines are
  * read from standard input as a script. */
-#include "commands.h"
-#include "output.h"
-#include "session.h"
-#include "split_words.h"
-
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/secret_file.h>
+#include <cli/commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
+#include <cli/split_words.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/values.h>
 
 #include <editline/readline.h>
 #include <fcntl.h>

@@ -1,11 +1,11 @@
 /* split_words.c - splits a line of the interactive shell or of a batch into words.  The words are
  * written back into the line, which works because removing quotes only makes text shorter. */
-#include <holdfast/values.h>
+#include <cli/split_words.h>
+
+#include <base/config/values.h>
 
 #include <stdio.h>
 #include <string.h>
-
-#include "split_words.h"
 
 static char unescape(char after_backslash)
 {

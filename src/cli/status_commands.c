@@ -1,18 +1,17 @@
 /* status_commands.c - the commands that report on a cluster: status (one line per node), info (the
  * leader and the members), stats and health. */
-#include "status_commands.h"
+#include <cli/status_commands.h>
 
-#include "client_flags.h"
-#include "commands.h"
-#include "member_commands.h"
-#include "output.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <base/limits.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/member_commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
+#include <tools/connect.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

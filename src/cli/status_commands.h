@@ -2,7 +2,7 @@
 #ifndef CLI_STATUS_COMMANDS_H
 #define CLI_STATUS_COMMANDS_H
 
-#include <holdfast/progress.h>
+#include <base/progress_report.h>
 
 #include <cjson/cJSON.h>
 

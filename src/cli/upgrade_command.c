@@ -3,15 +3,14 @@
  *
  * The cluster version determines which formats the nodes may use.  Until `holdfast upgrade
  * finalize` raises that version, each node can still be downgraded to the old program. */
-#include "client_flags.h"
-#include "commands.h"
-#include "confirm.h"
-#include "output.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/confirm.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

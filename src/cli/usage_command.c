@@ -1,17 +1,16 @@
 /* usage_command.c - holdfast usage: prints the prefixes with the most bytes and the most keys.  The
  * node does the counting (GET /usage), and this file formats the two rankings. */
-#include "client_flags.h"
-#include "commands.h"
-#include "kv_commands.h"
-#include "output.h"
-#include "session.h"
-
-#include <holdfast/base64.h>
+#include <base/config/command_line.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/kv_commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

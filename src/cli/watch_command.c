@@ -1,16 +1,15 @@
 /* watch_command.c - holdfast watch: prints changes as they happen.  By default, the output has
  * columns on a terminal, and lines of JSON otherwise.  Once the watch has connected, it waits out
  * any outage of the cluster and then resumes. */
-#include "client_flags.h"
-#include "closed_pipe.h"
-#include "commands.h"
-#include "kv_commands.h"
-#include "output.h"
-#include "session.h"
-
+#include <base/config/command_line.h>
+#include <cli/client_flags.h>
+#include <cli/closed_pipe.h>
+#include <cli/commands.h>
+#include <cli/kv_commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
+#include <tools/connect.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* buffer.c - a growable buffer, and the encodings in which the library writes requests into it:
  * percent-encoding for URLs, and JSON strings or base64 for bodies. */
-#include "buffer.h"
+#include <client/buffer.h>
 
-#include <holdfast/base64.h>
-#include <holdfast/slice.h>
+#include <base/encoding/base64.h>
+#include <base/slice.h>
 
 #include <stdarg.h>
 #include <stdio.h>

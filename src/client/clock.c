@@ -1,6 +1,6 @@
 /* clock.c - the library's clock for deadlines, retries and leases.  The library does not link
  * src/base, so it has a clock of its own. */
-#include "clock.h"
+#include <client/clock.h>
 
 #include <time.h>
 

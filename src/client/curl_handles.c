@@ -3,9 +3,9 @@
  * libcurl may hold locks of the TLS library while it creates or frees a handle.  If another thread
  * forked at that moment, the locks would stay locked forever in the child.  So these functions make
  * fork() wait. */
-#include "curl_handles.h"
+#include <client/curl_handles.h>
 
-#include "fork.h"
+#include <client/fork.h>
 
 #include <stdlib.h>
 

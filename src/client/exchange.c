@@ -4,16 +4,15 @@
  * even a write.  We must prevent that, because the first copy may have been applied.  So on_send,
  * which libcurl calls before each transmission, allows only the first one.  The request counts as
  * not sent only if on_send never ran. */
-#include "exchange.h"
+#include <client/exchange.h>
 
-#include "clock.h"
-#include "fork.h"
-#include "handle.h"
-#include "idempotency.h"
-#include "resolve.h"
-#include "tls_errors.h"
-
-#include <holdfast/arithmetic.h>
+#include <base/arithmetic.h>
+#include <client/clock.h>
+#include <client/fork.h>
+#include <client/handle.h>
+#include <client/idempotency.h>
+#include <client/resolve.h>
+#include <client/tls_errors.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,10 +2,9 @@
 #ifndef CLIENT_EXCHANGE_H
 #define CLIENT_EXCHANGE_H
 
-#include "buffer.h"
-#include "curl_handles.h"
-#include "outgoing_request.h"
-
+#include <client/buffer.h>
+#include <client/curl_handles.h>
+#include <client/outgoing_request.h>
 #include <holdfast/client.h>
 
 #include <curl/curl.h>

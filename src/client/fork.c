@@ -12,13 +12,12 @@
  *
  * Simply closing a descriptor would let an unrelated file get its number.  If the application
  * forked from a callback, the library call that resumes in the child could write to that file. */
-#include "fork.h"
+#include <client/fork.h>
 
-#include "buffer.h"
-#include "curl_handles.h"
-#include "handle.h"
-
-#include <holdfast/tcp.h>
+#include <base/tcp.h>
+#include <client/buffer.h>
+#include <client/curl_handles.h>
+#include <client/handle.h>
 
 #include <fcntl.h>
 #include <sys/socket.h>

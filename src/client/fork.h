@@ -3,8 +3,7 @@
 #ifndef CLIENT_FORK_H
 #define CLIENT_FORK_H
 
-#include "outgoing_request.h"
-
+#include <client/outgoing_request.h>
 #include <holdfast/client.h>
 
 #include <curl/curl.h>

@@ -1,10 +1,10 @@
 /* handle.c - opens and closes a library handle: its options, its credentials, and the pool of
  * idle connections that its threads share. */
-#include "handle.h"
+#include <client/handle.h>
 
-#include "buffer.h"
-#include "fork.h"
-#include "tls_errors.h"
+#include <client/buffer.h>
+#include <client/fork.h>
+#include <client/tls_errors.h>
 
 #include <stdio.h>
 #include <stdlib.h>

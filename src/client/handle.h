@@ -2,9 +2,8 @@
 #ifndef CLIENT_HANDLE_H
 #define CLIENT_HANDLE_H
 
-#include "curl_handles.h"
-#include "nodes.h"
-
+#include <client/curl_handles.h>
+#include <client/nodes.h>
 #include <holdfast/client.h>
 
 #include <pthread.h>

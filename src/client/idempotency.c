@@ -7,11 +7,11 @@
  * generated are no longer needed, in the Idempotency-Done header of a later write.  It lists a key
  * there only after every attempt with that key was answered.  Otherwise an attempt that is still in
  * flight would find no stored result, and would be applied a second time. */
-#include "idempotency.h"
+#include <client/idempotency.h>
 
-#include "buffer.h"
-#include "entropy.h"
-#include "tls_errors.h"
+#include <client/buffer.h>
+#include <client/entropy.h>
+#include <client/tls_errors.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -3,9 +3,8 @@
 #ifndef CLIENT_IDEMPOTENCY_H
 #define CLIENT_IDEMPOTENCY_H
 
-#include "handle.h"
-#include "outgoing_request.h"
-
+#include <client/handle.h>
+#include <client/outgoing_request.h>
 #include <holdfast/client.h>
 
 enum { DONE_PER_WRITE = 16 };

@@ -10,9 +10,17 @@
  *
  * Another client can delete a lock's key while the lease is still alive, so each renewal of a lock
  * also checks that key. */
-#include <holdfast/arithmetic.h>
+#include <base/arithmetic.h>
+#include <base/encoding/json_tree.h>
+#include <client/buffer.h>
+#include <client/clock.h>
+#include <client/fork.h>
+#include <client/handle.h>
+#include <client/outgoing_request.h>
+#include <client/requests.h>
+#include <client/response_parser.h>
+#include <client/result_memory.h>
 #include <holdfast/client.h>
-#include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -20,15 +28,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "buffer.h"
-#include "clock.h"
-#include "fork.h"
-#include "handle.h"
-#include "outgoing_request.h"
-#include "requests.h"
-#include "response_parser.h"
-#include "result_memory.h"
 
 enum {
     DEFAULT_TTL_MS = 15 * 1000,

@@ -4,7 +4,7 @@
  * The URLs that the application passed to holdfast_open are called endpoints, and are never
  * dropped.  All other URLs come from responses and are not trusted, so nodes_accept decides whether
  * requests may be sent to them. */
-#include "nodes.h"
+#include <client/nodes.h>
 
 #include <stdio.h>
 #include <string.h>

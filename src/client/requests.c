@@ -3,15 +3,14 @@
  * Each one checks its arguments, builds the path, query and body of an HTTP request, and passes
  * them to request_run.  That function sends the request through retry.c, and has response_parser.c
  * fill the result. */
-#include "requests.h"
+#include <client/requests.h>
 
-#include "handle.h"
-#include "result_memory.h"
-#include "retry.h"
-
-#include <holdfast/base64.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/slice.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json_tree.h>
+#include <base/slice.h>
+#include <client/handle.h>
+#include <client/result_memory.h>
+#include <client/retry.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

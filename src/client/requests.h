@@ -2,10 +2,9 @@
 #ifndef CLIENT_REQUESTS_H
 #define CLIENT_REQUESTS_H
 
-#include "buffer.h"
-#include "outgoing_request.h"
-#include "response_parser.h"
-
+#include <client/buffer.h>
+#include <client/outgoing_request.h>
+#include <client/response_parser.h>
 #include <holdfast/client.h>
 
 /* Returns a full-size copy of the application's `call`, with defaults for any missing members.

@@ -4,15 +4,15 @@
  * connect timeout.  If the first name server is dead, the answer from the second one comes after
  * that timeout, so every attempt to connect would fail.  Second, libcurl caches addresses for a
  * minute, during which a node that has moved cannot be reached. */
+#include <client/resolve.h>
+
+#include <client/buffer.h>
 #include <holdfast/client.h>
 
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
-
-#include "buffer.h"
-#include "resolve.h"
 
 /* Returns the "host:port" part of a node's base URL. */
 static const char *authority_of(const char *node)

@@ -1,11 +1,11 @@
 /* response_parser.c - parses JSON responses into results.  Nothing in a response is trusted.  The
  * type of each member is checked, and a required member that is missing or malformed makes the call
  * fail with HOLDFAST_BROKEN_ANSWER. */
-#include "response_parser.h"
+#include <client/response_parser.h>
 
-#include <holdfast/base64.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/slice.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json_tree.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

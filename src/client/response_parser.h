@@ -3,9 +3,8 @@
 #ifndef CLIENT_RESPONSE_PARSER_H
 #define CLIENT_RESPONSE_PARSER_H
 
-#include "buffer.h"
-#include "result_memory.h"
-
+#include <client/buffer.h>
+#include <client/result_memory.h>
 #include <holdfast/client.h>
 
 #include <cjson/cJSON.h>

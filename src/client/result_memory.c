@@ -1,6 +1,6 @@
 /* result_memory.c - the memory of results.  A result owns every string and array that it points to.
  * They are allocated as chunks on a list, and holdfast_result_free frees all of them together. */
-#include "result_memory.h"
+#include <client/result_memory.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,8 +2,7 @@
 #ifndef CLIENT_RESULT_MEMORY_H
 #define CLIENT_RESULT_MEMORY_H
 
-#include "buffer.h"
-
+#include <client/buffer.h>
 #include <holdfast/client.h>
 
 struct result {

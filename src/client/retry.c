@@ -11,22 +11,21 @@
  *
  * A request that waits is sent as a series of short polls.  So no proxy times out, a node that
  * hangs is noticed, and a client that hangs loses its place in the queue of a lock. */
-#include "retry.h"
+#include <client/retry.h>
 
-#include "buffer.h"
-#include "clock.h"
-#include "curl_handles.h"
-#include "entropy.h"
-#include "exchange.h"
-#include "fork.h"
-#include "handle.h"
-#include "idempotency.h"
-#include "nodes.h"
-#include "response_parser.h"
-#include "tls_errors.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/json_tree.h>
+#include <base/arithmetic.h>
+#include <base/encoding/json_tree.h>
+#include <client/buffer.h>
+#include <client/clock.h>
+#include <client/curl_handles.h>
+#include <client/entropy.h>
+#include <client/exchange.h>
+#include <client/fork.h>
+#include <client/handle.h>
+#include <client/idempotency.h>
+#include <client/nodes.h>
+#include <client/response_parser.h>
+#include <client/tls_errors.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

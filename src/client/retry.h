@@ -3,9 +3,8 @@
 #ifndef CLIENT_RETRY_H
 #define CLIENT_RETRY_H
 
-#include "outgoing_request.h"
-#include "result_memory.h"
-
+#include <client/outgoing_request.h>
+#include <client/result_memory.h>
 #include <holdfast/client.h>
 
 /* Sends the request, with retries, and fills the fields that every result has, such as `error`,

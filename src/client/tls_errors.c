@@ -2,12 +2,12 @@
  *
  * libcurl passes on OpenSSL's messages, which do not say what to do.  This file recognizes them by
  * their wording, and replaces them with a plain message and a hint. */
-#include "tls_errors.h"
+#include <client/tls_errors.h>
 
-#include "curl_handles.h"
-#include "fork.h"
-#include "handle.h"
-#include "nodes.h"
+#include <client/curl_handles.h>
+#include <client/fork.h>
+#include <client/handle.h>
+#include <client/nodes.h>
 
 #include <errno.h>
 #include <stdarg.h>

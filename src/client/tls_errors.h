@@ -3,8 +3,7 @@
 #ifndef CLIENT_TLS_ERRORS_H
 #define CLIENT_TLS_ERRORS_H
 
-#include "exchange.h"
-
+#include <client/exchange.h>
 #include <holdfast/client.h>
 
 #include <curl/curl.h>

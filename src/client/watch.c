@@ -4,24 +4,23 @@
  * response is an endless stream with one JSON object per line.  A large revision is split over
  * several lines, which are merged before the application sees them.  When the stream ends with a
  * transient error, the next request goes to another node. */
+#include <base/encoding/json_tree.h>
+#include <client/buffer.h>
+#include <client/clock.h>
+#include <client/exchange.h>
+#include <client/fork.h>
+#include <client/handle.h>
+#include <client/nodes.h>
+#include <client/outgoing_request.h>
+#include <client/requests.h>
+#include <client/response_parser.h>
+#include <client/result_memory.h>
+#include <client/retry.h>
 #include <holdfast/client.h>
-#include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "buffer.h"
-#include "clock.h"
-#include "exchange.h"
-#include "fork.h"
-#include "handle.h"
-#include "nodes.h"
-#include "outgoing_request.h"
-#include "requests.h"
-#include "response_parser.h"
-#include "result_memory.h"
-#include "retry.h"
 
 enum {
     PAUSE_MS = 20,

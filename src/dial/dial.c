@@ -8,12 +8,12 @@
  * Names are resolved by getaddrinfo, which follows nsswitch.conf and notices changes to resolv.conf
  * and the hosts file.  We rely on getaddrinfo's own timeout, because a shorter timeout could end
  * the lookup before the second name server is asked. */
-#include "dial.h"
+#include <dial/dial.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/lookup.h>
-#include <holdfast/panic.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <dial/name_lookup.h>
+#include <http/http.h>
 
 #include <errno.h>
 #include <event2/event.h>

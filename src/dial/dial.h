@@ -3,7 +3,7 @@
 #ifndef DIAL_DIAL_H
 #define DIAL_DIAL_H
 
-#include <holdfast/http_client.h>
+#include <dial/http_client.h>
 
 struct dial;
 

@@ -11,15 +11,14 @@
  * We do not use evhttp's client, because it cannot hand over its connection after a protocol
  * upgrade, and has one timeout for all steps.  The other side is always a Holdfast node, so a
  * response body must have a Content-Length. */
-#include <holdfast/http_client.h>
+#include <dial/http_client.h>
 
-#include "dial.h"
-
-#include <holdfast/address.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
-#include <holdfast/tcp.h>
-#include <holdfast/tls.h>
+#include <base/address.h>
+#include <base/panic.h>
+#include <base/tcp.h>
+#include <dial/dial.h>
+#include <http/http.h>
+#include <tls/tls.h>
 
 #include <errno.h>
 #include <event2/buffer.h>

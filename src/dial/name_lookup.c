@@ -3,12 +3,12 @@
  * The C library's resolver blocks and cannot be interrupted.  So each lookup gets its own detached
  * thread; with a pool, one slow name would delay the others.  The thread and the loop each hold a
  * reference to the struct lookup, and the last one to finish frees the struct. */
-#include <holdfast/http.h>
-#include <holdfast/lookup.h>
+#include <dial/name_lookup.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
-#include <holdfast/thread.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/thread.h>
+#include <http/http.h>
 
 #include <event2/event.h>
 #include <stdalign.h>

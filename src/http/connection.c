@@ -6,19 +6,18 @@
  * loop iteration, and needs two system calls for that.  And with TLS, libevent may report the end
  * of the input before it has delivered the last bytes.  evhttp would then drop a request that had
  * arrived in full. */
-#include "connection.h"
+#include <http/connection.h>
 
-#include "evhttp_internals.h"
-#include "stranger_queue.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
-#include <holdfast/overload.h>
-#include <holdfast/panic.h>
-#include <holdfast/tcp.h>
-#include <holdfast/tls.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/log.h>
+#include <base/overload.h>
+#include <base/panic.h>
+#include <base/tcp.h>
+#include <http/evhttp_internals.h>
+#include <http/http.h>
+#include <http/stranger_queue.h>
+#include <tls/tls.h>
 
 #include <errno.h>
 #include <netinet/tcp.h>

@@ -2,7 +2,7 @@
 #ifndef HTTP_CONNECTION_H
 #define HTTP_CONNECTION_H
 
-#include "server_state.h"
+#include <http/server_state.h>
 
 /* Request bodies and responses up to this size do not count against the memory limit,
  * config.buffered_max. */

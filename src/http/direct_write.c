@@ -1,11 +1,11 @@
 /* direct_write.c - appends to a connection's output, and sends the output without waiting for the
  * event loop. */
-#include "direct_write.h"
+#include <http/direct_write.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
-#include <holdfast/tls.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <http/http.h>
+#include <tls/tls.h>
 
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>

@@ -1,6 +1,6 @@
 /* event.c - creates a libevent event and sets its priority in one call. */
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <http/http.h>
 
 #include <event2/event.h>
 

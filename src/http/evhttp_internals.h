@@ -10,7 +10,7 @@
 #ifndef HTTP_EVHTTP_INTERNALS_H
 #define HTTP_EVHTTP_INTERNALS_H
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <event2/bufferevent.h>
 #include <event2/http.h>

@@ -6,14 +6,13 @@
  * At a limit, the server closes connections of the client that uses the most connections or bytes
  * (the "victim", see budget.h), and of any client that uses nearly as much.  `enum candidate_kind`
  * says which kinds of connection are closed first.  docs/internals/FAIRNESS.md has the rules. */
-#include "evict.h"
+#include <http/evict.h>
 
-#include "connection.h"
-
-#include <holdfast/budget.h>
-#include <holdfast/http.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/overload.h>
+#include <base/budget.h>
+#include <base/memory_limit.h>
+#include <base/overload.h>
+#include <http/connection.h>
+#include <http/http.h>
 
 #include <sys/param.h>
 

@@ -2,7 +2,7 @@
 #ifndef HTTP_EVICT_H
 #define HTTP_EVICT_H
 
-#include "server_state.h"
+#include <http/server_state.h>
 
 /* If the server has stopped accepting connections because it has reached a limit, closes some
  * connections, idle ones first, so that it can accept again.  This function may free any struct

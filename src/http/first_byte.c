@@ -4,14 +4,13 @@
  * is optional, an accepted socket waits here until its first byte shows the protocol.  A TLS client
  * sends its hello immediately.  A socket that stays silent for `headers_timeout_ms` is therefore
  * treated as plain, and the usual timeouts and limits apply to it from then on. */
-#include "first_byte.h"
+#include <http/first_byte.h>
 
-#include "connection.h"
-#include "request/input_filter.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/tls.h>
+#include <base/blob.h>
+#include <http/connection.h>
+#include <http/http.h>
+#include <http/request/input_filter.h>
+#include <tls/tls.h>
 
 #include <stdlib.h>
 #include <string.h>

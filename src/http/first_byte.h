@@ -2,7 +2,7 @@
 #ifndef HTTP_FIRST_BYTE_H
 #define HTTP_FIRST_BYTE_H
 
-#include "server_state.h"
+#include <http/server_state.h>
 
 /* libevent calls this for each accepted socket.  `server` points to the struct http_server. */
 void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,

@@ -2,12 +2,12 @@
  *
  * No socket starts to listen unless all the addresses could be bound.  Resolving a host name may
  * block on DNS, so these functions are called at start-up, never while serving. */
-#include "listen.h"
+#include <http/listen.h>
 
-#include <holdfast/address.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
-#include <holdfast/tcp.h>
+#include <base/address.h>
+#include <base/panic.h>
+#include <base/tcp.h>
+#include <http/http.h>
 
 #include <errno.h>
 #include <netdb.h>

@@ -2,7 +2,7 @@
 #ifndef HTTP_LISTEN_H
 #define HTTP_LISTEN_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 #include <stdint.h>
 

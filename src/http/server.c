@@ -4,27 +4,26 @@
  * evhttp only parses HTTP/1 requests and frames the responses.  Accepting, reading, limits and
  * timeouts are our own code.  server_state.h shows the path of a request through the files of this
  * folder. */
-#include "connection.h"
-#include "evhttp_internals.h"
-#include "evict.h"
-#include "first_byte.h"
-#include "grpc/h2.h"
-#include "listen.h"
-#include "request/guard.h"
-#include "request/request.h"
-#include "response/reply.h"
-#include "response/response.h"
-#include "server_state.h"
-#include "stranger_queue.h"
-#include "timeouts.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/tls.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <http/connection.h>
+#include <http/evhttp_internals.h>
+#include <http/evict.h>
+#include <http/first_byte.h>
+#include <http/grpc/h2.h>
+#include <http/http.h>
+#include <http/listen.h>
+#include <http/request/guard.h>
+#include <http/request/request.h>
+#include <http/response/reply.h>
+#include <http/response/response.h>
+#include <http/server_state.h>
+#include <http/stranger_queue.h>
+#include <http/timeouts.h>
+#include <tls/tls.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -16,18 +16,17 @@
 #ifndef HTTP_SERVER_STATE_H
 #define HTTP_SERVER_STATE_H
 
-#include "evhttp_internals.h"
-#include "listen.h"
-#include "request/chunked_body.h"
-#include "request/guard.h"
-#include "request/header_list.h"
-#include "request/query.h"
-#include "stranger_queue.h"
-
-#include <holdfast/budget.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <base/budget.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/evhttp_internals.h>
+#include <http/http.h>
+#include <http/listen.h>
+#include <http/request/chunked_body.h>
+#include <http/request/guard.h>
+#include <http/request/header_list.h>
+#include <http/request/query.h>
+#include <http/stranger_queue.h>
 
 #include <bsd/sys/queue.h>
 #include <event2/buffer.h>

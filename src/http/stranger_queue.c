@@ -1,10 +1,10 @@
 /* stranger_queue.c - reads the sockets of connections that are not yet trusted ("strangers"), but
  * only for a short time in each loop iteration.  stranger_queue.h explains why. */
-#include "stranger_queue.h"
+#include <http/stranger_queue.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
+#include <base/clock.h>
+#include <base/panic.h>
+#include <http/http.h>
 
 #include <netinet/in.h>
 #include <string.h>

@@ -6,18 +6,17 @@
  * The timer ticks at least eight times within the shortest timeout, which is precise enough.  So a
  * request needs no timer of its own.  The code that serves a request uses the time saved at the
  * last tick, instead of reading the clock. */
-#include "timeouts.h"
+#include <http/timeouts.h>
 
-#include "connection.h"
-#include "evict.h"
-#include "grpc/h2.h"
-#include "request/guard.h"
-#include "response/response.h"
-
-#include <holdfast/clock.h>
-#include <holdfast/http.h>
-#include <holdfast/tcp.h>
-#include <holdfast/tls.h>
+#include <base/clock.h>
+#include <base/tcp.h>
+#include <http/connection.h>
+#include <http/evict.h>
+#include <http/grpc/h2.h>
+#include <http/http.h>
+#include <http/request/guard.h>
+#include <http/response/response.h>
+#include <tls/tls.h>
 
 #include <netinet/tcp.h>
 #include <sys/param.h>

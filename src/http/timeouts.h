@@ -2,7 +2,7 @@
 #ifndef HTTP_TIMEOUTS_H
 #define HTTP_TIMEOUTS_H
 
-#include "server_state.h"
+#include <http/server_state.h>
 
 /* Starts the timer server->tick.  Each tick also updates server->now_ms and server->date. */
 void timeouts_start(struct http_server *server);

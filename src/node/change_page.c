@@ -3,7 +3,7 @@
  *
  * The HTTP threads share a page without a lock.  That is safe because the list of changes is
  * read-only, and each slot of the cache is written only once, atomically. */
-#include <holdfast/change_page.h>
+#include <node/change_page.h>
 
 #include <stdatomic.h>
 #include <stdlib.h>

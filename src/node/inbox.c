@@ -11,38 +11,37 @@
  * can come from a sender with a newer release, which has not yet noticed that this node was
  * downgraded. */
 
-#include "inbox.h"
+#include <node/inbox.h>
 
-#include "health/digest_check.h"
-#include "health/health_probes.h"
-#include "membership/change_requests.h"
-#include "membership/lost_writes.h"
-#include "membership/peer_identity.h"
-#include "peers.h"
-#include "replication/follower_pacing.h"
-#include "replication/log_writer.h"
-#include "replication/raft_core.h"
-#include "requests/forwarded_requests.h"
-#include "requests/leader_info.h"
-#include "requests/reads.h"
-#include "requests/writes.h"
-#include "snapshot/snapshot_fetch.h"
-#include "snapshot/snapshot_send.h"
-#include "space/charge_limit.h"
-#include "space/space.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/command_header.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/log.h>
-#include <holdfast/log_record.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <node/health/digest_check.h>
+#include <node/health/health_probes.h>
+#include <node/membership/change_requests.h>
+#include <node/membership/lost_writes.h>
+#include <node/membership/peer_identity.h>
+#include <node/peers.h>
+#include <node/replication/follower_pacing.h>
+#include <node/replication/log_writer.h>
+#include <node/replication/raft_core.h>
+#include <node/requests/forwarded_requests.h>
+#include <node/requests/leader_info.h>
+#include <node/requests/reads.h>
+#include <node/requests/writes.h>
+#include <node/snapshot/snapshot_fetch.h>
+#include <node/snapshot/snapshot_send.h>
+#include <node/space/charge_limit.h>
+#include <node/space/space.h>
+#include <statemachine/statemachine.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
+#include <wire/configuration.h>
+#include <wire/frame/frame.h>
+#include <wire/log_record.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,13 +4,12 @@
 #ifndef NODE_INBOX_H
 #define NODE_INBOX_H
 
-#include "node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/envelope.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <node/node_private.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
+#include <wire/frame/envelope.h>
 
 /* Handles a batch of messages from a peer.  Checks the sender that `envelope` names, and then
  * processes the encoded messages in `frames`, a slice of `body`.  If the sender is refused, writes

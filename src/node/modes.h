@@ -14,13 +14,12 @@
 #ifndef NODE_MODES_H
 #define NODE_MODES_H
 
-#include "membership/configs.h"
-#include "node_private.h"
-#include "space/space.h"
-
-#include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_restore.h>
+#include <node/membership/configs.h>
+#include <node/node_private.h>
+#include <node/space/space.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_restore.h>
 
 /* ---- modes that follow from the state machine or from several flags */
 

@@ -19,19 +19,18 @@
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 
-#include "mode_flags.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/err.h>
-#include <holdfast/log_store.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node.h>
-#include <holdfast/op.h>
-#include <holdfast/op_list.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <node/mode_flags.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <node/op_list.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <storage/log_store.h>
+#include <storage/state_store.h>
+#include <wire/member_report.h>
 
 #include <bsd/sys/queue.h> /* TAILQ_FOREACH_SAFE */
 

@@ -1,9 +1,9 @@
 /* op.c - manages the memory that a client request (`struct op`) owns. Results are copied into the
  * op, so they stay valid when the state changes, and another thread may read them. */
-#include <holdfast/op.h>
+#include <node/op.h>
 
-#include <holdfast/change_page.h>
-#include <holdfast/statemachine_auth.h>
+#include <node/change_page.h>
+#include <statemachine/statemachine_auth.h>
 
 #include <stdlib.h>
 #include <string.h>

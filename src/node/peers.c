@@ -1,13 +1,13 @@
 /* peers.c - maintains the table of other nodes, and sends messages to them. The table is a small
  * array, and removing a peer moves the later ones. So do not keep a pointer to a peer across a call
  * that may add or remove one. */
-#include "peers.h"
+#include <node/peers.h>
 
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/log.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_members.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <statemachine/statemachine_members.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
 
 #include <inttypes.h>
 #include <stdio.h>

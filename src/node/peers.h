@@ -9,15 +9,14 @@
 #ifndef NODE_PEERS_H
 #define NODE_PEERS_H
 
-#include "node_private.h"
-#include "replication/clock_majority.h"
-
-#include <holdfast/configuration.h>
-#include <holdfast/frame.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
+#include <base/limits.h>
+#include <node/node_private.h>
+#include <node/replication/clock_majority.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
+#include <wire/configuration.h>
+#include <wire/frame/frame.h>
+#include <wire/member_report.h>
 
 /* A ring buffer of the last few measurements of one latency.  Unused slots are 0. */
 enum { TIMINGS = 5 };

@@ -3,9 +3,8 @@
 #ifndef NODE_STATUS_H
 #define NODE_STATUS_H
 
-#include "node_private.h"
-
-#include <holdfast/op.h>
+#include <node/node_private.h>
+#include <node/op.h>
 
 /* Completes the request `op`, whose `err` the caller has set.  Fills in the optional outputs that
  * the request asks for, such as op->stats, and then calls op->done, which may free `op`. */

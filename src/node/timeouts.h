@@ -5,10 +5,9 @@
 #ifndef NODE_TIMEOUTS_H
 #define NODE_TIMEOUTS_H
 
-#include "node_private.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/raft.h>
+#include <base/arithmetic.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
 
 enum { RETRY_MIN_MS = 1000 };
 

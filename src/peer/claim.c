@@ -1,9 +1,9 @@
 /* claim.c - encodes, signs and compares claims.  A claim is a signed statement that a process is
  * running.  Two processes that run on copies of one data directory exchange claims to decide which
  * of them must stop (claim.h). */
-#include "claim.h"
+#include <peer/claim.h>
 
-#include <holdfast/hex.h>
+#include <base/encoding/hex.h>
 
 #include <sha256.h>
 

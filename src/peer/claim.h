@@ -12,9 +12,9 @@
 #ifndef PEER_CLAIM_H
 #define PEER_CLAIM_H
 
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <wire/node_identity.h>
 
 /* A signed statement by which a process says that it is running, and reports its Raft term and
  * commit index.  It is addressed to a rival: a second process that runs as the same member. */

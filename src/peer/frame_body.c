@@ -3,17 +3,17 @@
  *
  * For sending, this file packs as many queued frames as fit into one body.  On receipt, it checks
  * the envelope and passes the frames to the node. */
-#include "frame_body.h"
+#include <peer/frame_body.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/envelope.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/tls.h>
+#include <base/clock.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <tls/tls.h>
+#include <wire/cluster_version.h>
+#include <wire/frame/envelope.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

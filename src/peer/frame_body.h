@@ -13,15 +13,14 @@
 #ifndef PEER_FRAME_BODY_H
 #define PEER_FRAME_BODY_H
 
-#include "claim.h"
-#include "frame_queue.h"
-#include "own_claim.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <http/http.h>
+#include <peer/claim.h>
+#include <peer/frame_queue.h>
+#include <peer/own_claim.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
 
 #include <bsd/sys/queue.h>
 #include <event2/buffer.h>

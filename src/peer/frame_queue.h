@@ -3,7 +3,7 @@
 #ifndef PEER_FRAME_QUEUE_H
 #define PEER_FRAME_QUEUE_H
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <stdint.h>
 

@@ -1,14 +1,14 @@
 /* greeting.c - formats and parses the headers of a greeting and of its response.  A greeting is the
  * HTTP request that opens a connection to a peer. */
-#include "greeting.h"
+#include <peer/greeting.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/envelope.h>
-#include <holdfast/err.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <peer/peer.h>
+#include <wire/frame/envelope.h>
+#include <wire/node_identity.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -3,13 +3,12 @@
 #ifndef PEER_GREETING_H
 #define PEER_GREETING_H
 
-#include "claim.h"
-#include "frame_body.h"
-#include "incumbent.h"
-
-#include <holdfast/http_client.h>
-#include <holdfast/limits.h>
-#include <holdfast/raft.h>
+#include <base/limits.h>
+#include <dial/http_client.h>
+#include <peer/claim.h>
+#include <peer/frame_body.h>
+#include <peer/incumbent.h>
+#include <raft/raft.h>
 
 /* The headers contain one address and up to two claims.  A claim is a signed statement that
  * identifies a node's running process (claim.h).  384 bytes are enough for all header names and the

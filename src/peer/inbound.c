@@ -9,29 +9,28 @@
  * messages, the replies go to the real peer, and not to the attacker.
  *
  * inbound.h, "Calling back", describes what happens if only one of two nodes can connect. */
-#include "inbound.h"
+#include <peer/inbound.h>
 
-#include "claim.h"
-#include "greeting.h"
-#include "incumbent.h"
-#include "outbound_link.h"
-#include "own_claim.h"
-
-#include <holdfast/address.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/envelope.h>
-#include <holdfast/err.h>
-#include <holdfast/http_client.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/tls.h>
+#include <base/address.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <dial/http_client.h>
+#include <peer/claim.h>
+#include <peer/greeting.h>
+#include <peer/incumbent.h>
+#include <peer/outbound_link.h>
+#include <peer/own_claim.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
+#include <tls/tls.h>
+#include <wire/frame/envelope.h>
+#include <wire/node_identity.h>
 
 #include <endian.h>
 #include <event2/bufferevent.h>

@@ -3,10 +3,9 @@
 #ifndef PEER_INBOUND_H
 #define PEER_INBOUND_H
 
-#include "frame_body.h"
-#include "peer_table.h"
-
-#include <holdfast/http.h>
+#include <http/http.h>
+#include <peer/frame_body.h>
+#include <peer/peer_table.h>
 
 /* Returns true if the request's path is /raft/control or /raft/bulk, the paths on which peers send
  * messages. */

@@ -1,6 +1,6 @@
 /* incumbent.c - decides which process a node talks to when two processes use the same member id.
  * incumbent.h has the rules. */
-#include "incumbent.h"
+#include <peer/incumbent.h>
 
 static bool has_timed_out(uint64_t since_ms, uint64_t now_ms, uint32_t timeout_ms)
 {

@@ -24,9 +24,8 @@
 #ifndef PEER_INCUMBENT_H
 #define PEER_INCUMBENT_H
 
-#include "claim.h"
-
-#include <holdfast/raft.h>
+#include <peer/claim.h>
+#include <raft/raft.h>
 
 struct incumbent {
     /* The random id of the peer process that this node has accepted and talks to, or 0 if none has

@@ -18,19 +18,18 @@
  * If this node cannot connect, it asks the peer to open the connection instead (inbound.h).  As
  * soon as this node can connect again, it switches to a connection of its own, also without losing
  * frames. */
-#include "outbound_link.h"
+#include <peer/outbound_link.h>
 
-#include "claim.h"
-#include "greeting.h"
-#include "own_claim.h"
-
-#include <holdfast/clock.h>
-#include <holdfast/envelope.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/random.h>
-#include <holdfast/slice.h>
-#include <holdfast/tls.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/random.h>
+#include <base/slice.h>
+#include <peer/claim.h>
+#include <peer/greeting.h>
+#include <peer/own_claim.h>
+#include <tls/tls.h>
+#include <wire/frame/envelope.h>
 
 #include <endian.h>
 #include <event2/bufferevent.h>

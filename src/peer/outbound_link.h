@@ -11,17 +11,16 @@
 #ifndef PEER_OUTBOUND_LINK_H
 #define PEER_OUTBOUND_LINK_H
 
-#include "frame_body.h"
-#include "frame_queue.h"
-#include "incumbent.h"
-#include "path_check.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/http_client.h>
-#include <holdfast/limits.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <dial/http_client.h>
+#include <http/http.h>
+#include <peer/frame_body.h>
+#include <peer/frame_queue.h>
+#include <peer/incumbent.h>
+#include <peer/path_check.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
 
 struct bufferevent;
 

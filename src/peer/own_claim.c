@@ -3,11 +3,11 @@
  *
  * Each of the two processes sends the other a *claim*: a signed statement of its term, commit index
  * and start time.  Comparing the claims shows which one must stop (claim.h). */
-#include "own_claim.h"
+#include <peer/own_claim.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/random.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/random.h>
 
 #include <inttypes.h>
 

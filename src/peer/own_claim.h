@@ -5,10 +5,9 @@
 #ifndef PEER_OWN_CLAIM_H
 #define PEER_OWN_CLAIM_H
 
-#include "claim.h"
-
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
+#include <peer/claim.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
 
 struct own_claim {
     uint64_t process; /* The random number that identifies this process.  It is never 0. */

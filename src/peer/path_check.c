@@ -4,13 +4,12 @@
  * To test the network, this file posts a large dummy request in full-size TCP segments.  The peer
  * reads the whole request before it rejects it, so any response proves that large packets
  * arrive. */
-#include "path_check.h"
+#include <peer/path_check.h>
 
-#include "frame_body.h"
-
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/slice.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <peer/frame_body.h>
 
 #include <event2/bufferevent.h>
 #include <inttypes.h>

@@ -17,8 +17,8 @@
 #ifndef PEER_PATH_CHECK_H
 #define PEER_PATH_CHECK_H
 
-#include <holdfast/http_client.h>
-#include <holdfast/raft.h>
+#include <dial/http_client.h>
+#include <raft/raft.h>
 
 /* This many pings are sent on a connection within one response timeout.  If none of them is
  * answered, the connection is closed. */

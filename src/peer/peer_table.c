@@ -1,14 +1,14 @@
 /* peer_table.c - adds, finds and removes peers.  A removed peer is freed only at the end of the
  * event loop's iteration, because the removal may happen inside a callback of one of its
  * connections. */
-#include "peer_table.h"
+#include <peer/peer_table.h>
 
-#include <holdfast/address.h>
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/http_client.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
+#include <base/address.h>
+#include <base/blob.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <dial/http_client.h>
+#include <http/http.h>
 
 #include <inttypes.h>
 #include <stdio.h>

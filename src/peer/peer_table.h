@@ -2,12 +2,11 @@
 #ifndef PEER_PEER_TABLE_H
 #define PEER_PEER_TABLE_H
 
-#include "frame_body.h"
-#include "outbound_link.h"
-
-#include <holdfast/limits.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
+#include <base/limits.h>
+#include <peer/frame_body.h>
+#include <peer/outbound_link.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
 
 /* A call-back to a peer that cannot connect to this node, for example because this node is behind
  * NAT.  At the peer's request, this node opens the connection, and the peer then sends its messages

@@ -1,12 +1,11 @@
 /* start_hold.c - decides when a process that has just started may begin to send messages.
  * start_hold.h explains why it waits. */
-#include "start_hold.h"
+#include <peer/start_hold.h>
 
-#include "outbound_link.h"
-
-#include <holdfast/clock.h>
-#include <holdfast/http_client.h>
-#include <holdfast/peer.h>
+#include <base/clock.h>
+#include <dial/http_client.h>
+#include <peer/outbound_link.h>
+#include <peer/peer.h>
 
 enum {
     /* How long a starting node waits for a TCP connection to each peer.  This is enough for one

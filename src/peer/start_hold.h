@@ -13,8 +13,8 @@
 #ifndef PEER_START_HOLD_H
 #define PEER_START_HOLD_H
 
-#include "frame_body.h"
-#include "peer_table.h"
+#include <peer/frame_body.h>
+#include <peer/peer_table.h>
 
 /* A newly started process waits before it sends messages, so that its peers have time to report
  * another process with the same member id.  This function sets `endpoint->own.may_send` once each

@@ -4,26 +4,26 @@
  * this node's messages (outbound_link.c).  Sending only queues a message.  on_iteration_end flushes
  * all queues at the end of the event loop's iteration, so that the messages of one iteration share
  * one write. */
-#include "transport.h"
-#include "frame_body.h"
-#include "inbound.h"
-#include "outbound_link.h"
-#include "own_claim.h"
-#include "path_check.h"
-#include "peer_table.h"
-#include "start_hold.h"
+#include <peer/transport.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/envelope.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/memory_limit.h>
+#include <base/panic.h>
+#include <http/http.h>
+#include <peer/frame_body.h>
+#include <peer/inbound.h>
+#include <peer/outbound_link.h>
+#include <peer/own_claim.h>
+#include <peer/path_check.h>
+#include <peer/peer.h>
+#include <peer/peer_table.h>
+#include <peer/start_hold.h>
+#include <raft/raft.h>
+#include <wire/frame/envelope.h>
 
 #include <inttypes.h>
 #include <stdio.h>

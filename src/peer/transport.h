@@ -3,11 +3,10 @@
 #ifndef PEER_TRANSPORT_H
 #define PEER_TRANSPORT_H
 
-#include "frame_body.h"
-#include "peer_table.h"
-
-#include <holdfast/http.h>
-#include <holdfast/peer.h>
+#include <http/http.h>
+#include <peer/frame_body.h>
+#include <peer/peer.h>
+#include <peer/peer_table.h>
 
 struct transport {
     /* This must be the first member, because transport_of casts a pointer to it back to the

@@ -4,15 +4,15 @@
  * a server raises its term only after a majority has said that it would vote for the server (thesis
  * 9.6).  With leader stickiness, a server that has recently heard from a leader grants no votes
  * (thesis 4.2.3). */
-#include "election.h"
+#include <raft/election.h>
 
-#include "members.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "role.h"
-#include "timers.h"
-#include "witness.h"
+#include <raft/members.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/role.h>
+#include <raft/timers.h>
+#include <raft/witness.h>
 
 /* Returns true if this server may become a candidate.  Learners and non-members do not campaign.
  * In a joint configuration, "any server from either configuration may serve as leader" (paper §6).

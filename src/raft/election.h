@@ -2,7 +2,7 @@
 #ifndef RAFT_ELECTION_H
 #define RAFT_ELECTION_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Returns true if this server is allowed to start an election.  Returns false, for example, on a
  * learner, and on any server that has lost its state. */

@@ -3,18 +3,17 @@
  * This is the "Receiver implementation" of the AppendEntries RPC in the paper's Figure 2.  Unlike
  * in the paper, heartbeats are separate messages.  Their replies say nothing about the log, and so
  * need not wait until entries are on disk. */
-#include "follower.h"
+#include <raft/follower.h>
 
-#include "leader_lease.h"
-#include "members.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "role.h"
-#include "timers.h"
-#include "witness.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/leader_lease.h>
+#include <raft/members.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/role.h>
+#include <raft/timers.h>
+#include <raft/witness.h>
 
 /* Implements "If AppendEntries RPC received from new leader: convert to follower" (paper, Figure 2,
  * Candidates). */

@@ -2,7 +2,7 @@
 #ifndef RAFT_FOLLOWER_H
 #define RAFT_FOLLOWER_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Checks a leader's append, heartbeat or snapshot offer against the entries that are committed
  * on this server.  Returns the index of a committed entry that has another term in the leader's

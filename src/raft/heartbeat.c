@@ -3,20 +3,20 @@
  *
  * A heartbeat reply shows that a follower is reachable.  So the reply is also the moment at which
  * the leader repeats a message that the follower seems to have missed. */
-#include "heartbeat.h"
+#include <raft/heartbeat.h>
 
-#include "leader_lease.h"
-#include "leader_transfer.h"
-#include "members.h"
-#include "progress.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "read_index.h"
-#include "replication.h"
-#include "role.h"
-#include "snapshot.h"
-#include "witness.h"
+#include <raft/leader_lease.h>
+#include <raft/leader_transfer.h>
+#include <raft/members.h>
+#include <raft/progress.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/read_index.h>
+#include <raft/replication.h>
+#include <raft/role.h>
+#include <raft/snapshot.h>
+#include <raft/witness.h>
 
 void heartbeat_all(struct raft *r, bool to_witnesses)
 {

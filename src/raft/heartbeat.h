@@ -2,7 +2,7 @@
 #ifndef RAFT_HEARTBEAT_H
 #define RAFT_HEARTBEAT_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Sends a heartbeat to every other server.  Witnesses (voters without a log) are skipped unless
  * `to_witnesses` is true. */

@@ -4,18 +4,17 @@
  * To change the voters, a leader appends the joint configuration "C_old,new".  Once that entry is
  * committed, the leader appends the new configuration, C_new.  The latest configuration in the log
  * determines what comes next, so any later leader can continue the change. */
-#include "joint_consensus.h"
+#include <raft/joint_consensus.h>
 
-#include "heartbeat.h"
-#include "leader_transfer.h"
-#include "members.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "replication.h"
-#include "role.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/heartbeat.h>
+#include <raft/leader_transfer.h>
+#include <raft/members.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/replication.h>
+#include <raft/role.h>
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_JOINT_CONSENSUS_H
 #define RAFT_JOINT_CONSENSUS_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Handles the event RAFT_CHANGE: starts the change to the members `wanted` by appending a
  * configuration entry.  raft.h lists the possible results. */

@@ -16,12 +16,12 @@
  * the answer may have waited in a socket while this process was paused.
  *
  * docs/internals/RAFT.md, "Leases", explains why leases stay safe during configuration changes. */
-#include "leader_lease.h"
+#include <raft/leader_lease.h>
 
-#include "members.h"
-#include "progress.h"
-#include "raft_state.h"
-#include "read_index.h"
+#include <raft/members.h>
+#include <raft/progress.h>
+#include <raft/raft_state.h>
+#include <raft/read_index.h>
 
 /* ---- On the leader */
 

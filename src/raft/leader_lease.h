@@ -4,7 +4,7 @@
 #ifndef RAFT_LEADER_LEASE_H
 #define RAFT_LEADER_LEASE_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Returns the last time at which a majority confirmed this server as leader.  Returns 0 if no such
  * time is known, or if this server is not the leader.  A nonzero result guarantees that every entry

@@ -2,13 +2,13 @@
  *
  * The leader stops accepting proposals and brings the target's log up to date.  It then sends
  * TimeoutNow, which makes the target start an election without waiting for its timeout. */
-#include "leader_transfer.h"
+#include <raft/leader_transfer.h>
 
-#include "election.h"
-#include "members.h"
-#include "progress.h"
-#include "raft_state.h"
-#include "raft_update.h"
+#include <raft/election.h>
+#include <raft/members.h>
+#include <raft/progress.h>
+#include <raft/raft_state.h>
+#include <raft/raft_update.h>
 
 /* Picks the voter with the longest matching log as the next leader.  Among voters with equally long
  * logs, the one that answered most recently wins.  In a joint configuration only the new voters

@@ -2,7 +2,7 @@
 #ifndef RAFT_LEADER_TRANSFER_H
 #define RAFT_LEADER_TRANSFER_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Handles the event RAFT_TRANSFER.  Returns RAFT_BUSY if a transfer is already in progress.
  * Returns RAFT_INVALID if the target is this server, is not a voter, or is a witness (a voter

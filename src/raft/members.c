@@ -5,14 +5,13 @@
  * committed" (paper §6).  If a conflict erases that entry, the server must return to the previous
  * configuration.  So `configs` keeps every configuration since the last committed one.
  * joint_consensus.c decides which configurations a leader appends. */
-#include "members.h"
+#include <raft/members.h>
 
-#include "progress.h"
-#include "quorum.h"
-#include "raft_state.h"
-#include "raft_update.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/progress.h>
+#include <raft/quorum.h>
+#include <raft/raft_state.h>
+#include <raft/raft_update.h>
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #ifndef RAFT_MEMBERS_H
 #define RAFT_MEMBERS_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Returns false if `m` has no voter, too many members or voters, an id that is 0 or occurs
  * twice, or flags that contradict each other. */

@@ -1,5 +1,5 @@
 /* names.c - the names of roles, messages and trace events, as logs and test scripts show them. */
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 const char *raft_role_name(enum raft_role role)
 {

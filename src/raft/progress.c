@@ -1,8 +1,8 @@
 /* progress.c - updates the leader's record of one member: its match index, its next index and the
  * appends in flight to it.  This file sends nothing: replication.c decides what to send. */
-#include "progress.h"
+#include <raft/progress.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 static void inflight_clear(struct progress *p)
 {

@@ -8,7 +8,7 @@
 #ifndef RAFT_PROGRESS_H
 #define RAFT_PROGRESS_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 enum progress_state {
     /* The leader does not know where the two logs match.  It sends one append (a probe) at a time,

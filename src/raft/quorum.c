@@ -1,8 +1,8 @@
 /* quorum.c - finds the highest value that a majority has reached, by sorting the values in
  * descending order.  There are so few values that an insertion sort is enough. */
-#include "quorum.h"
+#include <raft/quorum.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 uint32_t quorum_size(uint32_t n)
 {

@@ -5,27 +5,26 @@
  * share.  If anything must be stored, raft_step requests one disk write, identified by a sequence
  * number called a ticket.  raft_step also decides which write each outgoing message must wait for.
  * So no handler can forget to save its changes, or send a message too early. */
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
-#include "election.h"
-#include "follower.h"
-#include "heartbeat.h"
-#include "joint_consensus.h"
-#include "leader_transfer.h"
-#include "members.h"
-#include "progress.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "read_index.h"
-#include "receive.h"
-#include "replication.h"
-#include "role.h"
-#include "snapshot.h"
-#include "timers.h"
-#include "witness.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/election.h>
+#include <raft/follower.h>
+#include <raft/heartbeat.h>
+#include <raft/joint_consensus.h>
+#include <raft/leader_transfer.h>
+#include <raft/members.h>
+#include <raft/progress.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/read_index.h>
+#include <raft/receive.h>
+#include <raft/replication.h>
+#include <raft/role.h>
+#include <raft/snapshot.h>
+#include <raft/timers.h>
+#include <raft/witness.h>
 
 #include <string.h>
 

@@ -8,10 +8,9 @@
 #ifndef RAFT_RAFT_STATE_H
 #define RAFT_RAFT_STATE_H
 
-#include "progress.h"
-#include "raft_terms.h"
-
-#include <holdfast/raft.h>
+#include <raft/progress.h>
+#include <raft/raft.h>
+#include <raft/raft_terms.h>
 
 #include <string.h>
 

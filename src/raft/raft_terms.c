@@ -3,9 +3,9 @@
  * A run is a sequence of consecutive entries with the same term.  A log of a million entries that
  * three leaders have written has only three runs.  So the core can look up any term without reading
  * the log from disk. */
-#include "raft_terms.h"
+#include <raft/raft_terms.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 static struct raft_run *run_at(struct raft_terms *terms, uint32_t i)
 {

@@ -7,7 +7,7 @@
 #ifndef RAFT_RAFT_TERMS_H
 #define RAFT_RAFT_TERMS_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Holds the terms of the entries base+1 .. last.  A run is a sequence of entries with the same
  * term.  `runs` is a ring buffer of `n` runs, with the oldest at `head`.  Each run has a higher

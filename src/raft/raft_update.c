@@ -1,14 +1,13 @@
 /* raft_update.c - the basic actions of the event handlers: sending a message, saving entries and
  * committing them.  The core does no I/O, so each action only changes the state in memory and
  * records a request in the update that raft_step returns. */
-#include "raft_update.h"
+#include <raft/raft_update.h>
 
-#include "members.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "snapshot.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/members.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/snapshot.h>
 
 void raft_emit(struct raft *r, uint32_t what, uint64_t a, uint64_t b, uint64_t c, uint64_t d)
 {

@@ -3,7 +3,7 @@
 #ifndef RAFT_RAFT_UPDATE_H
 #define RAFT_RAFT_UPDATE_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Adds an outgoing message to the update that raft_step will return.  The message's type, sender,
  * receiver and current term are set, and the rest is zero.  Returns the message, so that the caller

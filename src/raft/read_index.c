@@ -8,14 +8,13 @@
  * The configuration may change during a read.  The majority is then counted in the configuration
  * that is in use when the replies arrive.  docs/internals/RAFT.md, "Reads", proves that this is
  * safe. */
-#include "read_index.h"
+#include <raft/read_index.h>
 
-#include "heartbeat.h"
-#include "members.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/heartbeat.h>
+#include <raft/members.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
 
 static struct pending_read *read_at(struct raft *r, uint32_t i)
 {

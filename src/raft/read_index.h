@@ -2,7 +2,7 @@
 #ifndef RAFT_READ_INDEX_H
 #define RAFT_READ_INDEX_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Returns true once this leader has committed an entry of its own term.  Only then is its commit
  * index known to be up to date. */

@@ -3,21 +3,20 @@
  *
  * Messages come from the network, so bad content must never trigger an assertion.  A message that
  * no correct peer can have sent is refused before any state has changed. */
-#include "receive.h"
+#include <raft/receive.h>
 
-#include "election.h"
-#include "follower.h"
-#include "heartbeat.h"
-#include "leader_transfer.h"
-#include "members.h"
-#include "raft_state.h"
-#include "raft_update.h"
-#include "replication.h"
-#include "role.h"
-#include "snapshot.h"
-#include "witness.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/election.h>
+#include <raft/follower.h>
+#include <raft/heartbeat.h>
+#include <raft/leader_transfer.h>
+#include <raft/members.h>
+#include <raft/raft_state.h>
+#include <raft/raft_update.h>
+#include <raft/replication.h>
+#include <raft/role.h>
+#include <raft/snapshot.h>
+#include <raft/witness.h>
 
 /* Returns true if `index` and `term` form a valid log position whose term is at most `highest`.
  * The start of the log, where both are 0, is valid. */

@@ -2,7 +2,7 @@
 #ifndef RAFT_RECEIVE_H
 #define RAFT_RECEIVE_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Handles the event RAFT_RECV.  `entries` is used only if `msg` is an append.  Returns
  * RAFT_INVALID, and changes nothing, if the message is malformed or violates the protocol. */

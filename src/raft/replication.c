@@ -8,19 +8,18 @@
  *
  * The leader's own log counts towards the majority in the same way as a follower's.  The leader
  * sends itself an append reply, which arrives when its disk write is durable. */
-#include "replication.h"
+#include <raft/replication.h>
 
-#include "joint_consensus.h"
-#include "leader_transfer.h"
-#include "members.h"
-#include "progress.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "read_index.h"
-#include "snapshot.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/joint_consensus.h>
+#include <raft/leader_transfer.h>
+#include <raft/members.h>
+#include <raft/progress.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/read_index.h>
+#include <raft/snapshot.h>
 
 /* ---- Sending appends */
 

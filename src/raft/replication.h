@@ -3,7 +3,7 @@
 #ifndef RAFT_REPLICATION_H
 #define RAFT_REPLICATION_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 struct progress;
 

@@ -2,17 +2,16 @@
  *
  * No other file changes the term or the role.  So this is the one place that resets the state which
  * belongs to a term or a role, such as the vote and the waiting reads. */
-#include "role.h"
+#include <raft/role.h>
 
-#include "joint_consensus.h"
-#include "leader_transfer.h"
-#include "members.h"
-#include "raft_update.h"
-#include "read_index.h"
-#include "replication.h"
-#include "timers.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/joint_consensus.h>
+#include <raft/leader_transfer.h>
+#include <raft/members.h>
+#include <raft/raft_update.h>
+#include <raft/read_index.h>
+#include <raft/replication.h>
+#include <raft/timers.h>
 
 #include <string.h>
 

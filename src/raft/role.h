@@ -2,9 +2,8 @@
 #ifndef RAFT_ROLE_H
 #define RAFT_ROLE_H
 
-#include "raft_state.h"
-
-#include <holdfast/raft.h>
+#include <raft/raft.h>
+#include <raft/raft_state.h>
 
 /* Makes this server a follower in `term`, which is the current term or a higher one.  `leader`
  * is 0 if the leader is unknown.  A leader that steps down fails its waiting reads. */

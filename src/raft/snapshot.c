@@ -7,19 +7,18 @@
  *
  * The download does not block the follower, which keeps handling appends, votes and elections
  * (docs/internals/TESTING.md lists blocking as pitfall B57). */
-#include "snapshot.h"
+#include <raft/snapshot.h>
 
-#include "election.h"
-#include "follower.h"
-#include "members.h"
-#include "progress.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "replication.h"
-#include "role.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <raft/election.h>
+#include <raft/follower.h>
+#include <raft/members.h>
+#include <raft/progress.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/replication.h>
+#include <raft/role.h>
 
 /* ---- Compacting the log */
 

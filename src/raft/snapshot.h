@@ -3,7 +3,7 @@
 #ifndef RAFT_SNAPSHOT_H
 #define RAFT_SNAPSHOT_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Handles the event RAFT_COMPACTED: forgets the entries up to `last`, and offers a snapshot to
  * the followers that still need them. */

@@ -7,7 +7,7 @@
  * A wrong measurement at worst delays an election.  It cannot harm safety, because the lease under
  * which a leader serves reads uses only the configured timeout (docs/internals/RAFT.md,
  * "Timeouts"). */
-#include "timers.h"
+#include <raft/timers.h>
 
 /* On a slow network or disk, the election timeout is chosen at random between LATENCY_FACTOR_MIN
  * and LATENCY_FACTOR_MAX times the measured latency.  The other timeouts use LATENCY_FACTOR_MAX. */

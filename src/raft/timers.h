@@ -2,9 +2,8 @@
 #ifndef RAFT_TIMERS_H
 #define RAFT_TIMERS_H
 
-#include "raft_state.h"
-
-#include <holdfast/raft.h>
+#include <raft/raft.h>
+#include <raft/raft_state.h>
 
 /* Restarts the election timer with a new random timeout.  `wait` says what the server is waiting
  * for.  The timeout for votes can be longer than the one for heartbeats, because each voter must

@@ -16,16 +16,16 @@
  *
  * docs/internals/WITNESS.md has the numbered rules.  Rule 1, on voting, is implemented in
  * election.c. */
-#include "witness.h"
+#include <raft/witness.h>
 
-#include "follower.h"
-#include "heartbeat.h"
-#include "members.h"
-#include "progress.h"
-#include "raft_state.h"
-#include "raft_terms.h"
-#include "raft_update.h"
-#include "read_index.h"
+#include <raft/follower.h>
+#include <raft/heartbeat.h>
+#include <raft/members.h>
+#include <raft/progress.h>
+#include <raft/raft_state.h>
+#include <raft/raft_terms.h>
+#include <raft/raft_update.h>
+#include <raft/read_index.h>
 
 /* ---- On the witness */
 

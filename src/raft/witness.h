@@ -3,7 +3,7 @@
 #ifndef RAFT_WITNESS_H
 #define RAFT_WITNESS_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Handles a RAFT_MARK message, which the leader sends to a witness instead of log entries.  The
  * witness stores the index and term that the message carries, and acknowledges the log up to that

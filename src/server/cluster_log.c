@@ -6,24 +6,23 @@
  *
  * To notice when a peer refuses this node, this file also intercepts the transport's events, and
  * passes them on to the node.  Nothing here changes what the node does. */
-#include "cluster_log.h"
+#include <server/cluster_log.h>
 
-#include "loop.h"
-#include "process.h"
-#include "rejoin_advice.h"
-#include "supervisor.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/envelope.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/node.h>
-#include <holdfast/obstacle.h>
-#include <holdfast/options.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <node/obstacle.h>
+#include <raft/raft.h>
+#include <server/loop.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <server/rejoin_advice.h>
+#include <server/supervisor.h>
+#include <wire/frame/envelope.h>
 
 #include <event2/event.h>
 #include <inttypes.h>

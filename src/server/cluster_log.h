@@ -3,7 +3,7 @@
 #ifndef SERVER_CLUSTER_LOG_H
 #define SERVER_CLUSTER_LOG_H
 
-#include <holdfast/peer.h>
+#include <peer/peer.h>
 
 #include <stdbool.h>
 

@@ -8,15 +8,14 @@
  *
  * A damaged page can also make LMDB crash.  After a crash signal we only create the marker, and let
  * the process die as usual.  The cause may be a bug, and then the core dump matters. */
-#include "damage.h"
+#include <server/damage.h>
 
-#include "process.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <server/directory_advice.h>
+#include <server/process.h>
 
 #include <errno.h>
 #include <signal.h>

@@ -3,7 +3,7 @@
 #ifndef SERVER_DAMAGE_H
 #define SERVER_DAMAGE_H
 
-#include <holdfast/data_directory.h>
+#include <storage/datadir/data_directory.h>
 
 #include <stdbool.h>
 

@@ -4,18 +4,17 @@
  * The directory may hold the last copy of the data, and only the operator can know whether it does.
  * So none of the commands deletes anything.  A command that moves data fails if its target already
  * exists, so running it twice is safe. */
-#include <holdfast/directory_advice.h>
+#include <server/directory_advice.h>
 
-#include "mount_check.h"
-
-#include <holdfast/clock.h>
-#include <holdfast/directory_scan.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/readonly.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <server/mount_check.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
 
 #include <inttypes.h>
 #include <libgen.h>

@@ -4,12 +4,12 @@
  * etcd also reads its settings from ETCD_ environment variables.  We warn only about those that
  * match the table below, because other programs set ETCD_ variables too.  For example, Kubernetes
  * gives each pod ETCD_PORT and ETCD_SERVICE_HOST if a service is named etcd. */
-#include <holdfast/etcd_settings.h>
+#include <server/etcd_settings.h>
 
-#include <holdfast/command_line.h>
-#include <holdfast/flags.h>
-#include <holdfast/log.h>
-#include <holdfast/options.h>
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <base/log.h>
+#include <server/options.h>
 
 #include <ctype.h>
 #include <stdio.h>

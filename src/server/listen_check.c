@@ -5,16 +5,15 @@
  *
  * At boot, the network or DNS may come up later than the node.  So if the node has run before with
  * its current Raft address, it waits for an unavailable address instead of failing. */
-#include "listen_check.h"
+#include <server/listen_check.h>
 
-#include "process.h"
-#include "supervisor.h"
-
-#include <holdfast/address.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
-#include <holdfast/options.h>
-#include <holdfast/values.h>
+#include <base/address.h>
+#include <base/config/values.h>
+#include <base/log.h>
+#include <http/http.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <server/supervisor.h>
 
 #include <stdio.h>
 #include <string.h>

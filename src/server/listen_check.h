@@ -2,7 +2,7 @@
 #ifndef SERVER_LISTEN_CHECK_H
 #define SERVER_LISTEN_CHECK_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 #include <stdbool.h>
 

@@ -28,10 +28,10 @@
  * Busy peers hold up the clients too, but not for long.  A peer may send only a limited amount of
  * data before it must wait for an answer, and only node_run sends answers.  So between two calls of
  * node_run, the peers run out of data that they may send, and libevent gets to the clients. */
-#include "loop.h"
+#include <server/loop.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/panic.h>
+#include <base/clock.h>
+#include <base/panic.h>
 
 #include <errno.h>
 #include <event2/event.h>

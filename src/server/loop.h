@@ -9,7 +9,7 @@
 #ifndef SERVER_LOOP_H
 #define SERVER_LOOP_H
 
-#include <holdfast/node.h>
+#include <node/node.h>
 
 struct event;
 struct event_base;

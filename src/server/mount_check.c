@@ -5,12 +5,11 @@
  * start empty.  A standalone node would then serve an empty store.  A member of a larger cluster
  * would be refused by the other members permanently.  So before a node creates a data directory, we
  * look in /etc/fstab for a disk that belongs there and is not mounted. */
-#include "mount_check.h"
+#include <server/mount_check.h>
 
-#include "process.h"
-
-#include <holdfast/directory_advice.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <server/directory_advice.h>
+#include <server/process.h>
 
 #include <fcntl.h>
 #include <libgen.h>

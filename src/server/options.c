@@ -4,15 +4,15 @@
  * one before: the defaults, the configuration file, the environment, the flags.  Each value is
  * checked when it is read (options_table.c).  check_together then rejects combinations that make no
  * sense. */
-#include <holdfast/options.h>
+#include <server/options.h>
 
-#include <holdfast/address.h>
-#include <holdfast/blob.h>
-#include <holdfast/cgroup.h>
-#include <holdfast/etcd_settings.h>
-#include <holdfast/settings.h>
-#include <holdfast/slice.h>
-#include <holdfast/tls.h>
+#include <base/address.h>
+#include <base/blob.h>
+#include <base/cgroup.h>
+#include <base/config/settings.h>
+#include <base/slice.h>
+#include <server/etcd_settings.h>
+#include <tls/tls.h>
 
 #include <ctype.h>
 #include <sched.h>

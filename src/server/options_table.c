@@ -3,13 +3,13 @@
  *
  * A row defines the flag, the environment variable and the name in the configuration file.
  * `holdfast server --help` prints the rows in this order. */
-#include <holdfast/address.h>
-#include <holdfast/flags.h>
-#include <holdfast/limits.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/options.h>
-#include <holdfast/tls.h>
-#include <holdfast/values.h>
+#include <base/address.h>
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <base/memory_limit.h>
+#include <server/options.h>
+#include <tls/tls.h>
 
 #include <arpa/inet.h>
 #include <string.h>

@@ -6,23 +6,22 @@
 #ifndef SERVER_PROCESS_H
 #define SERVER_PROCESS_H
 
-#include "loop.h"
-#include "tls_files.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/api.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_store.h>
-#include <holdfast/node.h>
-#include <holdfast/op.h>
-#include <holdfast/options.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
-#include <holdfast/state_store.h>
-#include <holdfast/trace.h>
+#include <admission/admission.h>
+#include <api/api.h>
+#include <base/descriptors.h>
+#include <base/limits.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
+#include <server/directory_advice.h>
+#include <server/loop.h>
+#include <server/options.h>
+#include <server/tls_files.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/log_store.h>
+#include <storage/state_store.h>
+#include <trace/trace.h>
 
 /* What the process does after its node has shut down. */
 enum after_stop {

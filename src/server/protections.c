@@ -5,9 +5,10 @@
  * records in its state which of these two protections it requires, and backups include that record.
  * The first start after a restore or recovery must enable the recorded protections, or pass
  * --insecure. */
-#include <holdfast/protections.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/values.h>
+#include <server/protections.h>
+
+#include <base/config/values.h>
+#include <statemachine/statemachine_auth.h>
 
 uint64_t server_protections(const struct options *options)
 {

@@ -8,35 +8,34 @@
  *
  * A directory that was moved aside is deleted when the new member has all data.  Otherwise each
  * round of shrinking and growing a cluster would leave another copy of the data on the disk. */
-#include "rejoin.h"
+#include <server/rejoin.h>
 
-#include "bootstrap/join.h"
-#include "damage.h"
-#include "mount_check.h"
-#include "process.h"
-#include "stand_in.h"
-#include "supervisor.h"
-
-#include <holdfast/configuration.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/directory_remove.h>
-#include <holdfast/directory_scan.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node.h>
-#include <holdfast/options.h>
-#include <holdfast/panic.h>
-#include <holdfast/readonly.h>
-#include <holdfast/server.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_members.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <server/bootstrap/join.h>
+#include <server/damage.h>
+#include <server/directory_advice.h>
+#include <server/mount_check.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <server/server.h>
+#include <server/stand_in.h>
+#include <server/supervisor.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_remove.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/directory_identity.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
+#include <storage/set_aside.h>
+#include <storage/storage.h>
+#include <wire/configuration.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #ifndef SERVER_REJOIN_H
 #define SERVER_REJOIN_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 struct node_status;
 struct process;

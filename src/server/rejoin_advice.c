@@ -4,23 +4,22 @@
  * flags for joining:
  *
  *     mv -T data/n3 data/n3.old && holdfast server --id=n3 --join=db1:9001 --replace=n3 */
-#include "rejoin_advice.h"
+#include <server/rejoin_advice.h>
 
-#include "bootstrap/join.h"
-#include "process.h"
-
-#include <holdfast/directory_advice.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/flags.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/node.h>
-#include <holdfast/options.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <peer/peer.h>
+#include <server/bootstrap/join.h>
+#include <server/directory_advice.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <storage/directory_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,18 +1,17 @@
 /* release.c - pauses a running node while a tool works on its data directory. */
-#include "release.h"
+#include <server/release.h>
 
-#include "damage.h"
-#include "process.h"
-#include "stand_in.h"
-#include "supervisor.h"
-
-#include <holdfast/clock.h>
-#include <holdfast/directory_release.h>
-#include <holdfast/log.h>
-#include <holdfast/node.h>
-#include <holdfast/options.h>
-#include <holdfast/panic.h>
-#include <holdfast/protections.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <node/node.h>
+#include <server/damage.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <server/protections.h>
+#include <server/stand_in.h>
+#include <server/supervisor.h>
+#include <storage/datadir/directory_release.h>
 
 #include <stdio.h>
 #include <string.h>

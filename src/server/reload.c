@@ -3,18 +3,17 @@
  * The options are read from the same flags, environment and file as at the start, so only changes
  * in the file matter.  Options that are marked OPTION_LIVE take effect at once.  Other changed
  * options are reported as needing a restart. */
-#include "reload.h"
+#include <server/reload.h>
 
-#include "bootstrap/first_start.h"
-#include "process.h"
-#include "tls_files.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/flags.h>
-#include <holdfast/log.h>
-#include <holdfast/node.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/log.h>
+#include <node/node.h>
+#include <server/bootstrap/first_start.h>
+#include <server/process.h>
+#include <server/tls_files.h>
 
 #include <stdio.h>
 #include <stdlib.h>

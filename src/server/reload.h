@@ -2,9 +2,9 @@
 #ifndef SERVER_RELOAD_H
 #define SERVER_RELOAD_H
 
-#include <holdfast/admission.h>
-#include <holdfast/api.h>
-#include <holdfast/options.h>
+#include <admission/admission.h>
+#include <api/api.h>
+#include <server/options.h>
 
 #include <stdbool.h>
 

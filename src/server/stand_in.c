@@ -2,20 +2,19 @@
  * has no running Raft node, for example while it looks for its cluster or checks its files.  The
  * thread has its own event loop and HTTP servers, so it keeps answering while the main thread
  * blocks. */
-#include "stand_in.h"
+#include <server/stand_in.h>
 
-#include "supervisor.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/thread.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <base/thread.h>
+#include <http/http.h>
+#include <server/supervisor.h>
 
 #include <event2/event.h>
 #include <fcntl.h>

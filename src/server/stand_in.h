@@ -9,8 +9,8 @@
 #ifndef SERVER_STAND_IN_H
 #define SERVER_STAND_IN_H
 
-#include <holdfast/options.h>
-#include <holdfast/tls.h>
+#include <server/options.h>
+#include <tls/tls.h>
 
 /* Starts a thread that answers on the client port while the process has no running node.  `why` is
  * the reason that clients are given, such as "this node has not joined a cluster yet".  Anyone who

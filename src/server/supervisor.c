@@ -3,10 +3,10 @@
  *
  * The main event loop feeds systemd's watchdog itself, so systemd restarts a node whose loop
  * hangs. */
-#include "supervisor.h"
+#include <server/supervisor.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/panic.h>
+#include <base/clock.h>
+#include <base/panic.h>
 
 #include <inttypes.h>
 #include <signal.h>

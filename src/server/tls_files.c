@@ -5,19 +5,18 @@
  *
  * The checks in this file stop a node from starting with settings that would expose the data or the
  * clients' tokens to the network. */
-#include "tls_files.h"
+#include <server/tls_files.h>
 
-#include "loop.h"
-#include "process.h"
-
-#include <holdfast/address.h>
-#include <holdfast/clock.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/options.h>
-#include <holdfast/text.h>
-#include <holdfast/tls.h>
-#include <holdfast/values.h>
+#include <base/address.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <server/loop.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <tls/tls.h>
 
 #include <stdio.h>
 #include <time.h>

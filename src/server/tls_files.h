@@ -3,7 +3,7 @@
 #ifndef SERVER_TLS_FILES_H
 #define SERVER_TLS_FILES_H
 
-#include <holdfast/api.h>
+#include <api/api.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,39 +4,38 @@
  * touch millions of keys, so it pauses when its time budget is spent, and continues in the next
  * call.  The command's token, permissions and idempotency key are checked only in the first
  * call. */
-#include "auth/auth_store.h"
-#include "charges.h"
-#include "configuration.h"
-#include "idempotency.h"
-#include "import_steps.h"
-#include "lease/lease_store.h"
-#include "members.h"
-#include "mvcc/clock_steps.h"
-#include "mvcc/compaction.h"
-#include "mvcc/tables.h"
-#include "mvcc/times.h"
-#include "mvcc/updates.h"
-#include "mvcc/work.h"
-#include "revision_jump.h"
-#include "statemachine_private.h"
-#include "txn/program.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/log_record.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_import.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <statemachine/auth/auth_store.h>
+#include <statemachine/charges.h>
+#include <statemachine/configuration.h>
+#include <statemachine/idempotency.h>
+#include <statemachine/import_steps.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/members.h>
+#include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/mvcc/compaction.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/times.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/revision_jump.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_import.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_reads.h>
+#include <statemachine/txn/program.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_result.h>
+#include <wire/log_record.h>
 
 /* Subtracts the cost of decoding a command and checking its permissions from `*work`, the budget of
  * processor time.  A large command pauses and resumes, and each stretch between pauses is a "turn".

@@ -23,25 +23,24 @@
  * These writes may exceed the charge limit by a margin, called the overdraft.  A claim may also
  * exceed the quota.  Each member sets disk space aside for the overdraft, because a member with a
  * completely full file could not apply even a delete. */
-#include "charges.h"
+#include <statemachine/charges.h>
 
-#include "idempotency.h"
-#include "mvcc/mvcc.h"
-#include "statemachine_private.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_import.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/row_charge.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <auth/role_edits.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/idempotency.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_private.h>
+#include <storage/row_charge.h>
+#include <storage/state_store.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_import.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
 
 enum {
     /* The result of a request with an idempotency key is stored for retries, even if the cluster's

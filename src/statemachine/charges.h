@@ -12,12 +12,11 @@
 #ifndef STATEMACHINE_CHARGES_H
 #define STATEMACHINE_CHARGES_H
 
-#include "mvcc/rows.h"
-
-#include <holdfast/command.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/statemachine_charges.h>
+#include <base/err.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/statemachine_charges.h>
+#include <wire/command/command.h>
+#include <wire/command/command_result.h>
 
 struct statemachine;
 

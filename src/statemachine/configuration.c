@@ -22,23 +22,22 @@
  * different `timeline`, so that clients can detect the rebuild (statemachine_timeline).
  *
  * A restore keeps the timeline and the cluster version, and removes the other rows. */
-#include "configuration.h"
+#include <statemachine/configuration.h>
 
-#include "members.h"
-#include "mvcc/tables.h"
-#include "statemachine_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/configuration.h>
-#include <holdfast/limits.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/statemachine_members.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <statemachine/members.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/statemachine_members.h>
+#include <statemachine/statemachine_private.h>
+#include <storage/meta_table.h>
+#include <storage/snapshot_store.h>
+#include <wire/checksum.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
+#include <wire/configuration.h>
 
 #include <inttypes.h>
 #include <stdio.h>

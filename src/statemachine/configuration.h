@@ -2,9 +2,9 @@
 #ifndef STATEMACHINE_CONFIGURATION_H
 #define STATEMACHINE_CONFIGURATION_H
 
-#include <holdfast/err.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
 
 struct statemachine;
 

@@ -15,26 +15,25 @@
  * TABLE_IDEMPOTENCY is changed only once a log entry is fully applied.  The reason is that a
  * half-applied entry can reach the disk, and crash recovery can roll back only user data, not this
  * table. */
-#include "idempotency.h"
+#include <statemachine/idempotency.h>
 
-#include "mvcc/tables.h"
-#include "mvcc/work.h"
-#include "statemachine_private.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_program.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/rb_tree.h>
-#include <holdfast/row_charge.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/rb_tree.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_private.h>
+#include <storage/row_charge.h>
+#include <storage/state_store.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_program.h>
 
 #include <stdlib.h>
 

@@ -14,28 +14,27 @@
  *
  * Each step is checked before it changes anything, and is small enough to be applied in one call.
  * docs/internals/MVCC.md, "Imports", has more. */
-#include "import_steps.h"
+#include <statemachine/import_steps.h>
 
-#include "lease/lease_store.h"
-#include "mvcc/compaction.h"
-#include "mvcc/mvcc.h"
-#include "mvcc/ranges.h"
-#include "mvcc/rows.h"
-#include "mvcc/tables.h"
-#include "mvcc/times.h"
-#include "mvcc/updates.h"
-#include "mvcc/versions.h"
-#include "statemachine_private.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_import.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/compaction.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/times.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/statemachine_import.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,9 +3,9 @@
 #ifndef STATEMACHINE_IMPORT_STEPS_H
 #define STATEMACHINE_IMPORT_STEPS_H
 
-#include <holdfast/command_import.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <wire/command/command_import.h>
+#include <wire/command/command_result.h>
 
 #include <stdint.h>
 

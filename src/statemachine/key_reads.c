@@ -3,36 +3,35 @@
  * Most of them call the function in mvcc/ that does the work, and then end the store's read
  * transaction, because an open one keeps LMDB from reusing pages.  That is safe because all results
  * are copies. */
-#include "lease/lease_store.h"
-#include "mvcc/changes.h"
-#include "mvcc/compaction.h"
-#include "mvcc/counts.h"
-#include "mvcc/history.h"
-#include "mvcc/mvcc.h"
-#include "mvcc/ranges.h"
-#include "mvcc/tables.h"
-#include "mvcc/times.h"
-#include "mvcc/versions.h"
-#include "mvcc/work.h"
-#include "statemachine_private.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_record.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/when.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/config/when.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/changes.h>
+#include <statemachine/mvcc/compaction.h>
+#include <statemachine/mvcc/counts.h>
+#include <statemachine/mvcc/history.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/times.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_reads.h>
+#include <storage/state_store.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
+#include <wire/log_record.h>
 
 static enum err end_read(struct statemachine *sm, enum err err)
 {

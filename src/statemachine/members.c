@@ -2,16 +2,15 @@
  *
  * There are few members, so all announcements are kept in memory.  Each is also a row of
  * TABLE_MEMBERS, whose key is the member's id and whose value is the encoded command. */
-#include "members.h"
+#include <statemachine/members.h>
 
-#include "mvcc/tables.h"
-#include "statemachine_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine_members.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/statemachine_members.h>
+#include <statemachine/statemachine_private.h>
+#include <storage/state_store.h>
 
 #include <string.h>
 

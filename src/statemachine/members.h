@@ -2,10 +2,10 @@
 #ifndef STATEMACHINE_MEMBERS_H
 #define STATEMACHINE_MEMBERS_H
 
-#include <holdfast/command.h>
-#include <holdfast/err.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <wire/command/command.h>
 
 struct statemachine;
 

@@ -13,21 +13,20 @@
  * The time comes from a log entry, so all nodes compute the same revision.  After `holdfast
  * restore`, a row in TABLE_META requests the jump, which happens when the first entry is applied.
  * After `holdfast recover`, a COMMAND_JUMP entry performs the jump. */
-#include "revision_jump.h"
+#include <statemachine/revision_jump.h>
 
-#include "lease/lease_store.h"
-#include "mvcc/compaction.h"
-#include "mvcc/mvcc.h"
-#include "mvcc/tables.h"
-#include "statemachine_private.h"
-#include "txn/program.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_restore.h>
-#include <holdfast/when.h>
+#include <base/arithmetic.h>
+#include <base/config/when.h>
+#include <base/limits.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/compaction.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_restore.h>
+#include <statemachine/txn/program.h>
+#include <storage/state_store.h>
 
 #define EPOCH_MS 1767225600000ULL /* 2026-01-01T00:00:00Z */
 enum { REVISIONS_PER_MS = 100, STEP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };

@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_REVISION_JUMP_H
 #define STATEMACHINE_REVISION_JUMP_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 #include <stdint.h>
 

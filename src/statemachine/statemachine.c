@@ -3,34 +3,33 @@
  * The state's counters, such as the applied index and the revision, live in memory.  Each flush
  * adds them to its batch as rows of TABLE_META.  The store writes a batch in one transaction, so
  * after a crash the stored counters always match the stored data. */
-#include <holdfast/statemachine.h>
+#include <statemachine/statemachine.h>
 
-#include "auth/auth_store.h"
-#include "charges.h"
-#include "configuration.h"
-#include "idempotency.h"
-#include "import_steps.h"
-#include "lease/lease_store.h"
-#include "members.h"
-#include "mvcc/clock_steps.h"
-#include "mvcc/mvcc.h"
-#include "mvcc/tables.h"
-#include "mvcc/updates.h"
-#include "mvcc/work.h"
-#include "mvcc/write_buffer.h"
-#include "revision_jump.h"
-#include "statemachine_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <statemachine/auth/auth_store.h>
+#include <statemachine/charges.h>
+#include <statemachine/configuration.h>
+#include <statemachine/idempotency.h>
+#include <statemachine/import_steps.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/members.h>
+#include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/write_buffer.h>
+#include <statemachine/revision_jump.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_reads.h>
+#include <storage/meta_table.h>
+#include <wire/checksum.h>
+#include <wire/kv.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* statemachine_checks.c - loads and verifies a state for the verifier of src/storage. */
-#include <holdfast/err.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/verify.h>
+#include <base/err.h>
+#include <statemachine/statemachine.h>
+#include <storage/snapshot/verify.h>
+#include <storage/state_store.h>
 
 static enum err load(struct state_store *store)
 {

@@ -12,26 +12,25 @@
 #ifndef STATEMACHINE_STATEMACHINE_PRIVATE_H
 #define STATEMACHINE_STATEMACHINE_PRIVATE_H
 
-#include "mvcc/mvcc.h"
-#include "mvcc/work.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/command.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_record.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_members.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_members.h>
+#include <statemachine/statemachine_reads.h>
+#include <storage/state_store.h>
+#include <wire/checksum.h>
+#include <wire/command/command.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/configuration.h>
+#include <wire/log_record.h>
 
 #include <endian.h>
 

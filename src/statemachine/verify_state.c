@@ -12,23 +12,22 @@
  * exactly one link points to each change.  It computes a checksum of each change's key and position
  * in the history.  It adds that checksum to a sum when it reads the change, and subtracts it when
  * it reads a link to the change.  The sum must end at 0. */
-#include "auth/auth_store.h"
-#include "lease/lease_store.h"
-#include "mvcc/clock_steps.h"
-#include "mvcc/mvcc.h"
-#include "mvcc/rows.h"
-#include "mvcc/tables.h"
-#include "mvcc/versions.h"
-#include "statemachine_private.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_leases.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/auth/auth_store.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_private.h>
+#include <storage/state_store.h>
+#include <wire/checksum.h>
+#include <wire/kv.h>
 
 struct check {
     struct statemachine *sm;

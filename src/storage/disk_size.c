@@ -6,9 +6,9 @@
  *
  * We cannot see user quotas, group quotas, or a qgroup that spans several subvolumes.  They show
  * only when the file system refuses an allocation, which copy_on_write.c handles. */
-#include "disk_size.h"
+#include <storage/disk_size.h>
 
-#include <holdfast/arithmetic.h>
+#include <base/arithmetic.h>
 
 #include <fcntl.h>
 #include <linux/btrfs.h>

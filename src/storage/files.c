@@ -1,15 +1,14 @@
 /* files.c - wrappers around the system calls that create, flush, rename and remove files.  Each
  * such change is followed by a crash point, where the crash tests kill the process. */
-#include "files.h"
+#include <storage/files.h>
 
-#include "crash_point.h"
-#include "disk_size.h"
-#include "lmdb/lmdb_env.h"
-#include "lmdb_internals/paced_flush.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/storage.h>
-#include <holdfast/thread.h>
+#include <base/arithmetic.h>
+#include <base/thread.h>
+#include <storage/crash_point.h>
+#include <storage/disk_size.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/paced_flush.h>
+#include <storage/storage.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,13 +1,12 @@
 /* format_version.c - checks whether this program can read a file's format, such as "holdfast-log
  * 9".  If not, the error message says which program can.  formats.h lists the supported formats. */
-#include "format_version.h"
+#include <storage/format_version.h>
 
-#include "lmdb/lmdb_env.h"
-
-#include <holdfast/cluster_version.h>
-#include <holdfast/formats.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <wire/cluster_version.h>
+#include <wire/formats.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 #ifndef STORAGE_FORMAT_VERSION_H
 #define STORAGE_FORMAT_VERSION_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 #define NEWER_FORMAT_ADVICE                                                                     \
     "use the version of the program that wrote it, or a later one; this shows what a program " \

@@ -1,6 +1,6 @@
 /* log_job.c - allocates and frees log jobs.  A job holds a reference to each of its entries. */
-#include <holdfast/blob.h>
-#include <holdfast/log_store.h>
+#include <base/blob.h>
+#include <storage/log_store.h>
 
 #include <stdlib.h>
 

@@ -1,13 +1,13 @@
 /* meta_rows.c - encodes rows of the `meta` table: a node's identity, its term and vote, and the
  * index and term of the last compacted log entry.  The rows are text, so that they are readable in
  * mdb_dump. */
-#include "meta_rows.h"
+#include <storage/meta_rows.h>
 
-#include <holdfast/formats.h>
-#include <holdfast/hex.h>
-#include <holdfast/mark_row.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
+#include <base/encoding/hex.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <storage/mark_row.h>
+#include <wire/formats.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,10 +3,10 @@
 #ifndef STORAGE_META_ROWS_H
 #define STORAGE_META_ROWS_H
 
-#include <holdfast/directory_identity.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
+#include <raft/raft.h>
+#include <storage/directory_identity.h>
+#include <storage/meta_table.h>
+#include <wire/node_identity.h>
 
 /* This row of the log's `meta` table exists only if the cluster was created by a restore or a
  * recovery, and says which of the two it was.

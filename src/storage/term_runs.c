@@ -1,9 +1,9 @@
 /* term_runs.c - finds the log index at which each term begins, by binary search.  That works
  * because terms never decrease along a log: if two entries have the same term, so do all entries
  * between them. */
-#include "term_runs.h"
+#include <storage/term_runs.h>
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <stdlib.h>
 #include <sys/param.h>

@@ -7,9 +7,9 @@
 #ifndef STORAGE_TERM_RUNS_H
 #define STORAGE_TERM_RUNS_H
 
-#include <holdfast/err.h>
-#include <holdfast/log_store.h>
-#include <holdfast/raft.h>
+#include <base/err.h>
+#include <raft/raft.h>
+#include <storage/log_store.h>
 
 typedef enum err term_at_fn(void *arg, raft_index index, raft_term *term);
 

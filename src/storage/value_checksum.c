@@ -1,10 +1,10 @@
 /* value_checksum.c - adds and verifies the checksums of stored values.  A checksum covers the table
  * and the key as well as the value, so a value that turns up under the wrong key counts as
  * damaged. */
-#include "value_checksum.h"
+#include <storage/value_checksum.h>
 
-#include <holdfast/checksum.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <wire/checksum.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,9 +4,9 @@
 #ifndef STORAGE_VALUE_CHECKSUM_H
 #define STORAGE_VALUE_CHECKSUM_H
 
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <storage/state_store.h>
 
 /* A checksum is normally 8 binary bytes.  In the `meta` table it is text, " #" and 16 hexadecimal
  * digits, because people read that table with mdb_dump. */

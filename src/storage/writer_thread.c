@@ -4,11 +4,11 @@
  * Jobs that arrive during one commit are queued, and the next commit writes them all together
  * (group commit).  The job queues need no size limit, because the node already limits its pending
  * Raft proposals and its write buffer. */
-#include "writer_thread.h"
+#include <storage/writer_thread.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
-#include <holdfast/thread.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/thread.h>
 
 #include <stddef.h>
 #include <stdlib.h>

@@ -3,8 +3,8 @@
 #ifndef STORAGE_WRITER_THREAD_H
 #define STORAGE_WRITER_THREAD_H
 
-#include <holdfast/job_queue.h>
-#include <holdfast/storage.h>
+#include <base/job_queue.h>
+#include <storage/storage.h>
 
 #include <stdatomic.h>
 #include <stdbool.h>

@@ -3,14 +3,13 @@
  * It loads our certificate and private key, the certificate authority (CA) and the revocation list,
  * and explains the usual mistakes in those files.  When those files have been reloaded, it can
  * check the certificates of already open connections against the new CA and revocation list. */
-#include "certificates.h"
+#include <tls/certificates.h>
 
-#include "context.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/file_user.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/config/values.h>
+#include <base/file_user.h>
+#include <base/secret_file.h>
+#include <tls/context.h>
 
 #include <openssl/err.h>
 #include <openssl/pem.h>

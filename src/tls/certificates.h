@@ -2,7 +2,7 @@
 #ifndef TLS_CERTIFICATES_H
 #define TLS_CERTIFICATES_H
 
-#include <holdfast/tls.h>
+#include <tls/tls.h>
 
 #include <openssl/ssl.h>
 

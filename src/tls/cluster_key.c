@@ -6,15 +6,14 @@
  *
  * The client identifies its key to the server by sending the key's name in plain text.  The name
  * is derived from a SHA-256 digest of the key, so it does not reveal the key. */
-#include "cluster_key.h"
+#include <tls/cluster_key.h>
 
-#include "context.h"
-
-#include <holdfast/base64.h>
-#include <holdfast/panic.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/encoding/base64.h>
+#include <base/panic.h>
+#include <base/secret_file.h>
+#include <base/slice.h>
+#include <tls/context.h>
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>

@@ -3,7 +3,7 @@
 #ifndef TLS_CLUSTER_KEY_H
 #define TLS_CLUSTER_KEY_H
 
-#include <holdfast/tls.h>
+#include <tls/tls.h>
 
 #include <openssl/ssl.h>
 

@@ -4,9 +4,9 @@
  * A new context starts with the system's policy from openssl.cnf.  Setting our own lists of ciphers
  * or key exchange groups would replace that policy.  So this file only narrows the policy: it
  * raises the minimum version, and rejects individual ciphers and groups. */
-#include "context.h"
+#include <tls/context.h>
 
-#include <holdfast/values.h>
+#include <base/config/values.h>
 
 #include <openssl/err.h>
 #include <sys/param.h>

@@ -3,7 +3,7 @@
 #ifndef TLS_CONTEXT_H
 #define TLS_CONTEXT_H
 
-#include <holdfast/tls.h>
+#include <tls/tls.h>
 
 #include <openssl/ssl.h>
 

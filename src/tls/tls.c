@@ -4,16 +4,15 @@
  * A reload builds new contexts first, and replaces the old ones only if that succeeds.  So a broken
  * file never takes the server down.  Open connections keep the context that they were created
  * with. */
-#include <holdfast/tls.h>
+#include <tls/tls.h>
 
-#include "certificates.h"
-#include "cluster_key.h"
-#include "context.h"
-#include "tls_state.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/file_user.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/config/values.h>
+#include <base/file_user.h>
+#include <tls/certificates.h>
+#include <tls/cluster_key.h>
+#include <tls/context.h>
+#include <tls/tls_state.h>
 
 #include <stdlib.h>
 #include <string.h>

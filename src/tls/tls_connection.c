@@ -13,13 +13,12 @@
  *
  * Never set a read watermark on these bufferevents.  libevent would overlook input that OpenSSL has
  * already buffered, and the connection would hang. */
-#include "certificates.h"
-#include "cluster_key.h"
-#include "tls_state.h"
-
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/tls.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <tls/certificates.h>
+#include <tls/cluster_key.h>
+#include <tls/tls.h>
+#include <tls/tls_state.h>
 
 #include <arpa/inet.h>
 #include <event2/buffer.h>

@@ -3,7 +3,7 @@
 #ifndef TLS_STATE_H
 #define TLS_STATE_H
 
-#include <holdfast/tls.h>
+#include <tls/tls.h>
 
 #include <openssl/ssl.h>
 #include <pthread.h>

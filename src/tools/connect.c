@@ -1,13 +1,13 @@
 /* connect.c - collects a command's connection settings, reads its token, and opens the client
  * handle.  Flags take precedence over the environment, and the environment over the user's profile
  * (~/.config/holdfast). */
-#include <holdfast/connect.h>
+#include <tools/connect.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/command_line.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/settings.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/config/settings.h>
+#include <base/config/values.h>
+#include <base/secret_file.h>
 
 #include <poll.h>
 #include <stdio.h>

@@ -2,14 +2,14 @@
  *
  * A key file has one or two lines, each with a key.  A node connects with the first key and accepts
  * both, so that the key of a running cluster can be changed. */
-#include <holdfast/base64.h>
-#include <holdfast/command_line.h>
-#include <holdfast/flags.h>
-#include <holdfast/random.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/slice.h>
-#include <holdfast/tools.h>
-#include <holdfast/values.h>
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/encoding/base64.h>
+#include <base/random.h>
+#include <base/secret_file.h>
+#include <base/slice.h>
+#include <tools/tools.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -4,14 +4,14 @@
  * Both commands accept all flags of the server, plus the extra flags in the table `extra_flags`.
  * This file removes the extra flags from argv first, and the server's parser then reads the
  * rest. */
-#include "new_cluster.h"
+#include <tools/new_cluster.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/flags.h>
-#include <holdfast/limits.h>
-#include <holdfast/statemachine_restore.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/clock.h>
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <statemachine/statemachine_restore.h>
 
 #include <stddef.h>
 #include <stdio.h>

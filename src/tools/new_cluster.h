@@ -7,9 +7,9 @@
 #ifndef TOOLS_NEW_CLUSTER_H
 #define TOOLS_NEW_CLUSTER_H
 
-#include <holdfast/command_line.h>
-#include <holdfast/options.h>
-#include <holdfast/when.h>
+#include <base/config/command_line.h>
+#include <base/config/when.h>
+#include <server/options.h>
 
 struct new_cluster_flags {
     const char *at; /* The value of --at, or NULL.  Only restore has this flag. */

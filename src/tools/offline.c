@@ -1,16 +1,16 @@
 /* offline.c - helps `holdfast inspect` and `holdfast doctor` to read a node's files directly.  It
  * finds the node's directory from --data-dir and --id.  It also turns a crash inside LMDB, which a
  * damaged file can cause, into a message. */
-#include "offline.h"
+#include <tools/offline.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/command_line.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/storage.h>
 
 #include <dirent.h>
 #include <errno.h>

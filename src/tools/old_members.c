@@ -1,21 +1,20 @@
 /* old_members.c - asks the members of the old cluster, which `holdfast recover` would replace,
  * whether a recovery is needed.  Reuses the requests and the parsers of `holdfast doctor`. */
-#include "old_members.h"
+#include <tools/old_members.h>
 
-#include "doctor/doctor_cluster.h"
-#include "doctor/doctor_identity.h"
-#include "doctor/doctor_recovery.h"
-
-#include <holdfast/blob.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/directory_identity.h>
+#include <storage/storage.h>
+#include <tools/connect.h>
+#include <tools/doctor/doctor_cluster.h>
+#include <tools/doctor/doctor_identity.h>
+#include <tools/doctor/doctor_recovery.h>
 
 #include <inttypes.h>
 #include <stdio.h>

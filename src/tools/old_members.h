@@ -8,9 +8,8 @@
 #ifndef TOOLS_OLD_MEMBERS_H
 #define TOOLS_OLD_MEMBERS_H
 
-#include "doctor/observed_cluster.h"
-
-#include <holdfast/raft.h>
+#include <raft/raft.h>
+#include <tools/doctor/observed_cluster.h>
 
 #include <stdbool.h>
 

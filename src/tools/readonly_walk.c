@@ -1,13 +1,13 @@
 /* readonly_walk.c - scans a node's log or state in a series of short read transactions.  A
  * transaction ends after 50 ms, or after 1 MiB of data if the caller buffers its output.  The next
  * transaction resumes after the last entry or key that was visited. */
-#include "readonly_walk.h"
+#include <tools/readonly_walk.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/limits.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_reads.h>
 
 #include <string.h>
 

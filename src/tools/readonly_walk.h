@@ -6,13 +6,13 @@
 #ifndef TOOLS_READONLY_WALK_H
 #define TOOLS_READONLY_WALK_H
 
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/raft.h>
-#include <holdfast/readonly.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine_leases.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine_leases.h>
+#include <storage/readonly.h>
+#include <storage/state_store.h>
+#include <wire/kv.h>
 
 struct walk {
     struct readonly *readonly;

@@ -3,28 +3,27 @@
  *
  * data_directory_recover does the work on the files.  This file explains to the operator what will
  * be lost, and asks for confirmation before anything is changed. */
-#include "doctor/doctor_recovery.h"
-#include "new_cluster.h"
-#include "old_members.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/directory_recover.h>
-#include <holdfast/directory_release.h>
-#include <holdfast/directory_scan.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/options.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/readonly.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_checks.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
-#include <holdfast/tools.h>
-#include <holdfast/when.h>
+#include <base/config/command_line.h>
+#include <base/config/when.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <server/directory_advice.h>
+#include <server/options.h>
+#include <statemachine/statemachine_checks.h>
+#include <storage/datadir/directory_recover.h>
+#include <storage/datadir/directory_release.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
+#include <storage/storage.h>
+#include <tools/doctor/doctor_recovery.h>
+#include <tools/new_cluster.h>
+#include <tools/old_members.h>
+#include <tools/tools.h>
 
 #include <inttypes.h>
 #include <stdio.h>

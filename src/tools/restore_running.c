@@ -1,17 +1,17 @@
 /* restore_running.c - receives a backup beside a waiting node, and borrows its data directory. */
-#include "restore_running.h"
+#include <tools/restore_running.h>
 
-#include <holdfast/backup_file.h>
-#include <holdfast/command_line.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/directory_release.h>
-#include <holdfast/err.h>
-#include <holdfast/options.h>
-#include <holdfast/panic.h>
-#include <holdfast/protections.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
+#include <backup/backup_file.h>
+#include <base/config/command_line.h>
+#include <base/descriptors.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <server/options.h>
+#include <server/protections.h>
+#include <statemachine/statemachine.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_release.h>
+#include <storage/storage.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,19 +4,19 @@
  * copy (src/node/membership/split_guard.h).  A fenced node neither votes nor serves clients.  The
  * fence is stored in the row SUPERSEDED_ROW of the node's log, and this command deletes that
  * row. */
-#include <holdfast/command_line.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log_store.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/options.h>
-#include <holdfast/panic.h>
-#include <holdfast/storage.h>
-#include <holdfast/tools.h>
+#include <base/config/command_line.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <server/directory_advice.h>
+#include <server/options.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/directory_identity.h>
+#include <storage/lmdb_stores.h>
+#include <storage/log_store.h>
+#include <storage/meta_table.h>
+#include <storage/storage.h>
+#include <tools/tools.h>
 
 #include <stdio.h>
 

@@ -3,9 +3,9 @@
  * flags.  For example:
  *
  *     00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01 */
-#include <holdfast/hex.h>
-#include <holdfast/slice.h>
-#include <holdfast/trace.h>
+#include <base/encoding/hex.h>
+#include <base/slice.h>
+#include <trace/trace.h>
 
 #include <stdio.h>
 #include <string.h>

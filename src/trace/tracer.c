@@ -2,18 +2,18 @@
  * spans wait in a queue.  The tracer's thread sends them once a second, or earlier if the queue is
  * half full. */
 
-#include <holdfast/address.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/hex.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/json.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/random.h>
-#include <holdfast/slice.h>
-#include <holdfast/thread.h>
-#include <holdfast/trace.h>
+#include <base/address.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/encoding/hex.h>
+#include <base/encoding/json.h>
+#include <base/job_queue.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/random.h>
+#include <base/slice.h>
+#include <base/thread.h>
+#include <trace/trace.h>
 
 #include <curl/curl.h>
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* checksum.c - computes all checksums and digests, with the 64-bit XXH3 of libxxhash. */
-#include <holdfast/checksum.h>
+#include <wire/checksum.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <xxhash.h>
 

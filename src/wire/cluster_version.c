@@ -2,7 +2,7 @@
  *
  * The function is alone in this file, so that a test can replace it at link time and pose as the
  * next release. */
-#include <holdfast/cluster_version.h>
+#include <wire/cluster_version.h>
 
 uint16_t cluster_version_supported(void)
 {

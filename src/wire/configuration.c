@@ -3,13 +3,12 @@
  *
  * The Raft core uses a decoded configuration without further checks.  So this file must reject
  * everything that would break the core's assumptions. */
-#include <holdfast/configuration.h>
+#include <wire/configuration.h>
 
-#include "cursor.h"
-
-#include <holdfast/cluster_version.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <wire/cluster_version.h>
+#include <wire/cursor.h>
+#include <wire/node_identity.h>
 
 #include <string.h>
 

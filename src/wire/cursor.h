@@ -8,8 +8,8 @@
 #ifndef HOLDFAST_WIRE_CURSOR_H
 #define HOLDFAST_WIRE_CURSOR_H
 
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
+#include <base/panic.h>
+#include <base/slice.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,11 +1,10 @@
 /* entry_block.c - encodes and decodes a block of log entries.  A block consists of a header of
  * fixed size, the log records (each preceded by its size), and a checksum of all that. */
-#include <holdfast/entry_block.h>
+#include <wire/entry_block.h>
 
-#include "cursor.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/formats.h>
+#include <wire/checksum.h>
+#include <wire/cursor.h>
+#include <wire/formats.h>
 
 enum {
     MAGIC_SIZE = sizeof ENTRY_BLOCK_MAGIC - 1,

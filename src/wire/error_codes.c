@@ -1,6 +1,6 @@
 /* error_codes.c - the table of the numbers that stand for errors in messages between nodes.  Nodes
  * of different releases must agree on them, so a number is never changed or reused. */
-#include "error_codes.h"
+#include <wire/error_codes.h>
 
 #include <stddef.h>
 

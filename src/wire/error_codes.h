@@ -3,7 +3,7 @@
 #ifndef WIRE_ERROR_CODES_H
 #define WIRE_ERROR_CODES_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 #include <stdint.h>
 

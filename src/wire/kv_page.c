@@ -2,13 +2,12 @@
  *
  * A change is encoded as an item, whose `version` field is 0 for a delete.  If the item's flags
  * include FLAG_PREVIOUS_FOLLOWS, the next item is the same key as it was before the change. */
-#include "cursor.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <wire/cursor.h>
+#include <wire/kv.h>
 
 #include <stdlib.h>
 

@@ -7,15 +7,14 @@
  *
  * Two fields follow the checksum only if their flag is set: `stepped_from_ms`, which is added to
  * the seed of the second hash, and `origin`, which is hashed before the payload. */
-#include <holdfast/log_record.h>
+#include <wire/log_record.h>
 
-#include "cursor.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/configuration.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <wire/checksum.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/configuration.h>
+#include <wire/cursor.h>
 
 enum { CHECKSUM_SIZE = 8, CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - CHECKSUM_SIZE };
 /* These flags are in the byte of the cost. */

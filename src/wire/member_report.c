@@ -1,6 +1,6 @@
 /* member_report.c - helpers for reading the status report that each member regularly sends to the
  * others (member_report.h).  The reports are encoded in frame.c. */
-#include <holdfast/member_report.h>
+#include <wire/member_report.h>
 
 uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)
 {

@@ -5,13 +5,12 @@
  * All nodes must agree on which names and addresses are valid, because a node cannot decode a
  * replicated command that contains an invalid one.  So the validation uses no Unicode tables, which
  * differ between library versions. */
-#include <holdfast/node_identity.h>
+#include <wire/node_identity.h>
 
-#include "cursor.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <wire/checksum.h>
+#include <wire/cursor.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -11,11 +11,11 @@
  * The trailer is a block with the table number 255.  Its body holds the number of rows (8) and the
  * state's digest (8), a hash of its contents.  Zeros then pad the body, so that the stream's size
  * is a multiple of ROW_STREAM_ALIGNMENT. */
-#include <holdfast/row_stream.h>
+#include <wire/row_stream.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/formats.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <wire/formats.h>
 
 #include <inttypes.h>
 #include <stdio.h>

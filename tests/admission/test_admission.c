@@ -1,12 +1,12 @@
 /* test_admission.c - credentials, root tokens, rates and the audit log. */
-#include "src/admission/credential.h"
-#include "src/admission/rate_limiter.h"
 #include "tests/support/test.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/base64.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/values.h>
+#include <admission/admission.h>
+#include <admission/credential.h>
+#include <admission/new_credentials.h>
+#include <admission/rate_limiter.h>
+#include <base/config/values.h>
+#include <base/encoding/base64.h>
 
 #include <stdio.h>
 #include <stdlib.h>

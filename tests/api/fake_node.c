@@ -1,9 +1,9 @@
 /* fake_node.c - the functions of node.h, scripted. */
 #include "fake_node.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/panic.h>
-#include <holdfast/statemachine_auth.h>
+#include <base/clock.h>
+#include <base/panic.h>
+#include <statemachine/statemachine_auth.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #ifndef TESTS_SUPPORT_FAKE_NODE_H
 #define TESTS_SUPPORT_FAKE_NODE_H
 
-#include <holdfast/node.h>
+#include <node/node.h>
 
 struct node {
     /* how it looks; to be edited freely */

@@ -1,7 +1,11 @@
 /* rest_fixture.c - the server and its client, taking turns in one thread. */
-#include <holdfast/clock.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
+#include "rest_fixture.h"
+#include "tests/support/secure_socket.h"
+#include "tests/support/test.h"
+
+#include <base/clock.h>
+#include <base/panic.h>
+#include <http/http.h>
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -13,10 +17,6 @@
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
-
-#include "rest_fixture.h"
-#include "tests/support/secure_socket.h"
-#include "tests/support/test.h"
 
 static uint64_t now_ms(void *arg)
 {

@@ -4,7 +4,7 @@
 #ifndef TESTS_SUPPORT_REST_H
 #define TESTS_SUPPORT_REST_H
 
-#include <holdfast/api.h>
+#include <api/api.h>
 
 #include <cjson/cJSON.h>
 

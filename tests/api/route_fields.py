@@ -21,11 +21,11 @@ def source(path):
 
 def read_limits():
     limits = {}
-    for name, formula in re.findall(r"^ +(\w+) = ([\w */+-]+),", source("include/holdfast/limits.h"), re.M):
+    for name, formula in re.findall(r"^ +(\w+) = ([\w */+-]+),", source("src/base/limits.h"), re.M):
         limits[name] = int(eval(formula, {}, limits)) # pylint: disable=eval-used
-    for name, number in re.findall(r"^#define (\w+) (\d+)ULL", source("include/holdfast/limits.h"), re.M):
+    for name, number in re.findall(r"^#define (\w+) (\d+)ULL", source("src/base/limits.h"), re.M):
         limits[name] = int(number)
-    formula = re.search(r"^#define REQUEST_BODY_MAX\(size\) (.*)", source("include/holdfast/limits.h"), re.M)[1]
+    formula = re.search(r"^#define REQUEST_BODY_MAX\(size\) (.*)", source("src/base/limits.h"), re.M)[1]
     limits["REQUEST_BODY_MAX"] = eval(formula, {"size": limits["REQUEST_SIZE_DEFAULT"]}) # pylint: disable=eval-used
     return limits
 

@@ -1,6 +1,7 @@
 /* test_cross_origin.c - which requests of browsers a node serves. */
-#include "src/api/security/cross_origin.h"
 #include "tests/support/test.h"
+
+#include <api/security/cross_origin.h>
 
 #include <stdlib.h>
 #include <string.h>

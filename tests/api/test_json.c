@@ -1,9 +1,10 @@
 /* test_json.c - JSON output is exact, and JSON parsing is strict. */
-#include "src/api/json_scan.h"
-#include "src/api/rest/json_reader.h"
 #include "tests/support/test.h"
-#include <holdfast/base64.h>
-#include <holdfast/json.h>
+
+#include <api/json_scan.h>
+#include <api/rest/json_reader.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json.h>
 
 #include <cjson/cJSON.h>
 #include <stdint.h>

@@ -1,10 +1,11 @@
 /* test_parameters.c - parsing of query parameters, conditions and cursors, and quoting of
  * bytes in errors. */
-#include "src/api/parameters.h"
-#include "src/api/rest/cursor.h"
 #include "tests/support/test.h"
 
-#include <holdfast/text.h>
+#include <api/parameters.h>
+#include <api/rest/cursor.h>
+#include <base/encoding/text.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 

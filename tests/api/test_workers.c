@@ -1,14 +1,14 @@
 /* test_workers.c - what the API's workers do between requests: they receive the node's status, and
  * end calls if a budget is exceeded. */
-#include "src/api/call.h"
-#include "src/api/evict_calls.h"
-#include "src/api/http_worker.h"
 #include "tests/node/one_node.h"
 #include "tests/support/test.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/budget.h>
-#include <holdfast/values.h>
+#include <admission/admission.h>
+#include <api/call.h>
+#include <api/evict_calls.h>
+#include <api/http_worker.h>
+#include <base/budget.h>
+#include <base/config/values.h>
 
 #include <event2/event.h>
 #include <stdio.h>

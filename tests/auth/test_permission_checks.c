@@ -1,13 +1,13 @@
 /* test_permission_checks.c - what permissions allow, how the missing one is named, and the commands
  * about roles and tokens. */
-#include "src/storage/memory/memory_disk.h"
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/missing_permission.h>
-#include <holdfast/permission_checks.h>
+#include <auth/missing_permission.h>
+#include <auth/permission_checks.h>
+#include <storage/memory/memory_disk.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 #include <stdlib.h>
 

@@ -1,14 +1,14 @@
 /* test_backup_runs.c - writes the folder of a continuous backup, and tests what can be read from
  * it, which state a moment names, and what expires. */
-#include "src/backup/backup_choice.h"
-#include "src/cli/backup_follow.h"
 #include "tests/support/test.h"
 
-#include <holdfast/backup_retention.h>
-#include <holdfast/checksum.h>
-#include <holdfast/directory_remove.h>
-#include <holdfast/run_reader.h>
-#include <holdfast/run_writer.h>
+#include <backup/backup_choice.h>
+#include <backup/backup_retention.h>
+#include <backup/run_reader.h>
+#include <backup/run_writer.h>
+#include <cli/backup_follow.h>
+#include <storage/datadir/directory_remove.h>
+#include <wire/checksum.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 /* test_budget.c - the rule by which clients share a budget. */
 #include "tests/support/test.h"
 
-#include <holdfast/budget.h>
+#include <base/budget.h>
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* test_histogram.c - counts in growing buckets: what a quantile may be off by, sums, merging. */
 #include "tests/support/test.h"
 
-#include <holdfast/histogram.h>
+#include <base/histogram.h>
 
 #include <stdlib.h>
 #include <string.h>

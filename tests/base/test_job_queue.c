@@ -2,7 +2,7 @@
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/job_queue.h>
+#include <base/job_queue.h>
 
 enum { RECORDS = 2000 };
 

@@ -1,6 +1,7 @@
 /* test_log_json.c - each pair of a log line is a member of its own, whatever it contains. */
-#include "src/base/log_json.h"
 #include "tests/support/test.h"
+
+#include <base/log_json.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,9 +2,9 @@
  */
 #include "tests/support/test.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/overload.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/overload.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* test_memory_limit.c - the limit of a cgroup, in the layouts that hosts and containers have. */
 #include "tests/support/test.h"
 
-#include <holdfast/cgroup.h>
-#include <holdfast/memory_limit.h>
+#include <base/cgroup.h>
+#include <base/memory_limit.h>
 
 #include <stdio.h>
 #include <stdlib.h>

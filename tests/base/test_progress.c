@@ -1,7 +1,7 @@
 /* test_progress.c - the estimate of the remaining time, and its text. */
 #include "tests/support/test.h"
 
-#include <holdfast/progress.h>
+#include <base/progress_report.h>
 
 static const struct {
     struct task_progress progress;

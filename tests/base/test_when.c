@@ -1,9 +1,9 @@
 /* test_when.c - how revisions, times and ages are written. */
-#include <holdfast/text.h>
-#include <holdfast/values.h>
-
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
+
+#include <base/config/values.h>
+#include <base/encoding/text.h>
 
 static void expect_when(const char *text, enum when_kind kind, uint64_t value)
 {

@@ -6,8 +6,8 @@
  *   limits echo PORT                           evhttp: 30 bytes for any request; until SIGTERM
  *
  * The first two print one line: p50_us=... p99_us=... rate=...; `reads` one for each reader. */
-#include <holdfast/clock.h>
-#include <holdfast/histogram.h>
+#include <base/clock.h>
+#include <base/histogram.h>
 
 #include <event2/buffer.h>
 #include <event2/event.h>

@@ -7,7 +7,7 @@
  * carries MBIT million bits a second each way (0: any number).  Both devices want an address.
  * Prints "ready" and works until it is killed, when all of it disappears.  Needs root.  (netem
  * would do, where the kernel has it.) */
-#include <holdfast/clock.h>
+#include <base/clock.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,12 +1,12 @@
 /* test_bench_parts.c - the pure parts of `holdfast bench`: generating requests, scheduling them,
  * and showing their latencies. */
-#include "src/cli/bench/bench.h"
-#include "src/cli/bench/bench_load.h"
-#include "src/cli/bench/bench_report.h"
 #include "tests/support/test.h"
-#include <holdfast/text.h>
 
-#include <holdfast/limits.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <cli/bench/bench.h>
+#include <cli/bench/bench_load.h>
+#include <cli/bench/bench_report.h>
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* forking_client.c - a user of libholdfast that forks, for test_fork.py.
  *
  *     forking-client URL CACERT SCENARIO */
-#include "src/client/handle.h"
+#include <client/handle.h>
 
 #include <arpa/inet.h>
 #include <err.h>

@@ -1,9 +1,9 @@
 /* next_release.c - linked into the program, makes it the next release: it supports one more cluster
  * version, and writes a key under "next/" with that version's command. */
-#include <holdfast/blob.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
+#include <base/blob.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
 
 struct blob *__real_command_encode_program(const struct kv_op *ops, uint32_t n);
 struct blob *__wrap_command_encode_program(const struct kv_op *ops, uint32_t n);

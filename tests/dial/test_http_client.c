@@ -2,8 +2,8 @@
  * given bytes, one at a time. */
 #include "tests/support/test.h"
 
-#include <holdfast/http_client.h>
-#include <holdfast/lookup.h>
+#include <dial/http_client.h>
+#include <dial/name_lookup.h>
 
 #include <arpa/inet.h>
 #include <event2/bufferevent.h>

@@ -6,7 +6,7 @@
 #ifndef TESTS_FUZZ_FUZZ_H
 #define TESTS_FUZZ_FUZZ_H
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <stdint.h>
 #include <stdio.h>

@@ -6,8 +6,8 @@
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/storage/memory_faults.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 enum { ENTRIES_MAX = 400, RAW_MAX = 32 };
 

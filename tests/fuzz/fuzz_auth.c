@@ -7,10 +7,11 @@
 #include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"
 
-#include <holdfast/base64.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/encoding/base64.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
+
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>

@@ -1,11 +1,11 @@
 /* fuzz_backup.c - a stream of rows, read as `restore` does and in small parts as a follower does.
  * Each input is tried as it is, and with its checksums corrected. */
-#include "src/storage/snapshot/stream_view.h"
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/backup_label.h>
-#include <holdfast/state_stream.h>
-#include <holdfast/statemachine_checks.h>
+#include <backup/backup_label.h>
+#include <statemachine/statemachine_checks.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/snapshot/stream_view.h>
 
 #include <sys/param.h>
 

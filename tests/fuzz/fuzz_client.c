@@ -1,10 +1,11 @@
 /* fuzz_client.c - a hostile server's responses to the client library, and the addresses in them.
  * The first byte of an input chooses the expected kind of response. */
-#include "src/client/buffer.h"
-#include "src/client/nodes.h"
-#include "src/client/response_parser.h"
-#include "src/client/result_memory.h"
 #include "tests/fuzz/fuzz.h"
+
+#include <client/buffer.h>
+#include <client/nodes.h>
+#include <client/response_parser.h>
+#include <client/result_memory.h>
 
 #include <cjson/cJSON.h>
 

@@ -3,19 +3,19 @@
  * What is accepted is within limits and encodes to the very same bytes. */
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/auth.h>
-#include <holdfast/command.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_import.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/role_edits.h>
+#include <auth/auth.h>
+#include <auth/role_edits.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <wire/command/command.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_import.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/node_identity.h>
 
 /* `left`: the number of operations that follow it. */
 static void check_op(const struct kv_op *op, uint32_t left)

@@ -3,15 +3,15 @@
  * The first line of an input is the header, the rest is a body.  What is accepted keeps its meaning
  * when it is encoded for the log and read again; no header is taken for root unless it holds the
  * root token. */
-#include "src/admission/credential.h"
-#include "src/api/rest/admin/auth_json.h"
-#include "src/api/rest/json_reader.h"
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/values.h>
+#include <admission/admission.h>
+#include <admission/credential.h>
+#include <admission/new_credentials.h>
+#include <api/rest/admin/auth_json.h>
+#include <api/rest/json_reader.h>
+#include <base/config/values.h>
+#include <wire/command/command_auth.h>
 
 static void check_header(const char *header)
 {

@@ -2,8 +2,8 @@
  * is, and with the checksums of its blocks corrected. */
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/checksum.h>
-#include <holdfast/entry_block.h>
+#include <wire/checksum.h>
+#include <wire/entry_block.h>
 
 static void check_block(const struct entry_block *block, struct slice encoded)
 {

@@ -1,12 +1,12 @@
 /* fuzz_folder.c - the folder of a continuous backup, with any names, and with any headers that have
  * a valid checksum.  It is listed, searched, read and continued.  fuzz_entries.c has the blocks. */
-#include "src/backup/backup_choice.h"
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/backup_retention.h>
-#include <holdfast/directory_remove.h>
-#include <holdfast/run_reader.h>
-#include <holdfast/run_writer.h>
+#include <backup/backup_choice.h>
+#include <backup/backup_retention.h>
+#include <backup/run_reader.h>
+#include <backup/run_writer.h>
+#include <storage/datadir/directory_remove.h>
 
 #include <fcntl.h>
 #include <sys/stat.h>

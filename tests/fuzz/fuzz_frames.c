@@ -3,9 +3,8 @@
  * What is accepted is within limits and encodes to the very same bytes. */
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/checksum.h>
-
-#include "src/wire/frame/frame_private.h"
+#include <wire/checksum.h>
+#include <wire/frame/frame_private.h>
 
 static void check_records(const struct frame *frame)
 {

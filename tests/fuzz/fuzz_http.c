@@ -5,11 +5,11 @@
  * same requests in it and answer the same, once for each, in order; it must end the connection
  * when the client does, and nothing may stay behind.  The first byte of an input chooses when the
  * handler answers, the second how the bytes are cut. */
-#include "src/http/request/guard.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <http/request/guard.h>
 
 #include <event2/event.h>
 #include <signal.h>

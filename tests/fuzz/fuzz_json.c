@@ -2,13 +2,13 @@
  *
  * What is accepted is within limits, and says the same when it is written down anew.  The first
  * byte of an input chooses. */
-#include "src/api/rest/batch_parser.h"
-#include "src/api/rest/json_reader.h"
-#include "src/client/buffer.h"
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/command.h>
-#include <holdfast/limits.h>
+#include <api/rest/batch_parser.h>
+#include <api/rest/json_reader.h>
+#include <base/limits.h>
+#include <client/buffer.h>
+#include <wire/command/command.h>
 
 #include <unistr.h>
 

@@ -2,11 +2,11 @@
  *
  * What is accepted survives both encodings unchanged, and a transaction that compiles is a valid
  * command. */
-#include "src/api/etcd/message.h"
-#include "src/api/etcd/txn_compiler.h"
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/command.h>
+#include <api/etcd/message.h>
+#include <api/etcd/txn_compiler.h>
+#include <wire/command/command.h>
 
 static bool same_json(const ProtobufCMessage *message, const struct json *wanted)
 {

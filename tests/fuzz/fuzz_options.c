@@ -2,8 +2,9 @@
  *
  * What is accepted is within bounds; what is refused is refused with a sentence. */
 #include "tests/fuzz/fuzz.h"
-#include <holdfast/log.h>
-#include <holdfast/options.h>
+
+#include <base/log.h>
+#include <server/options.h>
 
 #include <sys/mman.h>
 #include <unistd.h>

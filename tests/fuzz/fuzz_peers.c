@@ -6,8 +6,8 @@
  * a peer's decoder takes them. */
 #include "tests/fuzz/fuzz.h"
 
-#include "src/raft/raft_state.h"
-#include "src/wire/frame/frame_private.h"
+#include <raft/raft_state.h>
+#include <wire/frame/frame_private.h>
 
 enum { SELF = 1, PEERS = 3, ENTRIES_MAX = 8, LOG_MAX = 4096 };
 

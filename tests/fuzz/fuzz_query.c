@@ -2,13 +2,14 @@
  * and keys, percent-encoded and back.
  *
  * The first line of an input is the target, the second If-Match, the third If-None-Match. */
-#include "src/api/parameters.h"
-#include "src/api/rest/cursor.h"
-#include "src/client/buffer.h"
-#include "src/http/request/query.h"
 #include "tests/fuzz/fuzz.h"
-#include <holdfast/base64.h>
-#include <holdfast/percent.h>
+
+#include <api/parameters.h>
+#include <api/rest/cursor.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/percent.h>
+#include <client/buffer.h>
+#include <http/request/query.h>
 
 /* ---- a request that is only these */
 

@@ -2,11 +2,11 @@
  * are its index. */
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_record.h>
-#include <holdfast/raft.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <raft/raft.h>
+#include <wire/checksum.h>
+#include <wire/log_record.h>
 
 enum { INDEX_SIZE = 8 };
 

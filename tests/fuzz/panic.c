@@ -1,6 +1,6 @@
 /* panic.c - replaces src/base/panic.c at link time: a fuzzer keeps an input only if the process
  * aborts. */
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* pipe.c - replaces src/http/listen.c at link time: servers listen on an unnamed local socket,
  * whatever address they are given. */
+#include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 
-#include "src/http/listen.h"
-#include "tests/fuzz/fuzz.h"
+#include <http/listen.h>
 
 #include <errno.h>
 #include <sys/socket.h>

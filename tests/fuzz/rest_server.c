@@ -1,15 +1,15 @@
 /* rest_server.c - runs the API server and a one-node cluster in the fuzzer's thread, and checks
  * that every response is well-formed. */
-#include "tests/fuzz/rest_server.h"
-#include "src/api/json_scan.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
+#include "tests/fuzz/rest_server.h"
 #include "tests/node/one_node.h"
 #include "tests/support/test.h"
 
-#include <holdfast/api.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
+#include <api/api.h>
+#include <api/json_scan.h>
+#include <base/log.h>
+#include <http/http.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>

@@ -3,7 +3,7 @@
 #ifndef TESTS_FUZZ_REST_SERVER_H
 #define TESTS_FUZZ_REST_SERVER_H
 
-#include <holdfast/api.h>
+#include <api/api.h>
 
 extern struct node *rest_node;
 extern struct api *rest_api;

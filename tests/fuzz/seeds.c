@@ -3,11 +3,11 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/wire/wire_fixture.h"
 
-#include <holdfast/auth.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/envelope.h>
+#include <auth/auth.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
+#include <wire/frame/envelope.h>
 
 #include <sys/stat.h>
 

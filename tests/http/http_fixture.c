@@ -1,9 +1,8 @@
 /* http_fixture.c - the server that the tests attack. */
 #include "http_fixture.h"
-
 #include "tests/support/secure_socket.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
 
 #include <event2/event.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 
 #include "tests/support/net_tool.h"
 
-#include <holdfast/http.h>
+#include <http/http.h>
 
 #include <check.h>
 

@@ -1,7 +1,8 @@
 /* test_evhttp_internals.c - what src/http assumes about evhttp beyond its documentation.  If this
  * fails with a new libevent, adapt src/http/evhttp_internals.h or connection.c. */
-#include "src/http/evhttp_internals.h"
 #include "tests/support/test.h"
+
+#include <http/evhttp_internals.h>
 
 #include <event2/buffer.h>
 #include <event2/event.h>

@@ -5,7 +5,7 @@
 #include "http_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/address.h>
+#include <base/address.h>
 
 #include <event2/event.h>
 #include <stdio.h>

@@ -1,15 +1,13 @@
 /* test_http_limits.c - what a client may take of the HTTP server: bytes, time, connections. */
 #include "http_fixture.h"
-
 #include "tests/support/secure_socket.h"
-
-#include "src/http/connection.h"
-#include "src/http/grpc/h2.h"
-#include "src/http/server_state.h"
 #include "tests/support/test.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <http/connection.h>
+#include <http/grpc/h2.h>
+#include <http/server_state.h>
 
 #include <errno.h>
 #include <event2/event.h>

@@ -1,11 +1,12 @@
 /* test_http_parser.c - the pure parsers of the HTTP server: percent-encoding, queries, heads and
  * chunks. */
-#include "src/http/request/chunked_body.h"
-#include "src/http/request/guard.h"
-#include "src/http/request/header_list.h"
-#include "src/http/request/query.h"
 #include "tests/support/test.h"
-#include <holdfast/percent.h>
+
+#include <base/encoding/percent.h>
+#include <http/request/chunked_body.h>
+#include <http/request/guard.h>
+#include <http/request/header_list.h>
+#include <http/request/query.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,13 +1,12 @@
 /* test_strangers.c - connections that have not shown what they are get little of the loop's time,
  * but enough for a member to get in. */
 #include "tests/support/net_tool.h"
-
-#include "src/http/stranger_queue.h"
 #include "tests/support/test.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <http/http.h>
+#include <http/stranger_queue.h>
 
 #include <arpa/inet.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  * components. */
 #include "tests/linear/history.h"
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

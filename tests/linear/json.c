@@ -2,10 +2,9 @@
  */
 #include "tests/linear/linear.h"
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <cjson/cJSON.h>
-
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  * order, without the reads that are not needed for that, and where the best order gets stuck. */
 #include "tests/linear/history.h"
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

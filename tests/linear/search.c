@@ -1,8 +1,8 @@
 /* search.c - the model of a few keys, and the search for an order that it could have answered. */
 #include "tests/linear/history.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
+#include <base/blob.h>
+#include <wire/checksum.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
-"""includes: a layer includes only the layers below it.
+"""includes: a folder of src includes only the folders below it.
 
-Each folder of src holds a file `.may_include`, one rule a line:
+The tables of docs/ARCHITECTURE.md list the folders from top to bottom, and that order is the rule.  It binds
+the layers, such as src/node, and the subfolders of those layers that have a table of their own.
 
-    owns raft.h          include/holdfast/raft.h is this folder's contract, bound by its rules
-    src/wire             the public headers that this other folder owns may be included
-    not clock.h          except for these
-    holdfast/panic.h     this one public header may be included
-    lmdb.h, event2/*     so may these of the system
+Each layer's file `.may_include` narrows the rule down:
+
+    src/storage          the headers in this folder, but not those in its subfolders
+    src/wire/...         the headers in this folder and in its subfolders
+    not base/clock.h     except for these
+    lmdb.h event2/*      these headers
     libc                 the C library and POSIX;  libc-pure: what does no I/O and allocates nothing
 
-A quoted include names a header in the same folder, or, in a subfolder, one of the folder above.  The rules together must have no cycle.
+An include names its header's path below src, as in <storage/log_store.h>.
 """
 import fnmatch
 import os
@@ -19,6 +21,7 @@ import sys
 
 import sources
 
+ARCHITECTURE = "docs/ARCHITECTURE.md"
 LIBC_PURE = {"limits.h", "stdalign.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "string.h"}
 LIBC = LIBC_PURE | {
     "arpa/inet.h", "arpa/nameser.h", "assert.h", "ctype.h", "dirent.h", "endian.h", "errno.h", "fcntl.h", "ftw.h", "getopt.h",
@@ -33,107 +36,85 @@ INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 
 
 class Rules:
-    """What one folder's `.may_include` says."""
+    """What one layer's `.may_include` says."""
 
-    def __init__(self, top, folder):
-        self.folder, self.owns, self.allowed, self.libc = folder, set(), [], set()
-        self.folders, self.excluded = set(), set()
-        with open(os.path.join(top, "src", folder, ".may_include"), encoding="utf-8") as file:
-            for line in file:
-                words = line.split("#")[0].replace(",", " ").split()
-                if not words:
-                    continue
-                if words[0] == "owns":
-                    self.owns |= {f"holdfast/{word}" for word in words[1:]}
-                    continue
-                if words[0] == "not":
-                    self.excluded |= {f"holdfast/{word}" for word in words[1:]}
-                    continue
-                for word in words:
-                    if re.fullmatch(r"src/\w+", word):
-                        self.folders.add(word[len("src/"):])
-                    elif word in ("libc", "libc-pure"):
-                        self.libc |= LIBC if word == "libc" else LIBC_PURE
-                    else:
-                        self.allowed.append(word)
+    def __init__(self, top, layer):
+        self.folders, self.patterns, self.excluded = set(), [f"{layer}/*"], set()
+        for line in sources.lines_of(top, f"src/{layer}/.may_include"):
+            words = line.split("#")[0].split()
+            if words[:1] == ["not"]:
+                self.excluded.update(words[1:])
+                continue
+            for word in words:
+                if word in ("libc", "libc-pure"):
+                    self.patterns += LIBC if word == "libc" else LIBC_PURE
+                elif word.endswith("/..."):
+                    self.patterns.append(word.removeprefix("src/").replace("...", "*"))
+                elif word.startswith("src/"):
+                    self.folders.add(word.removeprefix("src/"))
+                else:
+                    self.patterns.append(word)
 
     def allows(self, header):
-        return (header in self.owns or header in self.libc
-                or any(fnmatch.fnmatch(header, pattern) for pattern in self.allowed))
+        return header not in self.excluded and (
+            os.path.dirname(header) in self.folders or any(fnmatch.fnmatch(header, pattern) for pattern in self.patterns))
 
 
-def check_file(top, path, rules, owner):
-    complaints = []
+def folder_order(top):
+    """The folders in the first column of the tables in ARCHITECTURE, from top to bottom."""
+    rows = (re.match(r"\| `(src/[\w/]+)` \|", line) for line in sources.lines_of(top, ARCHITECTURE))
+    return [row[1] for row in rows if row]
+
+
+def unlisted_folders(top, order):
+    """A table that lists one subfolder of a folder must list them all."""
+    for parent in sorted({os.path.dirname(folder) for folder in order}):
+        for name in sorted(os.listdir(os.path.join(top, parent))):
+            folder = f"{parent}/{name}"
+            if folder not in order and sources.files(top, [folder], (".c", ".h")):
+                yield f"{folder}: add this folder to its table in {ARCHITECTURE}"
+
+
+def upward_step(order, path, header_path):
+    """The two sibling folders at which the paths part, if the header's is the higher one."""
+    for depth, (ours, theirs) in enumerate(zip(path.split("/"), header_path.split("/"))):
+        if ours != theirs:
+            lower, higher = ("/".join(path.split("/")[:depth] + [name]) for name in (ours, theirs))
+            if lower in order and higher in order and order.index(higher) < order.index(lower):
+                return lower, higher
+            return None
+    return None
+
+
+def check_file(top, path, rules, order):
+    layer = "/".join(path.split("/")[:2])
     for number, line in enumerate(sources.lines_of(top, path), 1):
         match = INCLUDE.match(line)
         if not match:
             continue
         quote, header = match.groups()
         where = f"{path}:{number}"
-        if quote == '"':
-            resolved = os.path.normpath(os.path.join(top, os.path.dirname(path), header))
-            home = os.path.normpath(os.path.join(top, "src", rules.folder)) + os.sep
-            if not resolved.startswith(home) or not os.path.exists(resolved):
-                complaints.append(f"{where}: \"{header}\" is not a header in this folder: what others "
-                                  "may use belongs in include/holdfast, in <>")
+        if quote == '"' or "../" in header:
+            yield f"{where}: name the header by its path below src, as in <storage/log_store.h>"
+        elif step := upward_step(order, path, f"src/{header}"):
+            yield (f"{where}: {step[0]} is below {step[1]} ({ARCHITECTURE}), so it may not include <{header}>: "
+                   "report upward by a return value or a callback, or move the code")
         elif not rules.allows(header):
-            whose = f", which belongs to src/{owner[header]}" if header in owner else ""
-            complaints.append(
-                f"{where}: src/{rules.folder} may not include <{header}>{whose}: pass information "
-                "upward as a return value, a completion or a callback, or move the code to the "
-                f"layer where it belongs (rules: src/{rules.folder}/.may_include)")
-    return complaints
-
-
-def find_cycle(all_rules, owner):
-    """The names of folders that include each other in a cycle, or None."""
-    below = {rules.folder: {owner[h] for h in owner if owner[h] != rules.folder and rules.allows(h)}
-             for rules in all_rules}
-
-    def walk(folder, path):
-        if folder in path:
-            return path[path.index(folder):] + [folder]
-        for other in sorted(below[folder]):
-            cycle = walk(other, path + [folder])
-            if cycle:
-                return cycle
-        return None
-
-    for folder in sorted(below):
-        cycle = walk(folder, [])
-        if cycle:
-            return cycle
-    return None
+            yield f"{where}: {layer} may not include <{header}>; see {layer}/.may_include"
 
 
 def check(top):
-    complaints, checked, all_rules, owner = [], 0, [], {}
-    for folder in sorted(os.listdir(os.path.join(top, "src"))):
-        if not os.path.isdir(os.path.join(top, "src", folder)):
+    order, checked = folder_order(top), 0
+    complaints = list(unlisted_folders(top, order))
+    for layer in sorted(os.listdir(os.path.join(top, "src"))):
+        if not os.path.exists(os.path.join(top, "src", layer, ".may_include")):
+            complaints.append(f"src/{layer}: has no .may_include: write down what it may include")
             continue
-        if not os.path.exists(os.path.join(top, "src", folder, ".may_include")):
-            complaints.append(f"src/{folder}: has no .may_include: write down what it may include")
-            continue
-        rules = Rules(top, folder)
-        all_rules.append(rules)
-        owner.update({header: folder for header in rules.owns})
-    for rules in all_rules:
-        rules.allowed += [header for header in owner.keys() - rules.excluded if owner[header] in rules.folders]
-    for header in sources.files(top, ["include"], (".h",)):
-        if os.path.relpath(header, "include") not in owner:
-            complaints.append(f"{header}: no folder owns it: add `owns {os.path.basename(header)}` to "
-                              "the .may_include of the folder whose contract it is")
-    cycle = find_cycle(all_rules, owner)
-    if cycle:
-        complaints.append("the rules allow a cycle of includes: " + " -> ".join(cycle)
-                          + ": remove one rule from a .may_include")
-    for rules in all_rules:
-        paths = sources.files(top, [os.path.join("src", rules.folder)], (".c", ".h"))
-        paths += sorted(p for p in (os.path.join("include", h) for h in rules.owns)
-                        if os.path.exists(os.path.join(top, p)))
-        checked += len(paths)
-        for path in paths:
-            complaints += check_file(top, path, rules, owner)
+        rules = Rules(top, layer)
+        for path in sources.files(top, [f"src/{layer}"], (".c", ".h")):
+            if ".pb-c." not in path:
+                checked += 1
+                complaints += check_file(top, path, rules, order)
     return complaints, checked
 
 

@@ -37,96 +37,74 @@ class Tree:
 
 
 def layers():
-    tree = Tree()
-    tree.write("src/base/.may_include", "owns err.h\nlibc\n")
-    tree.write("src/storage/.may_include", "owns storage.h\nholdfast/err.h lmdb.h libc\n")
-    tree.write("src/raft/.may_include", "owns raft.h\nlibc-pure\n")
-    tree.write("include/holdfast/err.h", "#include <stdbool.h>\n")
-    tree.write("include/holdfast/storage.h", "#include <holdfast/err.h>\n")
-    tree.write("include/holdfast/raft.h", "#include <stdint.h>\n")
-    tree.write("src/storage/a.c", '#include "a.h"\n#include <lmdb.h>\n#include <stdio.h>\n')
-    tree.write("src/storage/a.h", "#include <holdfast/storage.h>\n")
-    tree.write("src/raft/r.c", "#include <holdfast/raft.h>\n")
-    return tree
+    folders = "storage", "storage/lmdb", "storage/files", "raft", "base"
+    return Tree(**{
+        "docs/ARCHITECTURE.md": "".join(f"| `src/{folder}` | what it does |\n" for folder in folders),
+        "src/base/.may_include": "libc\n",
+        "src/base/err.h": "#include <stdbool.h>\n",
+        "src/raft/.may_include": "libc-pure\n",
+        "src/raft/raft.c": "#include <raft/raft.h>\n#include <stdint.h>\n",
+        "src/storage/.may_include": "src/base/... src/raft lmdb.h libc\nnot base/clock.h\n",
+        "src/storage/lmdb/env.c": "#include <storage/files/sync.h>\n#include <storage/storage.h>\n#include <lmdb.h>\n",
+        "src/storage/files/sync.h": "#include <base/encoding/hex.h>\n#include <raft/raft.h>\n",
+    })
 
 
 class Includes(unittest.TestCase):
-    def complaints(self, tree):
-        return includes.check(tree.top)[0]
-
-    def expect(self, tree, *words):
-        found = self.complaints(tree)
-        self.assertEqual(len(found), 1, found)
+    def expect(self, path, text, *words):
+        tree = layers()
+        tree.write(path, text)
+        found = includes.check(tree.top)[0]
+        self.assertTrue(found)
         for word in words:
             self.assertIn(word, found[0])
 
     def test_a_valid_source_tree_passes(self):
-        self.assertEqual(self.complaints(layers()), [])
+        self.assertEqual(includes.check(layers().top)[0], [])
 
     def test_an_include_of_a_higher_layer_is_reported(self):
-        tree = layers()
-        tree.write("src/base/b.c", "#include <holdfast/storage.h>\n")
-        self.expect(tree, "src/base/b.c:1", "belongs to src/storage", "completion or a callback")
+        self.expect("src/base/b.c", "#include <storage/storage.h>\n", "src/base/b.c:1", "src/base is below src/storage")
 
-    def test_a_library_in_the_wrong_layer_is_reported(self):
+    def test_a_rule_cannot_allow_a_higher_layer(self):
         tree = layers()
-        tree.write("src/base/b.c", "  # include <lmdb.h>\n")
-        self.expect(tree, "src/base/b.c:1", "<lmdb.h>")
+        tree.write("src/base/.may_include", "src/storage libc\n")
+        tree.write("src/base/b.c", "#include <storage/storage.h>\n")
+        self.assertEqual(len(includes.check(tree.top)[0]), 1)
 
-    def test_the_raft_core_may_not_include_stdio(self):
-        tree = layers()
-        tree.write("src/raft/r.c", "#include <stdio.h>\n")
-        self.expect(tree, "src/raft may not include <stdio.h>")
+    def test_an_include_of_a_higher_subfolder_is_reported(self):
+        self.expect("src/storage/files/f.c", "#include <storage/lmdb/env.h>\n", "src/storage/files is below src/storage/lmdb")
 
-    def test_a_public_header_obeys_the_include_rules_of_its_module(self):
-        tree = layers()
-        tree.write("include/holdfast/raft.h", "#include <holdfast/storage.h>\n")
-        self.expect(tree, "include/holdfast/raft.h:1", "src/raft may not include")
+    def test_what_the_rules_do_not_allow_is_reported(self):
+        self.expect("src/base/b.c", "  # include <lmdb.h>\n", "src/base may not include <lmdb.h>")
+        self.expect("src/raft/r.c", "#include <stdio.h>\n", "src/raft may not include <stdio.h>")
+        self.expect("src/storage/s.c", "#include <base/clock.h>\n", "<base/clock.h>")
+        self.expect("src/storage/s.c", "#include <raft/inner/state.h>\n", "<raft/inner/state.h>")
 
-    def test_another_folders_private_header_is_reported(self):
-        tree = layers()
-        tree.write("src/raft/r.c", '#include "../storage/a.h"\n')
-        self.expect(tree, "not a header in this folder")
+    def test_an_include_without_its_layer_is_reported(self):
+        for include in '"err.h"', '"../raft/raft.h"', "<base/../raft/raft.h>":
+            self.expect("src/base/b.c", f"#include {include}\n", "path below src")
 
-    def test_a_subfolder_may_include_its_parents_headers_only(self):
-        tree = layers()
-        tree.write("src/storage/memory/m.c", '#include "../a.h"\n')
-        self.assertEqual(self.complaints(tree), [])
-        tree.write("src/storage/memory/m.c", '#include "../../raft/r.h"\n')
-        tree.write("src/raft/r.h", "")
-        self.expect(tree, "not a header in this folder")
-
-    def test_a_header_without_a_module_is_reported(self):
-        tree = layers()
-        tree.write("include/holdfast/new.h", "")
-        self.expect(tree, "include/holdfast/new.h", "owns new.h")
-
-    def test_a_folder_without_include_rules_is_reported(self):
-        tree = layers()
-        tree.write("src/new/n.c", "")
-        self.expect(tree, "src/new", ".may_include")
-
-    def test_a_cycle_of_include_rules_is_reported(self):
-        tree = layers()
-        tree.write("src/base/.may_include", "owns err.h\nholdfast/storage.h libc\n")
-        self.expect(tree, "base -> storage -> base")
+    def test_a_folder_outside_the_tables_is_reported(self):
+        self.expect("src/new/n.c", "", "src/new", "ARCHITECTURE.md")
+        self.expect("src/storage/new/n.c", "", "src/storage/new", "ARCHITECTURE.md")
 
 
 class Uses(unittest.TestCase):
-    HEADERS = {"include/holdfast/inner.h": "/* x */\nstruct inner {\n    int depth;\n};\nvoid inner_run(void);\n",
-               "include/holdfast/outer.h": "/* x */\n#include <holdfast/inner.h>\n\nvoid outer_run(struct inner inner);\n"}
+    FILES = {"src/base/.may_include": "",
+             "src/base/inner.h": "/* x */\nstruct inner {\n    int depth;\n};\nvoid inner_run(void);\n",
+             "src/base/outer.h": "/* x */\n#include <base/inner.h>\n\nvoid outer_run(struct inner inner);\n"}
 
     def tree(self, body):
-        return Tree(**self.HEADERS, **{"src/base/f.c": "/* x */\n#include <holdfast/outer.h>\n\nvoid f(void)\n{\n" + body + "}\n"})
+        return Tree(**self.FILES, **{"src/base/f.c": "/* x */\n#include <base/outer.h>\n\nvoid f(void)\n{\n" + body + "}\n"})
 
     def test_a_header_that_arrives_only_through_another_is_reported_and_added(self):
         tree = self.tree("    outer_run(x);\n    inner_run();\n")
-        self.assertEqual(uses.check(tree.top, fixes=True)[0], ["src/base/f.c: uses <holdfast/inner.h>, and must include it"])
+        self.assertEqual(uses.check(tree.top, fixes=True)[0], ["src/base/f.c: uses <base/inner.h>, and must include it"])
         self.assertEqual(uses.check(tree.top)[0], [])
 
     def test_an_unused_header_is_reported(self):
         tree = self.tree("    /* outer_run() */\n")
-        self.assertEqual(uses.check(tree.top)[0], ["src/base/f.c: includes <holdfast/outer.h>, and uses nothing of it"])
+        self.assertEqual(uses.check(tree.top)[0], ["src/base/f.c: includes <base/outer.h>, and uses nothing of it"])
 
 
 class Size(unittest.TestCase):

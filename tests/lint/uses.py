@@ -13,13 +13,14 @@ import os
 import re
 import sys
 
+import includes
 import sources
 
 INCLUDE = re.compile(r'^#include ([<"][^>"]+[>"])(.*)$', re.M)
 GENERATED = re.compile(r"\.pb-c\.|(?:console|openapi|playground)_files?\.c$")
 SYSTEM_NAMES = {
     "<cjson/cJSON.h>": r"cJSON\w*",
-    "<src/api/etcd/etcd.pb-c.h>": r"Etcd__\w+|etcd__\w+|ProtobufC\w+",
+    "<api/etcd/etcd.pb-c.h>": r"Etcd__\w+|etcd__\w+|ProtobufC\w+",
     "<errno.h>": r"errno",
     "<inttypes.h>": r"(?:PRI|SCN)[dux](?:16|32|64)",
     "<lmdb.h>": r"MDB_\w+|mdb_\w+",
@@ -87,14 +88,18 @@ class Tree:
     def __init__(self, top):
         self.files = {path: Source(top, path) for path in sources.files(top, ("src", "include"), (".c", ".h"))
                       if not GENERATED.search(path)}
-        self.included = {path: {self.resolve(source, include) for include in source.includes} - {None}
+        self.layers = {path.split("/")[1] for path in self.files}
+        self.visible = {layer: self.headers_for(includes.Rules(top, layer)) for layer in self.layers - {"holdfast"}}
+        self.included = {path: {self.resolve(include) for include in source.includes} - {None}
                          for path, source in self.files.items()}
 
-    def resolve(self, source, include):
+    def resolve(self, include):
         """The path of an included header, or None if it is not one of the project's."""
-        folder = "include" if include[0] == "<" else os.path.dirname(source.path)
-        path = os.path.normpath(os.path.join(folder, include[1:-1]))
-        return path if path in self.files else None
+        paths = (f"{folder}/{include[1:-1]}" for folder in ("src", "include"))
+        return next((path for path in paths if path in self.files), None)
+
+    def is_ours(self, include):
+        return include[1:].split("/")[0] in self.layers
 
     def direct(self, source):
         return self.included[source.path]
@@ -110,16 +115,13 @@ class Tree:
 
     def own_header(self, source):
         """The header with the file's name, if it declares something that the file defines."""
-        stem = os.path.splitext(source.path)[0]
-        for path in stem + ".h", f"include/holdfast/{os.path.basename(stem)}.h":
-            if path != source.path and path in self.files and self.files[path].declared & source.declared:
-                return path
+        path = os.path.splitext(source.path)[0] + ".h"
+        if path != source.path and path in self.files and self.files[path].declared & source.declared:
+            return path
         return None
 
-    def visible(self, source):
-        home = "/".join(source.path.split("/")[:2]) + "/"
-        return [header for path, header in self.files.items()
-                if path.endswith(".h") and path != source.path and path.startswith(("include/", home))]
+    def headers_for(self, rules):
+        return [file for path, file in self.files.items() if path.endswith(".h") and rules.allows(path.split("/", 1)[1])]
 
     def members_of(self, source, headers):
         return source.members.union(*(self.files[path].members for path in headers))
@@ -132,7 +134,9 @@ class Tree:
         # A .c file defines the functions that a header declares, and has all its other names to itself.
         private = set(re.findall(r"^static [^=;(]*?(\w+) *[(=;\[]", source.code, re.M))
         private |= {name for name in source.declared if source.path.endswith(".h") or not name.islower() or " " in name}
-        for header in self.visible(source):
+        for header in self.visible.get(source.path.split("/")[1], []):
+            if header is source:
+                continue
             for name in (header.declared & source.used) - private - source.opaque:
                 # A pointer to a struct needs no definition, until a member is used.
                 is_pointer = name.startswith("struct ") and not re.search(rf"(?<!extern const ){name}\b(?! \*)", source.code)
@@ -157,11 +161,10 @@ class Tree:
     def wanted_includes(self, source):
         """Maps each include that the file should have to the rest of its line."""
         wanted = {include: rest for include, rest in source.includes.items()
-                  if rest or (include[0] == "<" and not include.startswith("<holdfast/"))}
+                  if rest or self.resolve(include) is None}
         needed = self.needed(source)
         for path in needed:
-            include = (f"<{path[len('include/'):]}>" if path.startswith("include/")
-                       else f'"{os.path.relpath(path, os.path.dirname(source.path))}"')
+            include = f"<{path.split('/', 1)[1]}>"
             wanted[include] = source.includes.get(include, "")
         own = self.own_header(source)
         for include, names in SYSTEM_NAMES.items():
@@ -175,12 +178,12 @@ class Tree:
 
 
 def rewritten(tree, source, wanted):
-    """The file's text with one block of includes: its own header, its folder's, the public ones, the system's."""
+    """The file's text with one block of includes: its own header, the project's, the system's."""
     own = tree.own_header(source)
-    groups = [[], [], [], []]
+    groups = [[], [], []]
     for include, rest in sorted(wanted.items(), key=lambda item: item[0][1:-1]):
-        is_own = own is not None and tree.resolve(source, include) == own
-        group = 0 if is_own else 1 if include[0] == '"' else 2 if include.startswith("<holdfast/") else 3
+        is_own = own is not None and tree.resolve(include) == own
+        group = 0 if is_own else 1 if tree.is_ours(include) else 2
         groups[group].append(f"#include {include}{rest}\n")
     block = "".join("".join(group) + "\n" for group in groups if group)
     old = (re.search(r"(?:^#include .*\n+)+", source.text, re.M)

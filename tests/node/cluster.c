@@ -1,17 +1,17 @@
 /* cluster.c - a discrete-event loop for several real nodes.  It provides their host, a network with
  * delay, loss and duplicates, and memory disks that complete writes in virtual time. */
-#include <holdfast/cluster_version.h>
-#include <holdfast/frame.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/panic.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/statemachine_members.h>
+#include "tests/node/cluster.h"
+#include "tests/storage/memory_faults.h"
+
+#include <base/panic.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/memory_stores.h>
+#include <storage/snapshot_store.h>
+#include <wire/cluster_version.h>
+#include <wire/frame/frame.h>
 
 #include <stdio.h>
 #include <stdlib.h>
-
-#include "tests/node/cluster.h"
-#include "tests/storage/memory_faults.h"
 
 struct packet {
     TAILQ_ENTRY(packet) link;

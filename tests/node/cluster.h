@@ -11,7 +11,7 @@
 #ifndef TESTS_SUPPORT_CLUSTER_H
 #define TESTS_SUPPORT_CLUSTER_H
 
-#include <holdfast/node.h>
+#include <node/node.h>
 
 enum { CLUSTER_NODES_MAX = 7 };
 

@@ -1,7 +1,7 @@
 /* cluster_clients.c - requests to the nodes of a cluster in one process. */
 #include "cluster.h"
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <stdio.h>
 #include <string.h>

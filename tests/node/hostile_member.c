@@ -7,15 +7,15 @@
  * Then it prints what it has sent, and why it was refused. */
 #include "tests/node/hostile_peer.h"
 
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/storage.h>
-#include <holdfast/tls.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <peer/peer.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/directory_identity.h>
+#include <storage/meta_table.h>
+#include <storage/storage.h>
+#include <tls/tls.h>
 
 #include <event2/event.h>
 #include <signal.h>

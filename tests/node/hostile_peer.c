@@ -1,25 +1,25 @@
 /* hostile_peer.c - generates well-formed frames with hostile contents.  Numbers are mostly close to
  * those observed in real traffic, and sometimes extreme. */
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/leader_view.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_record.h>
-#include <holdfast/member_change.h>
-#include <holdfast/member_report.h>
-#include <holdfast/panic.h>
-#include <holdfast/snapshot_info.h>
+#include "tests/node/hostile_peer.h"
+
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/configuration.h>
+#include <wire/frame/frame.h>
+#include <wire/leader_view.h>
+#include <wire/log_record.h>
+#include <wire/member_change.h>
+#include <wire/member_report.h>
+#include <wire/snapshot_info.h>
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "tests/node/hostile_peer.h"
 
 enum { RECORDS_MAX = 80 };
 

@@ -4,8 +4,8 @@
 #ifndef SUPPORT_HOSTILE_PEER_H
 #define SUPPORT_HOSTILE_PEER_H
 
-#include <holdfast/blob.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <raft/raft.h>
 
 enum { HOSTILE_OBSERVED = 64, HOSTILE_IDS = 8 };
 

@@ -3,14 +3,14 @@
  *
  * HOLDFAST_HOSTILE_SEEDS: how many floods of each kind (20); HOLDFAST_HOSTILE_FROM: the first
  * seed. */
-#include "src/node/peers.h"
 #include "tests/node/cluster.h"
 #include "tests/node/hostile_peer.h"
 #include "tests/statemachine/unknown_entries.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <node/peers.h>
 
 #include <stdio.h>
 #include <stdlib.h>

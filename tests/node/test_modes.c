@@ -2,12 +2,12 @@
  * docs/internals/MODES.md.  Each row puts a healthy follower into one mode, and asks every
  * question. */
 #include "cluster.h"
-#include "src/node/health/member_health.h"
-#include "src/node/health/serving.h"
-#include "src/node/modes.h"
 #include "tests/support/test.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <node/health/member_health.h>
+#include <node/health/serving.h>
+#include <node/modes.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,14 +1,14 @@
 /* test_node.c - the node's promises, on several real nodes with memory disks, a network and a
  * clock that the test owns. */
-#include "src/node/node_private.h"
-#include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/cluster_version.h>
-#include <holdfast/frame.h>
-#include <holdfast/log.h>
-#include <holdfast/memory_stores.h>
+#include <base/log.h>
+#include <node/node_private.h>
+#include <storage/memory/memory_disk.h>
+#include <storage/memory_stores.h>
+#include <wire/cluster_version.h>
+#include <wire/frame/frame.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,10 +5,10 @@
 
 #include "tests/support/net_tool.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
-#include <holdfast/peer.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <http/http.h>
+#include <peer/peer.h>
 
 #include <check.h>
 #include <event2/event.h>

@@ -1,8 +1,8 @@
 /* test_call_back.c - peer links of which only one side can dial, over real sockets. */
 #include "peer_fixture.h"
-
-#include "src/peer/transport.h"
 #include "tests/support/test.h"
+
+#include <peer/transport.h>
 
 #include <event2/bufferevent.h>
 #include <event2/listener.h>

@@ -3,9 +3,9 @@
  *
  * A member accepts only one of them at a time, and exactly one of them is ordered to stop. */
 #include "peer_fixture.h"
-
-#include "src/peer/transport.h"
 #include "tests/support/test.h"
+
+#include <peer/transport.h>
 
 #include <netinet/in.h>
 #include <sys/socket.h>

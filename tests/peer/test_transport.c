@@ -1,9 +1,9 @@
 /* test_transport.c - peer links over real sockets. */
 #include "peer_fixture.h"
-
-#include "src/http/server_state.h"
-#include "src/peer/transport.h"
 #include "tests/support/test.h"
+
+#include <http/server_state.h>
+#include <peer/transport.h>
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>

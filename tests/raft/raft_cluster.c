@@ -2,7 +2,7 @@
  * invariants after every step. */
 #include "raft_cluster.h"
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <check.h>
 #include <stdlib.h>

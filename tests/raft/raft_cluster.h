@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_TESTS_RAFT_CLUSTER_H
 #define HOLDFAST_TESTS_RAFT_CLUSTER_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 #include <stdio.h>
 

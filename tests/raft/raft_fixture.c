@@ -2,7 +2,7 @@
  * test to inspect. */
 #include "raft_fixture.h"
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <stdlib.h>
 

@@ -6,7 +6,7 @@
 #ifndef PAPER_RAFT_FIXTURE_H
 #define PAPER_RAFT_FIXTURE_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 #include <check.h>
 

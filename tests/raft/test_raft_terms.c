@@ -1,7 +1,8 @@
 /* test_raft_terms.c - the term index, compared with a plain array, and the quorum functions. */
-#include "src/raft/quorum.h"
-#include "src/raft/raft_terms.h"
 #include "tests/support/test.h"
+
+#include <raft/quorum.h>
+#include <raft/raft_terms.h>
 
 #include <stdlib.h>
 #include <string.h>

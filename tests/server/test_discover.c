@@ -1,11 +1,11 @@
 /* test_discover.c - the rules of discovery: single rounds, and thousands of random scenarios with
  * changing lookups, late or lost replies, and nodes that see different sets. */
-#include "src/server/bootstrap/discover_rules.h"
-#include "src/server/bootstrap/join.h"
 #include "tests/support/test.h"
 
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
+#include <raft/raft.h>
+#include <server/bootstrap/discover_rules.h>
+#include <server/bootstrap/join.h>
+#include <wire/node_identity.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,7 @@
 /* test_loop.c - scheduling and shutdown of the server's event loop. */
-#include "src/server/loop.h"
 #include "tests/support/test.h"
+
+#include <server/loop.h>
 
 #include <event2/bufferevent.h>
 #include <event2/event.h>

@@ -2,7 +2,7 @@
  * messages. */
 #include "tests/support/test.h"
 
-#include <holdfast/options.h>
+#include <server/options.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
 #include "tests/storage/harness.h"
 #include "tests/support/test.h"
 
-#include <holdfast/directory_advice.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <server/directory_advice.h>
 
 #include <stdio.h>
 

@@ -4,7 +4,7 @@
 
 #include "tests/sim/sim.h"
 
-#include <holdfast/cluster_version.h> /* Planted code uses it in files that do not include it. */
+#include <wire/cluster_version.h> /* Planted code uses it in files that do not include it. */
 
 #include <string.h>
 

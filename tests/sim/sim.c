@@ -1,8 +1,8 @@
 /* sim.c - one run of one seed, and how it ends. */
 #include "tests/sim/mutants.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/log.h>
+#include <base/blob.h>
+#include <base/log.h>
 
 #include <stdarg.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #ifndef TESTS_SIM_SIM_H
 #define TESTS_SIM_SIM_H
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <setjmp.h>
 #include <stdbool.h>

@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TESTS_APPLY_H
 #define HOLDFAST_TESTS_APPLY_H
 
-#include <holdfast/statemachine.h>
+#include <statemachine/statemachine.h>
 
 static inline enum err statemachine_apply(struct statemachine *sm, const struct record *entry,
                                           struct command_result *result)

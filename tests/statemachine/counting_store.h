@@ -2,8 +2,8 @@
 #ifndef HOLDFAST_TESTS_COUNTING_STORE_H
 #define HOLDFAST_TESTS_COUNTING_STORE_H
 
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
 
 struct counting_store {
     struct state_store base;

@@ -8,11 +8,11 @@
 #include "tests/statemachine/apply.h"
 #include "tests/storage/memory_faults.h"
 
-#include <holdfast/command.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_reads.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_reads.h>
+#include <storage/memory_stores.h>
+#include <wire/command/command.h>
 
 #include <check.h>
 #include <stdio.h>

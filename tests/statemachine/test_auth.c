@@ -3,10 +3,10 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/statemachine_auth.h>
+#include <auth/role_edits.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 static struct blob *role_of(const char *name, enum auth_access access, const char *prefix)
 {

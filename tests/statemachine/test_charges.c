@@ -2,11 +2,11 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_leases.h>
+#include <auth/role_edits.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_leases.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 enum {
     RESULT_OVERDRAFT = 512 * 1024,

@@ -5,9 +5,9 @@
 #include "tests/statemachine/model/kv_check.h"
 #include "tests/support/test.h"
 
-#include <sys/param.h>
+#include <statemachine/statemachine_charges.h>
 
-#include <holdfast/statemachine_charges.h>
+#include <sys/param.h>
 
 enum {
     MANY = 300 * 1000,

@@ -1,15 +1,15 @@
 /* test_digest.c - the digest: the same for the same state however it came about,
  * another for another state, and never apart from the state that it belongs to. */
-#include "src/statemachine/mvcc/rows.h"
-#include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <holdfast/cluster_version.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/statemachine_members.h>
+#include <auth/role_edits.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/memory/memory_disk.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command_auth.h>
 
 /* The digest, after a full scan has confirmed it. */
 static uint64_t digest_of(struct machine *m)

@@ -1,9 +1,10 @@
 /* test_flush.c - the way of changes into the store: whole or not at all, once, and
  * never without the applied index that goes with them; and what is done when the store fails. */
-#include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 #include "tests/statemachine/counting_store.h"
 #include "tests/support/test.h"
+
+#include <storage/memory/memory_disk.h>
 
 #include <inttypes.h>
 

@@ -2,7 +2,7 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/statemachine_charges.h>
+#include <statemachine/statemachine_charges.h>
 
 enum { TEXT_MAX = 1024 };
 

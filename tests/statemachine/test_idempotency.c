@@ -2,8 +2,8 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/checksum.h>
-#include <holdfast/command_header.h>
+#include <wire/checksum.h>
+#include <wire/command/command_header.h>
 
 enum { WINDOW_MS = 10 * 1000, HOUR_MS = 3600 * 1000, MIB = 1024 * 1024 };
 

@@ -2,10 +2,10 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <stdio.h>
+#include <statemachine/statemachine_import.h>
+#include <statemachine/statemachine_leases.h>
 
-#include <holdfast/statemachine_import.h>
-#include <holdfast/statemachine_leases.h>
+#include <stdio.h>
 
 static struct kv_page items;
 

@@ -1,13 +1,13 @@
 /* test_leases.c - leases as part of the replicated state: what is bound to them, what frees it, and
  * that a crash and a replay lead to the same. */
-#include "src/statemachine/lease/lease_store.h"
-#include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/statemachine_leases.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/statemachine_leases.h>
+#include <storage/memory/memory_disk.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 static const struct command_result *grant(struct machine *m, uint64_t id)
 {

@@ -1,10 +1,10 @@
 /* test_members.c - the configuration as of the applied index: what survives a restart,
  * and how removed members are recorded. */
-#include <holdfast/cluster_version.h>
-#include <holdfast/statemachine_members.h>
-
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
+
+#include <statemachine/statemachine_members.h>
+#include <wire/cluster_version.h>
 
 static struct configuration simple(const raft_id *voters, uint32_t n)
 {

@@ -1,10 +1,10 @@
 /* test_queue_operations.c - the names of appended jobs and of claims, and what a pop costs. */
-#include "src/statemachine/statemachine_private.h"
-#include "src/statemachine/txn/program.h"
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_lease.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/txn/program.h>
+#include <wire/command/command_lease.h>
 
 enum { LEASE = 7 };
 

@@ -3,7 +3,7 @@
 #include "tests/statemachine/unknown_entries.h"
 #include "tests/support/test.h"
 
-#include <holdfast/statemachine_members.h>
+#include <statemachine/statemachine_members.h>
 
 /* ---- revisions and versions */
 

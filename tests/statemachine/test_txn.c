@@ -3,8 +3,8 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 /* ---- short forms */
 

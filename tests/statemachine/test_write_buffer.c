@@ -1,7 +1,8 @@
 /* test_write_buffer.c - the ordered map of changes: order, seeks, and its size. */
-#include "src/statemachine/mvcc/write_buffer.h"
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
+
+#include <statemachine/mvcc/write_buffer.h>
 
 static void put(struct write_buffer *buffer, enum state_table table, const char *key,
                 const char *row)

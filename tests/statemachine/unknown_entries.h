@@ -2,18 +2,18 @@
 #ifndef HOLDFAST_TESTS_UNKNOWN_ENTRIES_H
 #define HOLDFAST_TESTS_UNKNOWN_ENTRIES_H
 
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/configuration.h>
-#include <holdfast/log_record.h>
-#include <holdfast/raft.h>
-#include <holdfast/role_edits.h>
+#include <auth/auth.h>
+#include <auth/role_edits.h>
+#include <base/blob.h>
+#include <raft/raft.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
+#include <wire/configuration.h>
+#include <wire/log_record.h>
 
 enum { UNKNOWN_COMMANDS = 7, UNKNOWN_ENTRIES = UNKNOWN_COMMANDS + 5 };
 

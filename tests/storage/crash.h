@@ -7,8 +7,8 @@
 #ifndef HOLDFAST_TESTS_STORAGE_CRASH_H
 #define HOLDFAST_TESTS_STORAGE_CRASH_H
 
-#include <holdfast/node_identity.h>
-#include <holdfast/storage.h>
+#include <storage/storage.h>
+#include <wire/node_identity.h>
 
 #include <stdatomic.h>
 #include <sys/types.h>

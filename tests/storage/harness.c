@@ -1,15 +1,14 @@
 /* harness.c - opens the three stores in memory or on LMDB, builds jobs, waits for their
  * completions, and compares the stored data with expectations. */
 #include "harness.h"
-
 #include "tests/support/test.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log_record.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/snapshot_file.h>
-#include <holdfast/verify.h>
+#include <base/clock.h>
+#include <storage/lmdb_stores.h>
+#include <storage/memory_stores.h>
+#include <storage/snapshot/snapshot_file.h>
+#include <storage/snapshot/verify.h>
+#include <wire/log_record.h>
 
 #include <ftw.h>
 #include <poll.h>

@@ -2,12 +2,12 @@
 #ifndef HOLDFAST_TESTS_STORAGE_HARNESS_H
 #define HOLDFAST_TESTS_STORAGE_HARNESS_H
 
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/log_store.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/directory_identity.h>
+#include <storage/log_store.h>
+#include <storage/snapshot_store.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
 
 #include <check.h>
 

@@ -1,7 +1,8 @@
 /* memory_faults.c - fault injection for the simulated disk: delayed writes, crashes, a full disk
  * and flipped bits. */
 #include "memory_faults.h"
-#include "src/storage/memory/memory_disk.h"
+
+#include <storage/memory/memory_disk.h>
 
 void memory_disk_identity(const struct memory_disk *disk, struct identity *out)
 {

@@ -2,9 +2,9 @@
 #ifndef HOLDFAST_TESTS_MEMORY_FAULTS_H
 #define HOLDFAST_TESTS_MEMORY_FAULTS_H
 
-#include <holdfast/directory_identity.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/state_store.h>
+#include <storage/directory_identity.h>
+#include <storage/memory_stores.h>
+#include <storage/state_store.h>
 
 void memory_disk_identity(const struct memory_disk *disk, struct identity *out);
 

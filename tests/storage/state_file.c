@@ -1,11 +1,12 @@
 /* state_file.c - LMDB gives a new file the system's page size, but accepts any in an existing file.
  * So this writes the two meta pages of an empty one, and copies a new state into it. */
 #include "state_file.h"
-#include "src/storage/lmdb/lmdb_txn.h"
-#include "src/storage/lmdb/state_env.h"
-#include "src/storage/lmdb/state_lmdb.h"
-#include "src/storage/lmdb_internals/page_format.h"
-#include "src/storage/lmdb_internals/reader_table.h"
+
+#include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb_internals/page_format.h>
+#include <storage/lmdb_internals/reader_table.h>
 
 #include <stdio.h>
 

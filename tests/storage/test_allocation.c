@@ -1,15 +1,15 @@
 /* test_allocation.c - what a store has allocated can be used, whatever happens to the disk, and a
  * job that does not fit waits.  The tests with a file system of their own need root. */
 #include "harness.h"
-#include "src/storage/lmdb/committer.h"
-#include "src/storage/lmdb/in_place.h"
-#include "src/storage/lmdb/loop_reader.h"
-#include "src/storage/lmdb_internals/lmdb_private.h"
-#include "src/storage/lmdb_internals/reader_table.h"
 #include "tests/support/test.h"
 
-#include <holdfast/directory_recover.h>
-#include <holdfast/readonly.h>
+#include <storage/datadir/directory_recover.h>
+#include <storage/lmdb/committer.h>
+#include <storage/lmdb/in_place.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb_internals/lmdb_private.h>
+#include <storage/lmdb_internals/reader_table.h>
+#include <storage/readonly.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,9 +6,9 @@
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_header.h>
-#include <holdfast/row_charge.h>
-#include <holdfast/statemachine_charges.h>
+#include <statemachine/statemachine_charges.h>
+#include <storage/row_charge.h>
+#include <wire/command/command_header.h>
 
 #include <inttypes.h>
 #include <sys/param.h>

@@ -4,7 +4,7 @@
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <holdfast/log_record.h>
+#include <wire/log_record.h>
 
 #include <stdio.h>
 #include <stdlib.h>

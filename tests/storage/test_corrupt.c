@@ -1,16 +1,15 @@
 /* test_corrupt.c - reads detect corrupt data.  It is never served, and the log is never truncated
  * because of it. */
 #include "harness.h"
-#include "src/storage/lmdb/log_row.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log_record.h>
-
-#include <lmdb.h>
+#include <storage/lmdb/log_row.h>
+#include <storage/lmdb_stores.h>
+#include <wire/log_record.h>
 
 #include <fcntl.h>
+#include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>

@@ -5,9 +5,9 @@
 #include "tests/support/test.h"
 #include "workload.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/panic.h>
+#include <base/clock.h>
+#include <base/panic.h>
+#include <storage/lmdb_stores.h>
 
 #include <errno.h>
 #include <signal.h>

@@ -5,7 +5,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
-#include <holdfast/checksum.h>
+#include <wire/checksum.h>
 
 #include <errno.h>
 #include <stdio.h>

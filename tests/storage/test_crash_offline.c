@@ -5,11 +5,11 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
+#include <storage/datadir/directory_recover.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <holdfast/directory_recover.h>
 
 enum { LAST = 20, APPLIED = 5 };
 

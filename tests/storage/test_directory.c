@@ -1,17 +1,15 @@
 /* test_directory.c - a data directory is created if it is missing, opened if it is ours, and
  * otherwise refused untouched, with advice. */
 #include "harness.h"
-
-#include "src/storage/value_checksum.h"
 #include "tests/support/test.h"
 
-#include <holdfast/directory_release.h>
-
-#include <lmdb.h>
+#include <storage/datadir/directory_release.h>
+#include <storage/value_checksum.h>
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <lmdb.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,12 +1,13 @@
 /* test_free_space.c - pages pinned by other processes count as used, writes wait for them, and the
  * slots of dead readers are cleared. */
 #include "harness.h"
-#include "src/storage/files.h"
 #include "tests/support/test.h"
 
-#include <lmdb.h>
+#include <storage/files.h>
+#include <storage/lmdb_stores.h>
 
 #include <fcntl.h>
+#include <lmdb.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,8 +16,6 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
-
-#include <holdfast/lmdb_stores.h>
 
 enum { SIZE = 100 * 1000, MAP = 8 * 1024 * 1024 };
 

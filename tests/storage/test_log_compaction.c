@@ -1,16 +1,16 @@
 /* test_log_compaction.c - log compaction: the base index and term are kept, and the space is
  * reused.  Most tests run on both the LMDB store and the in-memory store. */
 #include "harness.h"
-#include "src/storage/lmdb/log_row.h"
-#include "src/storage/value_checksum.h"
 #include "tests/support/test.h"
+
+#include <storage/lmdb/log_row.h>
+#include <storage/lmdb_stores.h>
+#include <storage/value_checksum.h>
 
 #include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-
-#include <holdfast/lmdb_stores.h>
 
 static struct harness h;
 

@@ -1,11 +1,11 @@
 /* test_long_keys.c - keys longer than LMDB's: the LMDB store must behave like the in-memory store,
  * which has no such limit. */
 #include "harness.h"
-#include "src/storage/lmdb/long_keys.h"
 #include "tests/support/test.h"
 
-#include <holdfast/readonly.h>
-#include <holdfast/verify.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/readonly.h>
+#include <storage/snapshot/verify.h>
 
 #include <stdio.h>
 #include <stdlib.h>

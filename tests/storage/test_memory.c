@@ -4,9 +4,9 @@
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <stdlib.h>
+#include <storage/memory_stores.h>
 
-#include <holdfast/memory_stores.h>
+#include <stdlib.h>
 
 static struct harness h;
 static struct identity identity;

@@ -3,11 +3,11 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
-#include <holdfast/directory_recover.h>
-#include <holdfast/directory_scan.h>
-#include <holdfast/formats.h>
-#include <holdfast/readonly.h>
-#include <holdfast/snapshot_file.h>
+#include <storage/datadir/directory_recover.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/readonly.h>
+#include <storage/snapshot/snapshot_file.h>
+#include <wire/formats.h>
 
 #include <stdio.h>
 #include <stdlib.h>

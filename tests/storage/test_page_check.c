@@ -3,14 +3,13 @@
  *
  * HOLDFAST_PAGES: the number of mutated files to try (300). */
 #include "harness.h"
-#include "src/storage/lmdb_internals/page_check.h"
 #include "tests/support/test.h"
 
-#include <holdfast/checksum.h>
-
-#include <lmdb.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <wire/checksum.h>
 
 #include <fcntl.h>
+#include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

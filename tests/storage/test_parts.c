@@ -1,14 +1,14 @@
 /* test_parts.c - rows that are stored in parts: they read as they were written, their copies take
  * bounded memory, and damage is found.  test_long_keys.c compares them with the memory store. */
-#include "src/statemachine/mvcc/tables.h"
-#include "src/storage/lmdb/long_keys.h"
-#include "src/storage/lmdb/state_env.h"
-#include "src/storage/lmdb/state_lmdb.h"
 #include "state_file.h"
 #include "tests/support/test.h"
 
-#include <holdfast/readonly.h>
-#include <holdfast/verify.h>
+#include <statemachine/mvcc/tables.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state_lmdb.h>
+#include <storage/readonly.h>
+#include <storage/snapshot/verify.h>
 
 #include <stdlib.h>
 

@@ -1,16 +1,16 @@
 /* test_row_charge.c - holds state_row_charge and STATE_ROW_REWRITE_PAGES against real files, with
  * pages of 4 and 16 KiB.  HOLDFAST_EVERY_SIZE=1 tries many more sizes. */
-#include "src/storage/lmdb/long_keys.h"
-#include "src/storage/lmdb_internals/page_format.h"
-#include "src/storage/value_checksum.h"
 #include "state_file.h"
 #include "tests/support/test.h"
+
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb_internals/page_format.h>
+#include <storage/row_charge.h>
+#include <storage/value_checksum.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include <holdfast/row_charge.h>
 
 enum {
     POSITION = 12,

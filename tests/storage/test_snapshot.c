@@ -1,11 +1,11 @@
 /* test_snapshot.c - creating, transferring, verifying and installing snapshots.  Most tests run on
  * both the LMDB stores and the in-memory stores. */
 #include "harness.h"
-#include "src/storage/snapshot/stream_view.h"
-#include "src/storage/writer_thread.h"
 #include "tests/support/test.h"
 
-#include <holdfast/verify.h>
+#include <storage/snapshot/stream_view.h>
+#include <storage/snapshot/verify.h>
+#include <storage/writer_thread.h>
 
 #include <lmdb.h>
 #include <stdio.h>

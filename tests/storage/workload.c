@@ -1,11 +1,11 @@
 /* workload.c - generates log jobs and state flushes from a seed, runs them in a child process, and
  * compares the directory with a model afterwards.  Job n depends on the seed, n and the jobs before
  * it. */
-#include "workload.h"
 #include "harness.h"
+#include "workload.h"
 
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log_record.h>
+#include <storage/lmdb_stores.h>
+#include <wire/log_record.h>
 
 #include <stdio.h>
 #include <stdlib.h>

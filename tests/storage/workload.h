@@ -5,7 +5,7 @@
 
 #include "crash.h"
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 enum { WORKLOAD_ENTRIES_MAX = 400, WORKLOAD_KEYS = 40 };
 

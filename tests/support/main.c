@@ -4,7 +4,7 @@
  * CK_FORK=no keeps it in this process for a debugger. */
 #include "test.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
 
 #include <stdbool.h>
 #include <stdio.h>

@@ -1,10 +1,9 @@
 /* net_tool.c - sockets and a loop for tests. */
 #include "net_tool.h"
-
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
-#include <holdfast/clock.h>
+#include <base/clock.h>
 
 #include <arpa/inet.h>
 #include <errno.h>

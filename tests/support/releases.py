@@ -6,7 +6,7 @@ import subprocess
 from support.cluster import HANG_S, PROGRAM, TOP
 
 NEXT = os.path.join(os.environ.get("top_builddir", "."), "tests/compatibility/holdfast-newer")
-with open(os.path.join(TOP, "include/holdfast/cluster_version.h"), encoding="utf-8") as header:
+with open(os.path.join(TOP, "src/wire/cluster_version.h"), encoding="utf-8") as header:
     NEWEST = int(re.search(r"CLUSTER_VERSION_NEWEST = (\d+)", header.read())[1])  # what PROGRAM supports
 
 

@@ -2,7 +2,7 @@
  * that behave like send and recv. */
 #include "secure_socket.h"
 
-#include <holdfast/values.h>
+#include <base/config/values.h>
 
 #include <check.h>
 #include <errno.h>

@@ -2,7 +2,7 @@
 #ifndef TESTS_SUPPORT_SECURE_SOCKET_H
 #define TESTS_SUPPORT_SECURE_SOCKET_H
 
-#include <holdfast/tls.h>
+#include <tls/tls.h>
 
 #include <sys/types.h>
 

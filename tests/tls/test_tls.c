@@ -1,14 +1,13 @@
 /* test_tls.c - which clients a TLS port accepts, before and after its files change. */
 #include "tests/support/net_tool.h"
-
 #include "tests/support/test.h"
 #include "tests/tls/certificates.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
-#include <holdfast/tls.h>
-#include <holdfast/values.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/log.h>
+#include <http/http.h>
+#include <tls/tls.h>
 
 #include <arpa/inet.h>
 #include <event2/buffer.h>

@@ -1,13 +1,13 @@
 /* test_doctor_findings.c - the findings that holdfast doctor derives from observations of a
  * cluster. */
-#include "src/tools/doctor/doctor_cluster.h"
-#include "src/tools/doctor/doctor_diagnose.h"
-#include "src/tools/doctor/doctor_report.h"
-#include "src/tools/doctor/observed_cluster.h"
-#include "src/tools/old_members.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_line.h>
+#include <base/config/command_line.h>
+#include <tools/doctor/doctor_cluster.h>
+#include <tools/doctor/doctor_diagnose.h>
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
+#include <tools/old_members.h>
 
 #include <stdlib.h>
 

@@ -1,14 +1,14 @@
 /* test_inspect_output.c - entries, items, bytes, times and sizes as inspect prints them. */
-#include "src/tools/inspect/inspect_log.h"
-#include "src/tools/inspect/inspect_state.h"
 #include "tests/support/test.h"
 
-#include <holdfast/auth.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/configuration.h>
-#include <holdfast/text.h>
+#include <auth/auth.h>
+#include <base/encoding/text.h>
+#include <tools/inspect/inspect_log.h>
+#include <tools/inspect/inspect_state.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
+#include <wire/configuration.h>
 
 #include <stdlib.h>
 

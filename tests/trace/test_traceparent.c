@@ -1,7 +1,7 @@
 /* test_traceparent.c - the W3C `traceparent` header, which carries a caller's trace into a node. */
 #include "tests/support/test.h"
 
-#include <holdfast/trace.h>
+#include <trace/trace.h>
 
 #include <string.h>
 

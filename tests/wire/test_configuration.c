@@ -1,10 +1,10 @@
 /* test_configuration.c - configurations and changes of the members survive encoding and
  * decoding, and what contradicts itself never reaches the core. */
-#include <holdfast/cluster_version.h>
-#include <holdfast/configuration.h>
-
 #include "tests/support/test.h"
 #include "wire_fixture.h"
+
+#include <wire/cluster_version.h>
+#include <wire/configuration.h>
 
 static struct configuration sample(void)
 {

@@ -1,9 +1,9 @@
 /* test_frame.c - frames between nodes survive encoding and decoding, and inconsistent ones are
  * refused. */
-#include <holdfast/formats.h>
-
 #include "tests/support/test.h"
 #include "wire_fixture.h"
+
+#include <wire/formats.h>
 
 static struct frame_scratch scratch;
 

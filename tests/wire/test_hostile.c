@@ -6,8 +6,8 @@
 #include "tests/support/test.h"
 #include "wire_fixture.h"
 
-#include <holdfast/checksum.h>
-#include <holdfast/envelope.h>
+#include <wire/checksum.h>
+#include <wire/frame/envelope.h>
 
 static struct frame_scratch scratch;
 static struct kv_op ops[PROGRAM_OPS_MAX];

@@ -3,7 +3,7 @@
 #include "tests/support/test.h"
 #include "wire_fixture.h"
 
-#include <holdfast/checksum.h>
+#include <wire/checksum.h>
 
 static struct frame_scratch scratch;
 

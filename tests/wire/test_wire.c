@@ -3,12 +3,12 @@
 #include "tests/support/test.h"
 #include "wire_fixture.h"
 
-#include <holdfast/auth.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/envelope.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/role_edits.h>
+#include <auth/auth.h>
+#include <auth/role_edits.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
+#include <wire/frame/envelope.h>
+#include <wire/node_identity.h>
 
 /* ---- records */
 

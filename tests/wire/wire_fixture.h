@@ -2,18 +2,18 @@
 #ifndef HOLDFAST_TESTS_WIRE_SUPPORT_H
 #define HOLDFAST_TESTS_WIRE_SUPPORT_H
 
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/kv.h>
-#include <holdfast/leader_view.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_record.h>
-#include <holdfast/member_report.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <raft/raft.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/frame/frame.h>
+#include <wire/kv.h>
+#include <wire/leader_view.h>
+#include <wire/log_record.h>
+#include <wire/member_report.h>
 
 #include <check.h>
 #include <stdio.h>

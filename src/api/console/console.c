@@ -4,16 +4,15 @@
  * The console shows keys and values that other clients wrote, so its Content-Security-Policy is
  * strict.  The page may load nothing from other origins, and no other page may show it in a frame.
  * Trusted Types make the browser refuse any script that would parse a string as HTML. */
-#include "console.h"
+#include <api/console/console.h>
 
-#include "../call.h"
-#include "../problem.h"
-#include "../respond.h"
-
-#include <holdfast/api.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/slice.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/http.h>
 
 /* Lists the console's JavaScript modules.  Add a new module here and to CONSOLE_FILES in
  * src/api/include.am. */

@@ -1,8 +1,8 @@
 /* arena.c - a bump allocator for decoded messages.  An arena is a list of blocks.  Each allocation
  * is cut from the end of the newest block, and all blocks are freed together. */
-#include "arena.h"
+#include <api/etcd/arena.h>
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <stdlib.h>
 #include <string.h>

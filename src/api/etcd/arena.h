@@ -3,7 +3,7 @@
 #ifndef API_ETCD_ARENA_H
 #define API_ETCD_ARENA_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 /* A zeroed struct is an empty arena. */
 struct arena {

@@ -8,11 +8,10 @@
  * In protobuf, a field is a tag (its number and wire type) followed by a varint, which is either
  * the value or the length of the bytes that follow.  Fields that are zero or empty are left out.
  * All field numbers here are below 16, so a tag is one byte. */
-#include "encoder.h"
+#include <api/etcd/encoder.h>
 
-#include "message.h"
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
 
 enum { TAG_SIZE = 1 };
 enum { VARINT = 0, DELIMITED = 2 }; /* These are protobuf's wire types. */

@@ -15,11 +15,10 @@
 #ifndef API_ETCD_ENCODER_H
 #define API_ETCD_ENCODER_H
 
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <base/encoding/json.h>
+#include <base/slice.h>
+#include <wire/kv.h>
 
 struct encoder {
     struct json *json; /* The buffer for JSON output, or NULL to write protobuf. */

@@ -1,6 +1,6 @@
 /* errors.c - translates Holdfast's error codes to etcd's gRPC codes and texts.  For etcd's JSON
  * gateway, it also gives each error an HTTP status and a JSON body. */
-#include "errors.h"
+#include <api/etcd/errors.h>
 
 #include <string.h>
 

@@ -3,11 +3,10 @@
 #ifndef API_ETCD_ERRORS_H
 #define API_ETCD_ERRORS_H
 
-#include "etcd_api.h"
-
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/json.h>
+#include <api/etcd/etcd_api.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <http/grpc/grpc.h>
 
 struct rpc_error {
     enum grpc_code code;

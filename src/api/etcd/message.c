@@ -4,10 +4,10 @@
  * protobuf-c is not safe for hostile input: it recurses and allocates without a limit, and accepts
  * any number for an enum.  So this file first walks over the bytes to check them, and passes only
  * valid messages to protobuf-c. */
-#include "message.h"
+#include <api/etcd/message.h>
 
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
+#include <base/err.h>
+#include <base/limits.h>
 
 #include <string.h>
 

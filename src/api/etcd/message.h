@@ -6,13 +6,11 @@
 #ifndef API_ETCD_MESSAGE_H
 #define API_ETCD_MESSAGE_H
 
-#include "../problem.h"
-#include "arena.h"
-
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/problem.h>
+#include <base/encoding/json.h>
+#include <base/slice.h>
 
 enum { MESSAGE_DEPTH_MAX = 32, MESSAGE_FIELDS_MAX = 96 * 1024 };
 

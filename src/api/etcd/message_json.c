@@ -9,21 +9,20 @@
  * A request may also use the other spellings of protobuf's JSON mapping: unquoted numbers, 1e3 or
  * 30.0 for an integer, URL-safe or unpadded base64, and member names in camel case.  Unknown
  * members are ignored. */
-#include "../json_scan.h"
-#include "../problem.h"
-#include "arena.h"
-#include "message.h"
-
-#include <holdfast/base64.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/json_scan.h>
+#include <api/problem.h>
+#include <base/blob.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 #include <ctype.h>
 #include <inttypes.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

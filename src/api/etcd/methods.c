@@ -3,16 +3,15 @@
  * Each row is also an ordinary route (struct route), so a method passes the same checks of
  * credentials and rate limits as a REST request.  To add a method, add its messages to etcd.proto,
  * its handler to a file in services/, and a row here. */
-#include "../call.h"
-#include "../http_worker.h"
-#include "../rest/leases.h"
-#include "etcd_api.h"
-#include "rpc.h"
-#include "services/services.h" /* Declares the handlers that the macro METHOD refers to. */
-
-#include <holdfast/grpc.h>
-#include <holdfast/http.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <api/etcd/etcd_api.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/services/services.h> /* Declares the handlers that the macro METHOD refers to. */
+#include <api/http_worker.h>
+#include <api/rest/leases.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <http/http.h>
 
 #include <string.h>
 

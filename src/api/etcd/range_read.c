@@ -6,18 +6,17 @@
  * sort order, the second scan keeps the next N, and so on (sorter.h).
  *
  * See range_read.h, and "Large responses" in docs/internals/ETCD_API.md. */
-#include "range_read.h"
+#include <api/etcd/range_read.h>
 
-#include "encoder.h"
-#include "errors.h"
-#include "rpc.h"
+#include <api/etcd/encoder.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/rpc.h>
+#include <base/err.h>
+#include <http/grpc/grpc.h>
+#include <node/op.h>
+#include <statemachine/statemachine_reads.h>
 
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/op.h>
-#include <holdfast/statemachine_reads.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <sys/param.h>
 
 /* A range is sorted in batches, and one batch may take this many bytes of memory.  While memory is

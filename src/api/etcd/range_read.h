@@ -17,15 +17,13 @@
 #ifndef API_ETCD_RANGE_READ_H
 #define API_ETCD_RANGE_READ_H
 
-#include "../call.h"
-#include "message.h"
-#include "sorter.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/call.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/sorter.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <wire/kv.h>
 
 /* The approximate size of a page of items.  A page has at least one item, however large. */
 enum { RANGE_PAGE_BYTES = 256 * 1024 };

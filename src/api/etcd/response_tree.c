@@ -6,22 +6,20 @@
  *
  * The keys of a large range are fetched from the node one page at a time.  A *piece* is as much of
  * the encoded response as can be sent before the next page must be fetched. */
-#include "response_tree.h"
+#include <api/etcd/response_tree.h>
 
-#include "../security/audit_line.h"
-#include "arena.h"
-#include "encoder.h"
-#include "errors.h"
-#include "rpc.h"
-#include "rpc_stream.h"
-
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/kv.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/encoder.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/security/audit_line.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <node/op.h>
+#include <wire/kv.h>
 
 struct response_part {
     /* `parent` is the enclosing message.  `next` is the next message in encoding order, in which a

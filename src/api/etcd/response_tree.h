@@ -18,8 +18,8 @@
 #ifndef API_ETCD_RESPONSE_TREE_H
 #define API_ETCD_RESPONSE_TREE_H
 
-#include "../call.h"
-#include "range_read.h"
+#include <api/call.h>
+#include <api/etcd/range_read.h>
 
 struct response_part;
 

@@ -1,28 +1,27 @@
 /* rpc.c - the steps that all methods of etcd's API share: decoding the request from gRPC or JSON,
  * accounting for memory, sending the response or the error, and describing the request for the
  * audit log. */
-#include "rpc.h"
+#include <api/etcd/rpc.h>
 
-#include "../client_budgets.h"
-#include "../respond.h"
-#include "../rest/kv.h"
-#include "../security/audit_line.h"
-#include "etcd_api.h"
-#include "message.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_result.h>
-#include <holdfast/histogram.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
+#include <api/client_budgets.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/etcd_api.h>
+#include <api/etcd/message.h>
+#include <api/respond.h>
+#include <api/rest/kv.h>
+#include <api/security/audit_line.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <node/op.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_result.h>
 
 #include <event2/event.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>
 
 /* ---- Memory */

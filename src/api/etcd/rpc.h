@@ -8,21 +8,19 @@
 #ifndef API_ETCD_RPC_H
 #define API_ETCD_RPC_H
 
-#include "../call.h"
-#include "../http_worker.h"
-#include "../problem.h"
-#include "../task_queue.h"
-#include "arena.h"
-#include "encoder.h"
-#include "errors.h"
-
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/http.h>
-#include <holdfast/node.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/encoder.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/http_worker.h>
+#include <api/problem.h>
+#include <api/task_queue.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <http/http.h>
+#include <node/node.h>
 
 /* If a decoded request takes at most this many bytes, it does not count against its client's memory
  * limit. */

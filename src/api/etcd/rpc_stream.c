@@ -7,29 +7,28 @@
  *
  * In the JSON gateway, all of the client's messages are in the request's body, and each response is
  * one line of a chunked HTTP response. */
-#include "rpc_stream.h"
+#include <api/etcd/rpc_stream.h>
 
-#include "../http_worker.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "../task_queue.h"
-#include "arena.h"
-#include "errors.h"
-#include "rpc.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/node.h>
-#include <holdfast/overload.h>
-#include <holdfast/slice.h>
+#include <admission/admission.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/rpc.h>
+#include <api/http_worker.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/task_queue.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/overload.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <http/http.h>
+#include <node/node.h>
 
 #include <event2/event.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>
 
 enum {

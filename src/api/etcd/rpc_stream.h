@@ -8,10 +8,9 @@
 #ifndef API_ETCD_RPC_STREAM_H
 #define API_ETCD_RPC_STREAM_H
 
-#include "../call.h"
-#include "encoder.h"
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/call.h>
+#include <api/etcd/encoder.h>
+#include <api/etcd/etcd.pb-c.h>
 
 struct stream_events {
     /* The callback in which the handler receives and sends messages.  It runs after stream_open,

@@ -5,12 +5,12 @@
  *
  * A cut keeps fewer than `limit` items if they would fill more than about half of the buffer's
  * bytes.  To get the missing items, the caller must scan its keys again (sorter.h). */
-#include "sorter.h"
+#include <api/etcd/sorter.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/slice.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <base/blob.h>
+#include <base/slice.h>
 
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 
 /* The sorter collects items until it holds more than 2 * `limit` + SLACK_ITEMS of them.  It then

@@ -7,9 +7,8 @@
 #ifndef API_ETCD_SORTER_H
 #define API_ETCD_SORTER_H
 
-#include <holdfast/kv.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <wire/kv.h>
 
 struct sorter {
     /* The caller sets these three fields, and leaves the other fields zero. */

@@ -14,21 +14,20 @@
  * The state machine itself reads only the current values of single keys, up to INLINE_BYTES_MAX
  * per transaction.  For any other read, it just reports the point in the store's history that the
  * read must see.  range_read.c reads the keys at that point while the response is being sent. */
-#include "txn_compiler.h"
+#include <api/etcd/txn_compiler.h>
 
-#include "message.h"
-#include "range_read.h"
-#include "response_tree.h"
-#include "rpc.h"
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/range_read.h>
+#include <api/etcd/response_tree.h>
+#include <api/etcd/rpc.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/command_result.h>
-#include <holdfast/grpc.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 
 #define RETURN_ON_ERROR(expression)                                                                \

@@ -3,13 +3,11 @@
 #ifndef API_ETCD_TXN_COMPILER_H
 #define API_ETCD_TXN_COMPILER_H
 
-#include "../call.h"
-#include "arena.h"
-#include "errors.h"
-
-#include <holdfast/command_program.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <wire/command/command_program.h>
 
 struct program {
     struct arena *arena;

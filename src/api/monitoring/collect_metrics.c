@@ -3,20 +3,19 @@
  * A request first gets the node's own statistics.  The HTTP workers keep their counters without
  * locks, so only a worker's own thread may read them.  The request is therefore passed to each
  * worker's thread in turn, and goes back to the main loop after each one. */
-#include "../call.h"
-#include "../http_worker.h"
-#include "metrics.h"
-#include "node_info.h"
-
-#include <holdfast/api.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/histogram.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
-#include <holdfast/trace.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/http_worker.h>
+#include <api/monitoring/metrics.h>
+#include <api/monitoring/node_info.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/histogram.h>
+#include <base/log.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <trace/trace.h>
 
 static void add_http(struct http_stats *sum, const struct http_stats *more)
 {

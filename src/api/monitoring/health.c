@@ -7,21 +7,20 @@
  *
  * /readyz and /health both report the node's *obstacles*, its current reasons for not serving
  * clients (obstacle.h).  They differ in their format, and in which obstacles they ignore. */
-#include "health.h"
+#include <api/monitoring/health.h>
 
-#include "../call.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "node_info.h"
-
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/node.h>
-#include <holdfast/obstacle.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <api/monitoring/node_info.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/node.h>
+#include <node/obstacle.h>
+#include <node/op.h>
+#include <raft/raft.h>
 
 #include <stdio.h>
 #include <string.h>

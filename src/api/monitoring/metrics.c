@@ -1,9 +1,9 @@
 /* metrics.c - the tables of counters, gauges and histograms.  Each row describes one metric: its
  * name in GET /stats, its name in GET /metrics, and the field of struct collected that holds its
  * value. */
-#include "metrics.h"
+#include <api/monitoring/metrics.h>
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 #include <sys/param.h>
 

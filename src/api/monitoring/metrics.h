@@ -6,16 +6,15 @@
 #ifndef API_METRICS_H
 #define API_METRICS_H
 
-#include "../call.h"
-#include "../http_worker.h"
-
-#include <holdfast/err.h>
-#include <holdfast/histogram.h>
-#include <holdfast/http.h>
-#include <holdfast/leader_view.h>
-#include <holdfast/node.h>
-#include <holdfast/peer.h>
-#include <holdfast/trace.h>
+#include <api/call.h>
+#include <api/http_worker.h>
+#include <base/err.h>
+#include <base/histogram.h>
+#include <http/http.h>
+#include <node/node.h>
+#include <peer/peer.h>
+#include <trace/trace.h>
+#include <wire/leader_view.h>
 
 /* All numbers for one response to /stats or /metrics, gathered from the node and from every HTTP
  * worker. */

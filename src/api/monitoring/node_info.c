@@ -3,34 +3,33 @@
  *
  * /status contacts no other node, so it works without a quorum.  `holdfast doctor` bases its
  * diagnosis on that response. */
-#include "node_info.h"
+#include <api/monitoring/node_info.h>
 
-#include "../call.h"
-#include "../etcd/etcd_api.h"
-#include "../http_worker.h"
-#include "../respond.h"
-#include "../security/unprotected_calls.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/api.h>
-#include <holdfast/auth.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/obstacle.h>
-#include <holdfast/op.h>
-#include <holdfast/overload.h>
-#include <holdfast/progress.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/text.h>
-#include <holdfast/tls.h>
+#include <admission/admission.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/etcd/etcd_api.h>
+#include <api/http_worker.h>
+#include <api/respond.h>
+#include <api/security/unprotected_calls.h>
+#include <auth/auth.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/overload.h>
+#include <base/progress_report.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <node/obstacle.h>
+#include <node/op.h>
+#include <statemachine/statemachine.h>
+#include <storage/directory_identity.h>
+#include <storage/set_aside.h>
+#include <tls/tls.h>
+#include <wire/member_report.h>
+#include <wire/node_identity.h>
 
 #include <event2/event.h>
 #include <stdio.h>

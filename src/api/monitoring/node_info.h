@@ -3,7 +3,7 @@
 #ifndef API_MONITORING_NODE_INFO_H
 #define API_MONITORING_NODE_INFO_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 #include <stdbool.h>
 #include <stdint.h>

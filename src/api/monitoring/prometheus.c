@@ -6,27 +6,26 @@
  * the first event.  The exception is the series for rarely used methods of etcd's API, which appear
  * only after the method's first call.  Values that only the leader knows are 0 or NaN on other
  * nodes. */
-#include "prometheus.h"
+#include <api/monitoring/prometheus.h>
 
-#include "../call.h"
-#include "../etcd/etcd_api.h"
-#include "../http_worker.h"
-#include "../respond.h"
-#include "metrics.h"
-#include "node_info.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/err.h>
-#include <holdfast/histogram.h>
-#include <holdfast/leader_view.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node.h>
-#include <holdfast/obstacle.h>
-#include <holdfast/overload.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <api/etcd/etcd_api.h>
+#include <api/http_worker.h>
+#include <api/monitoring/metrics.h>
+#include <api/monitoring/node_info.h>
+#include <api/respond.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <base/overload.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <node/obstacle.h>
+#include <raft/raft.h>
+#include <wire/leader_view.h>
+#include <wire/member_report.h>
 
 #include <inttypes.h>
 #include <math.h>

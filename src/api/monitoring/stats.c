@@ -1,19 +1,18 @@
 /* stats.c - handles GET /stats, which returns as JSON what this node has counted since it started.
  * Most JSON fields come from the table in metrics.c.  Durations are in microseconds, unless the
  * field's name says otherwise. */
-#include "stats.h"
+#include <api/monitoring/stats.h>
 
-#include "../call.h"
-#include "../http_worker.h"
-#include "../respond.h"
-#include "metrics.h"
-
-#include <holdfast/histogram.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/node.h>
-#include <holdfast/raft.h>
+#include <api/call.h>
+#include <api/http_worker.h>
+#include <api/monitoring/metrics.h>
+#include <api/respond.h>
+#include <base/encoding/json.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <base/memory_limit.h>
+#include <node/node.h>
+#include <raft/raft.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -4,13 +4,13 @@
  *
  * The survivor sends this JSON to the new cluster, which then lists the survivor in /status.
  * `holdfast doctor` reads that list, and shows the operator how to save the old data. */
-#include <holdfast/api.h>
-#include <holdfast/json.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/slice.h>
+#include <api/api.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -5,15 +5,14 @@
  *     |-- queue --|------ replicate ------|-- apply --|
  *                 |-- log --|
  *     arrival     proposal                commit      response */
-#include "trace_spans.h"
+#include <api/monitoring/trace_spans.h>
 
-#include "../call.h"
-
-#include <holdfast/api.h>
-#include <holdfast/frame.h>
-#include <holdfast/http.h>
-#include <holdfast/op.h>
-#include <holdfast/trace.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <trace/trace.h>
+#include <wire/frame/frame.h>
 
 #include <string.h>
 

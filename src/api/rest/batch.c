@@ -3,27 +3,26 @@
  *
  * With ?wait=, the node delays the command until it can succeed: until its comparisons hold, or
  * until the queues that it pops from have items (src/node/requests/waiters.h). */
-#include "batch.h"
+#include <api/rest/batch.h>
 
-#include "../call.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "batch_parser.h"
-#include "kv.h"
-#include "kv_response.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/batch_parser.h>
+#include <api/rest/kv.h>
+#include <api/rest/kv_response.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 

@@ -4,17 +4,16 @@
  * The table `members` lists every JSON member that any operation can have, and the table `types`
  * says which of them each type accepts.  The end of the file has a second, faster parser for the
  * simplest batches. */
-#include "batch_parser.h"
+#include <api/rest/batch_parser.h>
 
-#include "../json_scan.h"
-#include "../parameters.h"
-#include "json_reader.h"
-
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/pattern.h>
-#include <holdfast/text.h>
+#include <admission/new_credentials.h>
+#include <api/json_scan.h>
+#include <api/parameters.h>
+#include <api/rest/json_reader.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/pattern.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -3,10 +3,9 @@
 #ifndef API_REST_BATCH_PARSER_H
 #define API_REST_BATCH_PARSER_H
 
-#include "../problem.h"
-
-#include <holdfast/command_program.h>
-#include <holdfast/slice.h>
+#include <api/problem.h>
+#include <base/slice.h>
+#include <wire/command/command_program.h>
 
 #include <cjson/cJSON.h>
 

@@ -1,12 +1,12 @@
 /* cursor.c - encodes and decodes the pagination cursor of a list request (cursor.h has the format).
  * The cursor's checksum detects damage, but uses no secret key.  A client can forge a cursor, so
  * treat its content as untrusted input. */
-#include "cursor.h"
+#include <api/rest/cursor.h>
 
-#include <holdfast/base64.h>
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/panic.h>
+#include <base/encoding/base64.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <wire/checksum.h>
 
 #include <string.h>
 

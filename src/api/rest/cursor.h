@@ -5,12 +5,11 @@
 #ifndef API_CURSOR_H
 #define API_CURSOR_H
 
-#include "../problem.h"
-
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
+#include <api/problem.h>
+#include <base/encoding/json.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/statemachine_reads.h>
 
 /* A cursor is the URL-safe base64 of these fields:
  *   - the format version (1 byte)

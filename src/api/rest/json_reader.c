@@ -1,13 +1,12 @@
 /* json_reader.c - turns a JSON body into typed values in three steps.  json_scan.c validates the
  * bytes, cJSON builds a tree, and this file checks each member of an object against the caller's
  * list of allowed members. */
-#include "json_reader.h"
+#include <api/rest/json_reader.h>
 
-#include "../json_scan.h"
-
-#include <holdfast/base64.h>
-#include <holdfast/err.h>
-#include <holdfast/text.h>
+#include <api/json_scan.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
 
 #include <string.h>
 

@@ -6,9 +6,8 @@
 #ifndef API_REST_JSON_READER_H
 #define API_REST_JSON_READER_H
 
-#include "../problem.h"
-
-#include <holdfast/slice.h>
+#include <api/problem.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 

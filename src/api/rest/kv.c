@@ -3,26 +3,25 @@
  *
  * Each handler validates the request and submits one read or write to the node.  A callback such as
  * put_done then sends the response. */
-#include "kv.h"
+#include <api/rest/kv.h>
 
-#include "../call.h"
-#include "../parameters.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "json_reader.h"
-#include "kv_response.h"
-
-#include <holdfast/api.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/when.h>
+#include <admission/new_credentials.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/json_reader.h>
+#include <api/rest/kv_response.h>
+#include <base/config/when.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -3,20 +3,19 @@
  * The response is either JSON or the raw value, and its ETag is the key's revision.  If the key has
  * a lease, the JSON includes the lease's remaining time to live.  Only the leader knows that time,
  * so after reading the key, the handler asks the leader. */
-#include "kv_response.h"
+#include <api/rest/kv_response.h>
 
-#include "../call.h"
-#include "../http_worker.h"
-#include "../respond.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/op.h>
-#include <holdfast/statemachine_leases.h>
+#include <api/call.h>
+#include <api/http_worker.h>
+#include <api/respond.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <statemachine/statemachine_leases.h>
+#include <wire/kv.h>
 
 #include <string.h>
 

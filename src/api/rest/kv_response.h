@@ -2,7 +2,7 @@
 #ifndef API_REST_KV_RESPONSE_H
 #define API_REST_KV_RESPONSE_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 struct call;
 struct json;

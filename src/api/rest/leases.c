@@ -2,29 +2,28 @@
  *
  * Only the leader knows how much time a lease has left.  So GET /leases/{lease} first asks the
  * leader for that time, and then reads the lease's keys on this node. */
-#include "leases.h"
+#include <api/rest/leases.h>
 
-#include "../call.h"
-#include "../parameters.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "cursor.h"
-#include "json_reader.h"
-#include "kv_response.h"
-
-#include <holdfast/api.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <admission/new_credentials.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/cursor.h>
+#include <api/rest/json_reader.h>
+#include <api/rest/kv_response.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 

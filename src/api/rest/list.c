@@ -1,24 +1,23 @@
 /* list.c - GET /kv lists keys in order, one page for each request, or counts them.  A page that is
  * not the last has a cursor (cursor.h), with which the client asks for the next page. */
-#include "list.h"
+#include <api/rest/list.h>
 
-#include "../call.h"
-#include "../parameters.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "cursor.h"
-#include "kv.h"
-#include "kv_response.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/pattern.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
+#include <api/call.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/cursor.h>
+#include <api/rest/kv.h>
+#include <api/rest/kv_response.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/pattern.h>
+#include <base/slice.h>
+#include <node/op.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/kv.h>
 
 struct list {
     /* A checksum of the query.  Each pagination cursor includes it, so that a cursor from a

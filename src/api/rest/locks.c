@@ -20,32 +20,31 @@
  * To give up its place, a client repeats its request with the same Idempotency-Key, but without
  * ?wait=.  The client then gets the lock if its turn has come, and otherwise its entry is
  * removed. */
-#include "locks.h"
+#include <api/rest/locks.h>
 
-#include "../call.h"
-#include "../lock_queue.h"
-#include "../parameters.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "json_reader.h"
-#include "kv.h"
-
-#include <holdfast/api.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/missing_permission.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
+#include <admission/new_credentials.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/lock_queue.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/json_reader.h>
+#include <api/rest/kv.h>
+#include <auth/auth.h>
+#include <auth/missing_permission.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/encoding/lock_key.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 #include <string.h>

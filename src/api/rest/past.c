@@ -1,32 +1,31 @@
 /* past.c - the handlers of GET /history, which lists past changes, and of POST /compact, which
  * drops them.  This file also parses a JSON member that names a point in the history, for /compact
  * and /revert. */
-#include "past.h"
+#include <api/rest/past.h>
 
-#include "../call.h"
-#include "../parameters.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "cursor.h"
-#include "json_reader.h"
-#include "kv.h"
-#include "watch_format.h"
-
-#include <holdfast/api.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
-#include <holdfast/when.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/cursor.h>
+#include <api/rest/json_reader.h>
+#include <api/rest/kv.h>
+#include <api/rest/watch_format.h>
+#include <base/blob.h>
+#include <base/config/values.h>
+#include <base/config/when.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 

@@ -7,7 +7,7 @@
  * In sorted order, all keys with a given prefix are adjacent.  So only the prefixes of the latest
  * key can still gain keys.  These prefixes are kept on a stack.  When a new key does not start with
  * the top prefix, that prefix's totals are final, and it is popped and ranked. */
-#include "prefix_tally.h"
+#include <api/rest/prefix_tally.h>
 
 #include <stdlib.h>
 

@@ -3,9 +3,9 @@
 #ifndef API_PREFIX_TALLY_H
 #define API_PREFIX_TALLY_H
 
-#include <holdfast/blob.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
 
 enum { TALLY_KEYS_MAX = 10 * 1000 * 1000, TALLY_ROWS_MAX = 20 };
 

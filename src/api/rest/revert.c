@@ -4,25 +4,24 @@
  * The handler first translates the request's JSON field "to" (a revision, a time or an age) into a
  * revision.  Then it submits a command with one KV_REVERT operation.  A dry run is a read-only
  * command, which does not enter the Raft log. */
-#include "revert.h"
+#include <api/rest/revert.h>
 
-#include "../call.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "json_reader.h"
-#include "kv.h"
-#include "past.h"
-
-#include <holdfast/api.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/when.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/json_reader.h>
+#include <api/rest/kv.h>
+#include <api/rest/past.h>
+#include <base/blob.h>
+#include <base/config/when.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <node/op.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

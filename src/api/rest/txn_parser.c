@@ -5,13 +5,12 @@
  * operator.  So one JSON object may become several guards: {"key":"a","revision":{"gte":5,"lt":9}}
  * gives one for "gte" and one for "lt". */
 
-#include "../problem.h"
-#include "batch_parser.h"
-#include "json_reader.h"
-
-#include <holdfast/command_program.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
+#include <api/problem.h>
+#include <api/rest/batch_parser.h>
+#include <api/rest/json_reader.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <wire/command/command_program.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

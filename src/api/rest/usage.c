@@ -8,26 +8,25 @@
  *
  * Keys that the client may not read are never visited.  They do not affect the result, and do not
  * count toward the limit on how many keys one request scans. */
-#include "usage.h"
+#include <api/rest/usage.h>
 
-#include "../call.h"
-#include "../respond.h"
-#include "kv.h"
-#include "prefix_tally.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_reads.h>
+#include <api/call.h>
+#include <api/respond.h>
+#include <api/rest/kv.h>
+#include <api/rest/prefix_tally.h>
+#include <auth/auth.h>
+#include <auth/permission_checks.h>
+#include <auth/role_edits.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <node/op.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_auth.h>
+#include <wire/kv.h>
 
 #include <stdlib.h>
 

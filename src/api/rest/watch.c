@@ -5,29 +5,28 @@
  * client.  It asks for the following changes only when the client has read the previous ones.  So
  * nothing queues up for a slow client, and other clients are not affected.  All these requests to
  * the node use one `struct call`, which exists until the response ends. */
-#include "watch.h"
+#include <api/rest/watch.h>
 
-#include "../call.h"
-#include "../parameters.h"
-#include "../problem.h"
-#include "../respond.h"
-#include "../security/request_checks.h"
-#include "watch_format.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/change_page.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/op.h>
-#include <holdfast/pattern.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/text.h>
+#include <api/call.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/watch_format.h>
+#include <api/security/request_checks.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/memory_limit.h>
+#include <base/pattern.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/change_page.h>
+#include <node/op.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
  * The stream has one line of JSON for each revision.  A large revision is split into several lines,
  * all but the last with "more":true.  For a browser's EventSource, each line is wrapped in a
  * server-sent event.  A long poll gets the same objects in one JSON document. */
-#include "watch_format.h"
+#include <api/rest/watch_format.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,11 +3,11 @@
 #ifndef API_REST_WATCH_FORMAT_H
 #define API_REST_WATCH_FORMAT_H
 
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <wire/kv.h>
 
 struct watch_format {
     /* If true, each line is wrapped in a server-sent event (text/event-stream). */

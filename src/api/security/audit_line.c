@@ -9,30 +9,29 @@
  * Another thread writes the lines from a bounded queue.  A client must not be able to hide a write
  * by making its line too long for that queue.  So a line that does not fit is composed again with
  * less detail (enum audit_detail). */
-#include "audit_line.h"
+#include <api/security/audit_line.h>
 
-#include "../call.h"
-#include "../http_worker.h"
-#include "../parameters.h"
-#include "../problem.h"
-#include "../rest/admin/auth_json.h"
-#include "../rest/batch_parser.h"
-#include "../rest/json_reader.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/text.h>
+#include <admission/admission.h>
+#include <api/call.h>
+#include <api/http_worker.h>
+#include <api/parameters.h>
+#include <api/problem.h>
+#include <api/rest/admin/auth_json.h>
+#include <api/rest/batch_parser.h>
+#include <api/rest/json_reader.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #ifndef API_SECURITY_AUDIT_LINE_H
 #define API_SECURITY_AUDIT_LINE_H
 
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
+#include <base/encoding/json.h>
+#include <base/slice.h>
 
 struct call;
 

@@ -10,10 +10,10 @@
  * only by the unknown name in its Host header.  Requests with other methods still carry an Origin
  * header.  Rebinding does not work with TLS, because the browser would refuse the node's
  * certificate. */
-#include "cross_origin.h"
+#include <api/security/cross_origin.h>
 
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
 
 #include <string.h>
 #include <strings.h>

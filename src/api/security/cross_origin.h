@@ -3,7 +3,7 @@
 #ifndef API_SECURITY_CROSS_ORIGIN_H
 #define API_SECURITY_CROSS_ORIGIN_H
 
-#include "../problem.h"
+#include <api/problem.h>
 
 /* The operator's rules for which web pages may use this node from a browser.  `hosts` and `origins`
  * are comma-separated lists, and may be "". */

@@ -4,16 +4,15 @@
  * Only the node's main loop gives jobs to that thread.  So an HTTP request travels from its worker
  * thread to the main loop, from there to the hashing thread, and back the same way.  The requests
  * wait on the main loop, where clients take turns. */
-#include "password_hasher.h"
+#include <api/security/password_hasher.h>
 
-#include "../task_queue.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/fair_queue.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/thread.h>
+#include <api/task_queue.h>
+#include <base/blob.h>
+#include <base/job_queue.h>
+#include <base/limits.h>
+#include <base/thread.h>
+#include <node/fair_queue.h>
+#include <node/op.h>
 
 #include <stdlib.h>
 

@@ -6,10 +6,9 @@
 #ifndef API_SECURITY_PASSWORD_HASHER_H
 #define API_SECURITY_PASSWORD_HASHER_H
 
-#include "../call.h"
-#include "../http_worker.h"
-
-#include <holdfast/err.h>
+#include <api/call.h>
+#include <api/http_worker.h>
+#include <base/err.h>
 
 /* Runs `work` on the hashing thread, and then `finish` on the call's thread.  `finish` finds the
  * outcome in call->op.err:

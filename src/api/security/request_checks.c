@@ -10,24 +10,23 @@
  *
  * Requests on the raft port come from peers, which the transport has already authenticated.
  * Nothing in a client's request can make it pass for a peer's. */
-#include "request_checks.h"
+#include <api/security/request_checks.h>
 
-#include "../call.h"
-#include "../client_budgets.h"
-#include "../respond.h"
-#include "audit_line.h"
-#include "unprotected_calls.h"
-#include "watch_cookie.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/log.h>
-#include <holdfast/op.h>
-#include <holdfast/overload.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <admission/admission.h>
+#include <api/call.h>
+#include <api/client_budgets.h>
+#include <api/respond.h>
+#include <api/security/audit_line.h>
+#include <api/security/unprotected_calls.h>
+#include <api/security/watch_cookie.h>
+#include <base/config/values.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/overload.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command_result.h>
 
 #include <inttypes.h>
 #include <string.h>

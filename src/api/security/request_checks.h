@@ -3,10 +3,9 @@
 #ifndef API_SECURITY_REQUEST_CHECKS_H
 #define API_SECURITY_REQUEST_CHECKS_H
 
-#include "../http_worker.h"
-#include "../problem.h"
-
-#include <holdfast/auth.h>
+#include <api/http_worker.h>
+#include <api/problem.h>
+#include <auth/auth.h>
 
 #include <stdbool.h>
 

@@ -4,12 +4,11 @@
  * Besides the total, it counts how many of these requests are still open.  A client with a
  * long-running watch adds nothing more to the total, but it would still break if TLS or a
  * credential became mandatory. */
-#include "unprotected_calls.h"
+#include <api/security/unprotected_calls.h>
 
-#include "../call.h"
-
-#include <holdfast/api.h>
-#include <holdfast/tls.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <tls/tls.h>
 
 #include <string.h>
 

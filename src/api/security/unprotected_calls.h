@@ -4,8 +4,8 @@
 #ifndef API_SECURITY_UNPROTECTED_CALLS_H
 #define API_SECURITY_UNPROTECTED_CALLS_H
 
-#include <holdfast/http.h>
-#include <holdfast/json.h>
+#include <base/encoding/json.h>
+#include <http/http.h>
 
 #include <pthread.h>
 

@@ -12,21 +12,20 @@
  *
  * The cookie has no Path attribute, so the browser derives the path from the request's URL.  It
  * then sends the cookie only below /watch, even behind a proxy that adds a path prefix. */
-#include "watch_cookie.h"
+#include <api/security/watch_cookie.h>
 
-#include "../call.h"
-#include "../respond.h"
-#include "cross_origin.h"
-
-#include <holdfast/admission.h>
-#include <holdfast/auth.h>
-#include <holdfast/base64.h>
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
+#include <admission/admission.h>
+#include <api/call.h>
+#include <api/respond.h>
+#include <api/security/cross_origin.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <wire/checksum.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* command_line.c - the steps that all subcommands share: printing --help, reporting usage errors,
  * checking the number of arguments, and choosing the exit status. */
-#include <holdfast/command_line.h>
+#include <base/config/command_line.h>
 
-#include <holdfast/log.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/log.h>
 
 #include <errno.h>
 #include <stdarg.h>

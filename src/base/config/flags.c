@@ -2,11 +2,11 @@
  *
  * Many users know etcdctl.  So an unknown flag is looked up among etcdctl's flags, and the error
  * message names our equivalent. */
-#include <holdfast/flags.h>
+#include <base/config/flags.h>
 
-#include <holdfast/panic.h>
-#include <holdfast/values.h>
-#include <holdfast/when.h>
+#include <base/config/values.h>
+#include <base/config/when.h>
+#include <base/panic.h>
 
 #include <stdio.h>
 #include <string.h>

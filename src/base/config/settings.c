@@ -1,7 +1,8 @@
 /* settings.c - splits a configuration file into `name = value` lines, and passes each to a
  * callback.  The callback decides which names and values are valid. */
-#include <holdfast/settings.h>
-#include <holdfast/values.h>
+#include <base/config/settings.h>
+
+#include <base/config/values.h>
 
 #include <errno.h>
 #include <stdio.h>

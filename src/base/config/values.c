@@ -1,10 +1,10 @@
 /* values.c - parses the durations, sizes, names and addresses in flags and configuration files.
  * All options use these parsers, so they share one syntax and one set of error messages. */
-#include <holdfast/values.h>
+#include <base/config/values.h>
 
-#include <holdfast/address.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/address.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
 
 #include <ctype.h>
 #include <stdarg.h>

@@ -3,10 +3,10 @@
  *
  * Each take_* function parses one part of a time at *at, and advances *at past that part.  It
  * returns false if the part is malformed. */
-#include <holdfast/when.h>
+#include <base/config/when.h>
 
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
 
 #include <ctype.h>
 #include <inttypes.h>

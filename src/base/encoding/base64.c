@@ -1,6 +1,6 @@
 /* base64.c - encodes and decodes base64, in the standard and the URL-safe alphabet.  Each group of
  * three bytes becomes four characters of six bits. */
-#include <holdfast/base64.h>
+#include <base/encoding/base64.h>
 
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
 /* hex.c - encodes and decodes hexadecimal digits, as used in ids, tokens and checksums. */
-#include <holdfast/hex.h>
+#include <base/encoding/hex.h>
 
 #include <string.h>
 

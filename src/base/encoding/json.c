@@ -1,11 +1,11 @@
 /* json.c - the JSON writer.  Every response passes through it, so it must be fast.  It formats
  * numbers itself, which keeps 64-bit numbers exact.  It copies each stretch of a string that needs
  * no escaping with one memcpy. */
-#include <holdfast/json.h>
+#include <base/encoding/json.h>
 
-#include <holdfast/base64.h>
-#include <holdfast/panic.h>
-#include <holdfast/text.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* lock_key.c - formats and parses the lease id at the end of a lock's key.  The format is that of
  * etcd's clients, which write the id as a signed hexadecimal number without leading zeros. */
-#include <holdfast/lock_key.h>
+#include <base/encoding/lock_key.h>
 
 #include <inttypes.h>
 #include <stdio.h>

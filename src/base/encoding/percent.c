@@ -1,8 +1,8 @@
 /* percent.c - decodes the %XX escapes of URLs.  The result is not a C string: %00 is decoded like
  * any other byte, and no NUL is appended. */
-#include <holdfast/percent.h>
+#include <base/encoding/percent.h>
 
-#include <holdfast/hex.h>
+#include <base/encoding/hex.h>
 
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* text.c - formats bytes, times, sizes and durations for people, and parses durations.  It also
  * measures the edit distance for "did you mean" suggestions. */
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
 
-#include <holdfast/hex.h>
+#include <base/encoding/hex.h>
 
 #include <ctype.h>
 #include <inttypes.h>

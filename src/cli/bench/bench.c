@@ -4,24 +4,24 @@
  * A run has three phases: it creates the keys if the workload reads them, sends the load, and
  * deletes the keys that it wrote.  After an interrupt, the command still prints the result so far
  * and deletes the keys.  A second interrupt ends the process at once. */
-#include "bench.h"
-#include "../client_flags.h"
-#include "../commands.h"
-#include "../interrupt.h"
-#include "../output.h"
-#include "../session.h"
-#include "bench_load.h"
-#include "bench_report.h"
+#include <cli/bench/bench.h>
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <base/random.h>
+#include <base/slice.h>
+#include <cli/bench/bench_load.h>
+#include <cli/bench/bench_report.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/interrupt.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/histogram.h>
-#include <holdfast/limits.h>
-#include <holdfast/random.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,12 +3,11 @@
 #ifndef CLI_BENCH_BENCH_H
 #define CLI_BENCH_BENCH_H
 
+#include <cli/client_flags.h>
 #include <holdfast/client.h>
 
 #include <stdatomic.h>
 #include <stdio.h>
-
-#include "../client_flags.h"
 
 enum bench_kind { BENCH_PUT, BENCH_GET, BENCH_MIXED, BENCH_BATCH };
 

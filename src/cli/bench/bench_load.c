@@ -4,17 +4,17 @@
  * client sends its next request as soon as the previous one is answered.  With --rate, the sequence
  * number fixes the time at which a request is due, and the latency counts from that time even if it
  * is sent late.  So a stall of the cluster shows in all the requests that it delayed. */
-#include "bench_load.h"
+#include <cli/bench/bench_load.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/descriptors.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <tools/connect.h>
 
 #include <pthread.h>
 #include <signal.h>

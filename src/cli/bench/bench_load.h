@@ -5,12 +5,11 @@
 #ifndef CLI_BENCH_BENCH_LOAD_H
 #define CLI_BENCH_BENCH_LOAD_H
 
-#include "../client_flags.h"
-#include "../session.h"
-#include "bench.h"
-
+#include <base/histogram.h>
+#include <cli/bench/bench.h>
+#include <cli/client_flags.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/histogram.h>
 
 bool bench_is_read(const struct bench_plan *plan, uint64_t request);
 /* Picks the key for operation `i` of a request, and returns the key's index, which is less than

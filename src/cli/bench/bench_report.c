@@ -1,14 +1,13 @@
 /* bench_report.c - prints the results of a benchmark, as text or as JSON: the throughput, the
  * failures, the quantiles of the latency, and a histogram. */
-#include "bench_report.h"
+#include <cli/bench/bench_report.h>
 
-#include "../client_flags.h"
-#include "../output.h"
-
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <cli/client_flags.h>
+#include <cli/output.h>
 #include <holdfast/client.h>
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
 
 #include <ctype.h>
 #include <inttypes.h>

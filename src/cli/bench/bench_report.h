@@ -2,10 +2,9 @@
 #ifndef CLI_BENCH_BENCH_REPORT_H
 #define CLI_BENCH_BENCH_REPORT_H
 
-#include "bench.h"
-#include "bench_load.h"
-
-#include <holdfast/histogram.h>
+#include <base/histogram.h>
+#include <cli/bench/bench.h>
+#include <cli/bench/bench_load.h>
 
 #include <stdio.h>
 

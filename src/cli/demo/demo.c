@@ -2,16 +2,15 @@
  *
  * By default, it prints commands to try, serves a web page that shows the cluster, and restarts
  * killed nodes until Ctrl-C.  With --tour, it runs a scripted failover instead, and exits. */
-#include "demo.h"
+#include <cli/demo/demo.h>
 
-#include "../interrupt.h"
-#include "demo_cluster.h"
-#include "demo_tour.h"
-#include "playground.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/flags.h>
-#include <holdfast/text.h>
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <base/encoding/text.h>
+#include <cli/demo/demo_cluster.h>
+#include <cli/demo/demo_tour.h>
+#include <cli/demo/playground.h>
+#include <cli/interrupt.h>
 
 #include <event2/event.h>
 #include <stdio.h>

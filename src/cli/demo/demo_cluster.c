@@ -1,15 +1,14 @@
 /* demo_cluster.c - manages the demo's nodes: chooses their ports and their directory, and starts,
  * kills and stops their processes.  Each node is this same executable, run as `holdfast server`,
  * and writes its log messages to NAME.log in the demo's directory. */
-#include "demo_cluster.h"
+#include <cli/demo/demo_cluster.h>
 
-#include "demo_network.h"
-
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/directory_remove.h>
-#include <holdfast/shortage.h>
-#include <holdfast/text.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/shortage.h>
+#include <cli/demo/demo_network.h>
+#include <storage/datadir/directory_remove.h>
 
 #include <arpa/inet.h>
 #include <errno.h>

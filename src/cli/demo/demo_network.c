@@ -4,8 +4,12 @@
  * the node really listens.  A connection between nodes begins with HTTP-style headers, and the
  * Raft-Addr header among them identifies the calling node.  The nodes are ordinary servers, and
  * know nothing of the relay. */
-#include <holdfast/blob.h>
-#include <holdfast/thread.h>
+#include <cli/demo/demo_network.h>
+
+#include <base/blob.h>
+#include <base/thread.h>
+#include <cli/demo/demo_cluster.h>
+#include <cli/demo/playground.h>
 
 #include <bsd/sys/queue.h>
 #include <errno.h>
@@ -17,10 +21,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "demo_cluster.h"
-#include "demo_network.h"
-#include "playground.h"
 
 enum { RELAYS_MAX = 256, HEAD_MAX = 8192, BUFFER_MAX = 1024 * 1024, STOP_POLL_US = 100 * 1000 };
 

@@ -1,15 +1,15 @@
 /* demo_tour.c - `holdfast demo --tour` kills the leader to show that no data is lost.  The command
  * fails if any data is lost. */
+#include <cli/demo/demo_tour.h>
+
+#include <base/clock.h>
+#include <cli/demo/demo_cluster.h>
 #include <holdfast/client.h>
-#include <holdfast/clock.h>
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "demo_cluster.h"
-#include "demo_tour.h"
 
 enum {
     /* The tour writes this many keys before it kills the leader, and as many afterwards. */

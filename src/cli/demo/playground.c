@@ -10,16 +10,15 @@
  *
  * The page fetches the Raft state directly from each node.  So the demo starts the nodes with
  * --allow-origin for this page. */
-#include "playground.h"
+#include <cli/demo/playground.h>
 
-#include "demo_cluster.h"
-
-#include <holdfast/api.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
+#include <api/api.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <cli/demo/demo_cluster.h>
+#include <http/http.h>
 
 #include <signal.h>
 #include <stdio.h>

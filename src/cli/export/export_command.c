@@ -3,28 +3,27 @@
  *
  * Only one page of keys is in memory at a time.  The last line, with the count and the checksum, is
  * written only if all went well, so `holdfast import` notices an incomplete export. */
-#include "../client_flags.h"
-#include "../commands.h"
-#include "../kv_commands.h"
-#include "../output.h"
-#include "../session.h"
-#include "export_format.h"
-
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_source.h>
-#include <holdfast/blob.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_file.h>
+#include <backup/backup_source.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/pattern.h>
+#include <base/progress_report.h>
+#include <base/slice.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/export/export_format.h>
+#include <cli/kv_commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/pattern.h>
-#include <holdfast/progress.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/text.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/kv.h>
 
 #include <stdio.h>
 #include <string.h>

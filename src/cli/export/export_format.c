@@ -3,14 +3,14 @@
  *
  * The parser refuses unknown JSON members.  If it ignored a misspelled "ttl_ms", an expiring key
  * would be imported as a permanent one. */
-#include "export_format.h"
+#include <cli/export/export_format.h>
 
-#include <holdfast/base64.h>
-#include <holdfast/blob.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/descriptors.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>

@@ -9,9 +9,9 @@
 #ifndef CLI_EXPORT_EXPORT_FORMAT_H
 #define CLI_EXPORT_EXPORT_FORMAT_H
 
-#include <holdfast/backup_checksums.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <backup/backup_checksums.h>
+#include <base/config/values.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 

@@ -11,14 +11,14 @@
  *
  * Clients queue for a lock by writing special keys (lock_key.h).  Those keys are not imported,
  * because they would block the queue on behalf of a client that does not exist. */
-#include "import_batches.h"
+#include <cli/export/import_batches.h>
 
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/panic.h>
-#include <holdfast/progress.h>
-#include <holdfast/slice.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/lock_key.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/progress_report.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

@@ -1,22 +1,21 @@
 /* import_command.c - holdfast import: reads an export twice, first to verify it and then to write
  * its keys.  So a damaged file changes nothing.  A pipe cannot be read twice, so the first pass
  * copies it to an unlinked temporary file, the spool. */
-#include "../client_flags.h"
-#include "../commands.h"
-#include "../output.h"
-#include "../session.h"
-#include "export_format.h"
-#include "import_batches.h"
-
-#include <holdfast/blob.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/progress_report.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/export/export_format.h>
+#include <cli/export/import_batches.h>
+#include <cli/output.h>
+#include <cli/session.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/progress.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -9,13 +9,12 @@
  * The syntax is the same for command-line arguments and for lines of input.  A transaction may
  * break its lines between any two comparisons or operations.  A batch has one operation per
  * line. */
-#include "operations.h"
+#include <cli/txn/operations.h>
 
-#include "../output.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/slice.h>
+#include <cli/output.h>
 
 #include <string.h>
 

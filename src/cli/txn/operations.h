@@ -3,8 +3,8 @@
 #ifndef CLI_TXN_OPERATIONS_H
 #define CLI_TXN_OPERATIONS_H
 
+#include <base/limits.h>
 #include <holdfast/client.h>
-#include <holdfast/limits.h>
 
 enum section { NONE, IF, THEN, ELSE, SECTIONS };
 

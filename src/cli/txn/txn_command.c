@@ -1,18 +1,17 @@
 /* txn_command.c - `holdfast batch` and `holdfast txn`, which send several operations in one atomic
  * request.  The operations are given as command-line arguments, as JSON, or as lines of text from a
  * file, standard input or Holdfast's interactive shell. */
-#include "../client_flags.h"
-#include "../commands.h"
-#include "../output.h"
-#include "../session.h"
-#include "../split_words.h"
-#include "operations.h"
-
-#include <holdfast/blob.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <cli/client_flags.h>
+#include <cli/commands.h>
+#include <cli/output.h>
+#include <cli/session.h>
+#include <cli/split_words.h>
+#include <cli/txn/operations.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/limits.h>
-#include <holdfast/values.h>
 
 #include <errno.h>
 #include <inttypes.h>

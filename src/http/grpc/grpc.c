@@ -3,17 +3,16 @@
  * In both directions, the stream's body is a sequence of messages, each with a prefix of five
  * bytes.  The call's result follows the last message, in the trailers grpc-status and
  * grpc-message. */
-#include <holdfast/grpc.h>
+#include <http/grpc/grpc.h>
 
-#include "../request/header_list.h"
-#include "../request/request.h"
-#include "../server_state.h"
-#include "h2_state.h"
-#include "h2_stream.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/panic.h>
-#include <holdfast/text.h>
+#include <base/arithmetic.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
+#include <http/grpc/h2_state.h>
+#include <http/grpc/h2_stream.h>
+#include <http/request/header_list.h>
+#include <http/request/request.h>
+#include <http/server_state.h>
 
 #include <stdio.h>
 #include <stdlib.h>

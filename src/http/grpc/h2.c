@@ -4,19 +4,18 @@
  * nghttp2 must not be re-entered from its callbacks, so the callbacks only put streams on a list of
  * pending streams.  The handlers run afterwards.  The responses of one loop iteration are collected
  * and written together. */
-#include "h2.h"
+#include <http/grpc/h2.h>
 
-#include "../connection.h"
-#include "../direct_write.h"
-#include "h2_state.h"
-#include "h2_stream.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/clock.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/clock.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <http/connection.h>
+#include <http/direct_write.h>
+#include <http/grpc/h2_state.h>
+#include <http/grpc/h2_stream.h>
+#include <http/http.h>
 
 #include <malloc.h>
 #include <stdlib.h>

@@ -2,9 +2,8 @@
 #ifndef HTTP_GRPC_H2_H
 #define HTTP_GRPC_H2_H
 
-#include "../server_state.h"
-
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <http/server_state.h>
 
 /* If `head` is the start of HTTP/2's connection preface, takes the connection away from evhttp and
  * returns true.  The preface is recognised only in a connection's first bytes, and only on a server

@@ -4,16 +4,15 @@
  * To validate the request's headers, this file rewrites them as HTTP/1.1 text and passes the text
  * to guard.c.  So both versions of HTTP follow the same rules.  The handler gets the request when
  * its body is complete. */
-#include "h2_http.h"
+#include <http/grpc/h2_http.h>
 
-#include "../request/guard.h"
-#include "../request/header_list.h"
-#include "../request/request.h"
-#include "h2_stream.h"
-
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
+#include <http/grpc/h2_stream.h>
+#include <http/http.h>
+#include <http/request/guard.h>
+#include <http/request/header_list.h>
+#include <http/request/request.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,11 +3,10 @@
 #ifndef HTTP_GRPC_H2_HTTP_H
 #define HTTP_GRPC_H2_HTTP_H
 
-#include "../response/response.h"
-#include "h2_state.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <http/grpc/h2_state.h>
+#include <http/response/response.h>
 
 /* Sends a whole response.  The stream and its request must not be used afterwards. */
 void h2_http_reply(struct h2_stream *stream, const struct response *response, struct slice body);

@@ -3,12 +3,11 @@
 #ifndef HTTP_GRPC_H2_STATE_H
 #define HTTP_GRPC_H2_STATE_H
 
-#include "../request/header_list.h"
-#include "../server_state.h"
-
-#include <holdfast/grpc.h>
-#include <holdfast/http.h>
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <http/http.h>
+#include <http/request/header_list.h>
+#include <http/server_state.h>
 
 #include <nghttp2/nghttp2.h>
 #include <string.h>

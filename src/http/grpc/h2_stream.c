@@ -7,18 +7,17 @@
  * The server does not rely on HTTP/2's flow control to bound its memory.  Each stream counts its
  * buffers against the server's memory limit, and a stream that would exceed the limit is
  * refused. */
-#include "h2_stream.h"
+#include <http/grpc/h2_stream.h>
 
-#include "../connection.h"
-#include "../evict.h"
-#include "../request/header_list.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/grpc.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <http/connection.h>
+#include <http/evict.h>
+#include <http/grpc/grpc.h>
+#include <http/http.h>
+#include <http/request/header_list.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,10 +2,9 @@
 #ifndef HTTP_GRPC_H2_STREAM_H
 #define HTTP_GRPC_H2_STREAM_H
 
-#include "../server_state.h"
-#include "h2_state.h"
-
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <http/grpc/h2_state.h>
+#include <http/server_state.h>
 
 struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id);
 void h2_stream_free(struct h2_stream *stream);

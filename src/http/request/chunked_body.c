@@ -7,9 +7,9 @@
  * evhttp is too lenient.  It buffers a size line without bound, takes "0x5" and "+5" as sizes, and
  * does not require the CRLF after the data.  So evhttp gets only the bytes that were validated
  * here. */
-#include "chunked_body.h"
+#include <http/request/chunked_body.h>
 
-#include <holdfast/hex.h>
+#include <base/encoding/hex.h>
 
 enum { SIZE_DIGITS_MAX = 8 };
 

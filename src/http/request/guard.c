@@ -5,9 +5,9 @@
  * our server see different requests in the same bytes (request smuggling), so this file rejects
  * them all.  It also rejects every request that evhttp would refuse itself, because evhttp answers
  * with an HTML page instead of our JSON error. */
-#include "guard.h"
+#include <http/request/guard.h>
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #ifndef HTTP_REQUEST_GUARD_H
 #define HTTP_REQUEST_GUARD_H
 
-#include <holdfast/http.h>
+#include <http/http.h>
 
 enum {
     /* The limit on the path and query together.  It must be large enough for a list request, whose

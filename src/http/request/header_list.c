@@ -4,9 +4,9 @@
  *
  * Most lookups ask for a header that is absent.  The list records which name lengths occur in it,
  * so a lookup for a name of any other length needs no search. */
-#include "header_list.h"
+#include <http/request/header_list.h>
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <stdlib.h>
 #include <string.h>

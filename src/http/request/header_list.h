@@ -2,8 +2,8 @@
 #ifndef HTTP_REQUEST_HEADER_LIST_H
 #define HTTP_REQUEST_HEADER_LIST_H
 
-#include <holdfast/http.h>
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <http/http.h>
 
 /* A zeroed struct is an empty list.  Adding a header may reallocate `data`, which invalidates the
  * names and values returned earlier. */

@@ -7,19 +7,18 @@
  *
  * The socket is not read while a request is handled or answered.  So the pipelined requests of a
  * client occupy at most the bytes of one read. */
-#include "input_filter.h"
+#include <http/request/input_filter.h>
 
-#include "../connection.h"
-#include "../evict.h"
-#include "../grpc/h2.h"
-#include "../response/response.h"
-#include "chunked_body.h"
-#include "guard.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <http/connection.h>
+#include <http/evict.h>
+#include <http/grpc/h2.h>
+#include <http/http.h>
+#include <http/request/chunked_body.h>
+#include <http/request/guard.h>
+#include <http/response/response.h>
 
 #include <sys/param.h>
 

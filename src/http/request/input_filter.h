@@ -2,7 +2,7 @@
 #ifndef HTTP_REQUEST_INPUT_FILTER_H
 #define HTTP_REQUEST_INPUT_FILTER_H
 
-#include "../server_state.h"
+#include <http/server_state.h>
 
 /* Installs the filter on a new connection.  Call it before the connection's first read. */
 void input_filter_attach(struct connection *connection);

@@ -1,8 +1,8 @@
 /* query.c - splits and decodes the query of a URL.  We do not use libevent's parser, because it
  * refuses a parameter without '=', as in "?flag", and cuts a value at %00. */
-#include "query.h"
+#include <http/request/query.h>
 
-#include <holdfast/percent.h>
+#include <base/encoding/percent.h>
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #ifndef HTTP_REQUEST_QUERY_H
 #define HTTP_REQUEST_QUERY_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 enum { QUERY_PARAMETERS_MAX = 32 };
 /* The only parameter that a query may repeat.  Health probes written for etcd send it several

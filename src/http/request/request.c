@@ -2,17 +2,16 @@
  *
  * The path and the query are decoded once, into the same allocation as the struct.  Headers and
  * body stay where evhttp or the HTTP/2 stream has stored them. */
-#include "request.h"
+#include <http/request/request.h>
 
-#include "../connection.h"
-#include "header_list.h"
-#include "query.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/percent.h>
-#include <holdfast/slice.h>
-#include <holdfast/tls.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/encoding/percent.h>
+#include <base/slice.h>
+#include <http/connection.h>
+#include <http/request/header_list.h>
+#include <http/request/query.h>
+#include <tls/tls.h>
 
 #include <event2/keyvalq_struct.h>
 #include <string.h>

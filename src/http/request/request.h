@@ -2,10 +2,9 @@
 #ifndef HTTP_REQUEST_REQUEST_H
 #define HTTP_REQUEST_REQUEST_H
 
-#include "../server_state.h"
-#include "guard.h"
-
-#include <holdfast/http.h>
+#include <http/http.h>
+#include <http/request/guard.h>
+#include <http/server_state.h>
 
 /* Creates a request and decodes its `target`, the path and query.  `target` is borrowed and must
  * outlive the request.  If the target is invalid, the request is still created, and the caller must

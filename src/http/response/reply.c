@@ -5,15 +5,14 @@
  * callbacks on the bufferevent.  Otherwise evhttp would keep reading, and would drop the response
  * if the client had shut down its sending side.  Once all output is written, we call evhttp's write
  * callback, which ends the request. */
-#include "reply.h"
+#include <http/response/reply.h>
 
-#include "../connection.h"
-#include "../evict.h"
-#include "../grpc/h2_http.h"
-#include "../request/input_filter.h"
-
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <http/connection.h>
+#include <http/evict.h>
+#include <http/grpc/h2_http.h>
+#include <http/http.h>
+#include <http/request/input_filter.h>
 
 #include <stdlib.h>
 

@@ -3,10 +3,9 @@
 #ifndef HTTP_RESPONSE_REPLY_H
 #define HTTP_RESPONSE_REPLY_H
 
-#include "../server_state.h"
-#include "response.h"
-
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <http/response/response.h>
+#include <http/server_state.h>
 
 /* Sends a whole response and frees the request.  This is http_reply for a caller that already has a
  * struct response. */

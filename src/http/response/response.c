@@ -1,11 +1,10 @@
 /* response.c - assembles the status and headers of a response.  It also answers requests that are
  * malformed, too large or too slow, without involving the handler.  The callback
  * `server->error_body` formats the bodies of those error responses. */
-#include "response.h"
+#include <http/response/response.h>
 
-#include "../connection.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <http/connection.h>
 
 void response_init(struct response *response, int status, const char *content_type, uint64_t size,
                    const struct http_header *headers, size_t n_headers)

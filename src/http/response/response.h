@@ -3,12 +3,11 @@
 #ifndef HTTP_RESPONSE_RESPONSE_H
 #define HTTP_RESPONSE_RESPONSE_H
 
-#include "../request/guard.h"
-#include "../server_state.h"
-
-#include <holdfast/http.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <http/request/guard.h>
+#include <http/server_state.h>
 
 /* The status and headers of a response, for HTTP/1 and HTTP/2.  The sender adds Date and
  * Connection.  Do not copy the struct: the value of its Content-Length header points to its own

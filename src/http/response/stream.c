@@ -6,20 +6,19 @@
  * sends the parts must then wait until the output has drained below the stream's limit.
  *
  * With HTTP/2, h2_http.c queues the parts instead. */
-#include "../connection.h"
-#include "../evict.h"
-#include "../grpc/h2_http.h"
-#include "../grpc/h2_state.h"
-#include "../grpc/h2_stream.h"
-#include "../server_state.h"
-#include "reply.h"
-#include "response.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/grpc.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <http/connection.h>
+#include <http/evict.h>
+#include <http/grpc/grpc.h>
+#include <http/grpc/h2_http.h>
+#include <http/grpc/h2_state.h>
+#include <http/grpc/h2_stream.h>
+#include <http/http.h>
+#include <http/response/reply.h>
+#include <http/response/response.h>
+#include <http/server_state.h>
 
 #include <stdlib.h>
 

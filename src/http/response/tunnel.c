@@ -3,15 +3,14 @@
  *
  * After the 101 response, our callbacks replace evhttp's on the bufferevent.  evhttp's request
  * stays open until the connection ends, so evhttp never reads from the connection again. */
-#include "../connection.h"
-#include "../server_state.h"
-#include "reply.h"
-#include "response.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/http.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <http/connection.h>
+#include <http/http.h>
+#include <http/response/reply.h>
+#include <http/response/response.h>
+#include <http/server_state.h>
 
 #include <stdlib.h>
 

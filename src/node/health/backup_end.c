@@ -1,9 +1,8 @@
 /* backup_end.c - keeps the end of the continuous backup, and saves it for `holdfast recover`. */
-#include "backup_end.h"
+#include <node/health/backup_end.h>
 
-#include "../replication/log_writer.h"
-
-#include <holdfast/meta_table.h>
+#include <node/replication/log_writer.h>
+#include <storage/meta_table.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,9 +6,8 @@
 #ifndef NODE_HEALTH_BACKUP_END_H
 #define NODE_HEALTH_BACKUP_END_H
 
-#include "../node_private.h"
-
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
 
 /* Records that the backup has the entries up to `end`. */
 void backup_end_note(struct node *node, struct raft_position end);

@@ -1,9 +1,8 @@
 /* backup_lag.c - keeps the latest time up to which a continuous backup is known to be complete. */
-#include "backup_lag.h"
+#include <node/health/backup_lag.h>
 
-#include "../replication/cluster_clock.h"
-
-#include <holdfast/arithmetic.h>
+#include <base/arithmetic.h>
+#include <node/replication/cluster_clock.h>
 
 /* A continuous backup that is this far behind is assumed to be switched off, and its lag is no
  * longer reported.  If it has failed instead, `holdfast doctor` still warns about the age of the

@@ -5,13 +5,12 @@
  *
  * A member may discover its blocked links only when it becomes leader and sends large messages.  So
  * several leaders may step down in a row, but only until all blocked links are known. */
-#include "blocked_links.h"
+#include <node/health/blocked_links.h>
 
-#include "../membership/configs.h"
-#include "../peers.h"
-
-#include <holdfast/log.h>
-#include <holdfast/member_report.h>
+#include <base/log.h>
+#include <node/membership/configs.h>
+#include <node/peers.h>
+#include <wire/member_report.h>
 
 #include <inttypes.h>
 

@@ -10,9 +10,8 @@
 #ifndef NODE_HEALTH_BLOCKED_LINKS_H
 #define NODE_HEALTH_BLOCKED_LINKS_H
 
-#include "../node_private.h"
-
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
 
 /* Asks the transport which of this node's links are blocked, meaning that they carry small messages
  * but not large ones.  Logs any change.  Returns true if this node or any peer has a blocked

@@ -1,7 +1,7 @@
 /* diagnosis.c - decides whether this node's disk, network or clock is much worse than that of a
  * majority of the voters.  The decision changes only after several checks agree, so single outliers
  * have no effect. */
-#include "diagnosis.h"
+#include <node/health/diagnosis.h>
 
 enum {
     /* This node's log writes or round trips count as slow only if they take longer than SLOW_US,

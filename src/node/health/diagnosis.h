@@ -10,9 +10,9 @@
 #ifndef NODE_HEALTH_DIAGNOSIS_H
 #define NODE_HEALTH_DIAGNOSIS_H
 
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/raft.h>
+#include <base/limits.h>
+#include <raft/raft.h>
+#include <wire/member_report.h>
 
 struct member_sample {
     raft_id id;

@@ -16,16 +16,15 @@
  *
  * If a majority replies but no digest has a majority, all nodes that replied stop serving.  The
  * leader keeps asking, so that a returning member can break the tie. */
-#include "digest_check.h"
+#include <node/health/digest_check.h>
 
-#include "../membership/configs.h"
-#include "../modes.h"
-#include "../peers.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/log.h>
-#include <holdfast/peer.h>
-#include <holdfast/statemachine.h>
+#include <base/blob.h>
+#include <base/log.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -5,10 +5,9 @@
 #ifndef NODE_HEALTH_DIGEST_CHECK_H
 #define NODE_HEALTH_DIGEST_CHECK_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 /* Forgets the recorded digests (hashes of the state), and starts recording them again from the
  * applied index.  Call at startup, and again when a snapshot has replaced the state. */

@@ -5,31 +5,30 @@
  * load delays only some samples, so it does not raise the minimum.  A faulty disk or link delays
  * all samples, so it does. */
 
-#include "health_probes.h"
+#include <node/health/health_probes.h>
 
-#include "../membership/configs.h"
-#include "../membership/roster.h"
-#include "../membership/split_guard.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/cluster_clock.h"
-#include "../replication/log_writer.h"
-#include "../space/space.h"
-#include "../space/space_sample.h"
-#include "backup_end.h"
-#include "backup_lag.h"
-#include "diagnosis.h"
-#include "latency.h"
-#include "member_health.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/configuration.h>
-#include <holdfast/histogram.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/member_report.h>
-#include <holdfast/peer.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <node/health/backup_end.h>
+#include <node/health/backup_lag.h>
+#include <node/health/diagnosis.h>
+#include <node/health/latency.h>
+#include <node/health/member_health.h>
+#include <node/membership/configs.h>
+#include <node/membership/roster.h>
+#include <node/membership/split_guard.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <node/replication/cluster_clock.h>
+#include <node/replication/log_writer.h>
+#include <node/space/space.h>
+#include <node/space/space_sample.h>
+#include <peer/peer.h>
+#include <wire/configuration.h>
+#include <wire/member_report.h>
 
 #include <inttypes.h>
 

@@ -8,11 +8,10 @@
 #ifndef NODE_HEALTH_HEALTH_PROBES_H
 #define NODE_HEALTH_HEALTH_PROBES_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/node.h>
-#include <holdfast/raft.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 void probes_start(struct node *node);
 /* Measures this node's latencies, and sends its status report to the other members.  This work is

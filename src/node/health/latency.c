@@ -13,18 +13,17 @@
  * So a node warns its peers in advance if it has recently waited for such a read, or if its state
  * is larger than memory.  It announces a *pause*, the time for which it may fall silent.  The peers
  * add that pause to their timeouts. */
-#include "latency.h"
+#include <node/health/latency.h>
 
-#include "../moving_average.h"
-#include "../peers.h"
-#include "../replication/log_writer.h"
-#include "../replication/raft_core.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/log.h>
-#include <holdfast/member_report.h>
-#include <holdfast/raft.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/log.h>
+#include <node/moving_average.h>
+#include <node/peers.h>
+#include <node/replication/log_writer.h>
+#include <node/replication/raft_core.h>
+#include <raft/raft.h>
+#include <wire/member_report.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -9,24 +9,23 @@
  *   - Its data has diverged from the majority's.
  *   - Its network links lose large messages, so it cannot bring a successor up to date. */
 
-#include "leadership.h"
+#include <node/health/leadership.h>
 
-#include "../membership/configs.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/flush_policy.h"
-#include "../replication/raft_core.h"
-#include "../space/space.h"
-#include "../timeouts.h"
-#include "blocked_links.h"
-#include "health_probes.h"
-#include "member_health.h"
-#include "probation.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/log.h>
-#include <holdfast/member_report.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/log.h>
+#include <node/health/blocked_links.h>
+#include <node/health/health_probes.h>
+#include <node/health/member_health.h>
+#include <node/health/probation.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <node/replication/flush_policy.h>
+#include <node/replication/raft_core.h>
+#include <node/space/space.h>
+#include <node/timeouts.h>
+#include <wire/member_report.h>
 
 #include <inttypes.h>
 

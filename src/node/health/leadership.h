@@ -3,10 +3,9 @@
 #ifndef NODE_HEALTH_LEADERSHIP_H
 #define NODE_HEALTH_LEADERSHIP_H
 
-#include "../node_private.h"
-
-#include <holdfast/configuration.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/configuration.h>
 
 /* Why a leader wants to hand over. The reasons up to YIELD_STOPPING are routine, and the later ones
  * are logged as warnings. */

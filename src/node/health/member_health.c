@@ -4,15 +4,15 @@
  * Lag is measured in rounds, as in section 4.2.1 of the Raft thesis.  A round ends when the member
  * has stored all entries that the leader had at the start of the round.  The member *keeps up* if a
  * round takes less than raft_commit_timeout(). */
-#include "member_health.h"
+#include <node/health/member_health.h>
 
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
-#include "../space/space.h"
-#include "../space/space_sample.h"
-#include "../timeouts.h"
-#include "blocked_links.h"
+#include <node/health/blocked_links.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <node/replication/raft_core.h>
+#include <node/space/space.h>
+#include <node/space/space_sample.h>
+#include <node/timeouts.h>
 
 enum health health_own(const struct node *node)
 {

@@ -6,10 +6,9 @@
 #ifndef NODE_HEALTH_MEMBER_HEALTH_H
 #define NODE_HEALTH_MEMBER_HEALTH_H
 
-#include "../node_private.h"
-
-#include <holdfast/member_report.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/member_report.h>
 
 /* Returns the health that this node reports to the other members: the worst condition that
  * applies. */

@@ -10,19 +10,18 @@
  *
  * Faults of the network or the clock need no probation, because the node measures those all the
  * time. */
-#include "probation.h"
+#include <node/health/probation.h>
 
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/leader_promise.h"
-#include "../replication/log_writer.h"
-#include "../space/space.h"
-#include "diagnosis.h"
-#include "latency.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/member_report.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <node/health/diagnosis.h>
+#include <node/health/latency.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <node/replication/leader_promise.h>
+#include <node/replication/log_writer.h>
+#include <node/space/space.h>
+#include <wire/member_report.h>
 
 struct probation {
     /* After the disk was found slow, it must complete several quick writes in a row to count as

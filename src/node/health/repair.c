@@ -21,22 +21,21 @@
  * The new state may be older than the damaged one.  For example, it might still accept an auth
  * token that has been revoked.  So the node refuses clients, even across restarts, until it has
  * caught up with the leader. */
-#include "repair.h"
+#include <node/health/repair.h>
 
-#include "../membership/configs.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/log_writer.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
+#include <base/blob.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <node/replication/log_writer.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <storage/meta_table.h>
+#include <storage/storage.h>
+#include <wire/checksum.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

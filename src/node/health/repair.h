@@ -10,11 +10,10 @@
 #ifndef NODE_HEALTH_REPAIR_H
 #define NODE_HEALTH_REPAIR_H
 
-#include "../node_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/log_store.h>
-#include <holdfast/node.h>
+#include <base/err.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <storage/log_store.h>
 
 /* Loads into `node`, from the log store, whether a repair is in progress and which peers can be
  * asked for a snapshot.  Call after configs_boot.  Returns ERR_CORRUPT, with an explanation in

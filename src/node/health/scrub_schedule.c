@@ -2,16 +2,15 @@
  *
  * The first scrub comes soon after the node starts, so that even a node that restarts every day
  * gets scrubbed.  The exact time is random, so that the members do not all scrub at once. */
-#include "scrub_schedule.h"
+#include <node/health/scrub_schedule.h>
 
-#include "../modes.h"
-#include "../space/space.h"
-#include "../space/space_sample.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <node/modes.h>
+#include <node/space/space.h>
+#include <node/space/space_sample.h>
 
 #include <inttypes.h>
 

@@ -4,10 +4,9 @@
 #ifndef NODE_HEALTH_SCRUB_SCHEDULE_H
 #define NODE_HEALTH_SCRUB_SCHEDULE_H
 
-#include "../node_private.h"
-
-#include <holdfast/node.h>
-#include <holdfast/snapshot_store.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <storage/snapshot_store.h>
 
 void scrub_start(struct node *node);
 /* Starts a scrub (a verification of the whole state) when one is due.  A running scrub keeps freed

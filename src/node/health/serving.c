@@ -3,15 +3,14 @@
  * To add a reason, write its predicate and add a row to RULES. The health endpoints, the metrics,
  * the report to systemd and the refusal of requests all follow that table. The predicates run for
  * every request, so they must be cheap. */
-#include "serving.h"
+#include <node/health/serving.h>
 
-#include "../modes.h"
-#include "../timeouts.h"
-#include "blocked_links.h"
-#include "repair.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/raft.h>
+#include <base/arithmetic.h>
+#include <node/health/blocked_links.h>
+#include <node/health/repair.h>
+#include <node/modes.h>
+#include <node/timeouts.h>
+#include <raft/raft.h>
 
 enum {
     /* A node reports that it is not ready if its state lags too far behind the leader's.  The

@@ -4,10 +4,9 @@
 #ifndef NODE_HEALTH_SERVING_H
 #define NODE_HEALTH_SERVING_H
 
-#include "../node_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/obstacle.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/obstacle.h>
 
 /* A gate is a point at which the node may refuse a request: a request fails at a closed gate.  For
  * example, a stopping node closes GATE_DATA.  The table RULES in serving.c lists the conditions

@@ -6,27 +6,26 @@
  *
  * A request describes the desired result, such as "X is not a member", so it is safe to repeat. If
  * the leader fails, the request is sent again to the next leader. */
-#include "change_requests.h"
+#include <node/membership/change_requests.h>
 
-#include "../health/leadership.h"
-#include "../health/member_health.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "configs.h"
-#include "member_plan.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_result.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/member_change.h>
-#include <holdfast/member_report.h>
-#include <holdfast/op_list.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <node/health/leadership.h>
+#include <node/health/member_health.h>
+#include <node/membership/configs.h>
+#include <node/membership/member_plan.h>
+#include <node/modes.h>
+#include <node/op_list.h>
+#include <node/peers.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
+#include <wire/command/command_result.h>
+#include <wire/configuration.h>
+#include <wire/member_change.h>
+#include <wire/member_report.h>
 
 #include <stdio.h>
 

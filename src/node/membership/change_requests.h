@@ -3,11 +3,10 @@
 #ifndef NODE_MEMBERSHIP_CHANGE_REQUESTS_H
 #define NODE_MEMBERSHIP_CHANGE_REQUESTS_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 void change_submit(struct node *node, struct op *op);
 void change_run(struct node *node);

@@ -5,21 +5,20 @@
  * The list has the configuration at the applied index, and all later ones. If it overflows, the
  * oldest configuration is dropped, as in the Raft core. Truncating the log also removes the
  * configurations of the erased entries. */
-#include "configs.h"
+#include <node/membership/configs.h>
 
-#include "../peers.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command_header.h>
-#include <holdfast/log.h>
-#include <holdfast/log_record.h>
-#include <holdfast/node.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_members.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <node/peers.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/storage.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command_header.h>
+#include <wire/log_record.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -12,14 +12,13 @@
 #ifndef NODE_MEMBERSHIP_CONFIGS_H
 #define NODE_MEMBERSHIP_CONFIGS_H
 
-#include "../node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/command/command.h>
+#include <wire/configuration.h>
 
 struct configs {
     /* at[0] is the configuration at the applied index. The other elements are the later

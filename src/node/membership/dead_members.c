@@ -1,5 +1,5 @@
 /* dead_members.c - the rules for replacing and removing dead members. */
-#include "dead_members.h"
+#include <node/membership/dead_members.h>
 
 bool dead_is_dead(const struct dead_facts *facts, const struct member_facts *member)
 {

@@ -10,8 +10,8 @@
 #ifndef NODE_MEMBERSHIP_DEAD_MEMBERS_H
 #define NODE_MEMBERSHIP_DEAD_MEMBERS_H
 
-#include <holdfast/limits.h>
-#include <holdfast/raft.h>
+#include <base/limits.h>
+#include <raft/raft.h>
 
 struct dead_facts {
     uint64_t dead_after_ms; /* The leader's --remove-dead-after.  With 0, no member is dead. */

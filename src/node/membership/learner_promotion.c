@@ -5,23 +5,22 @@
  *   2. It removes a learner that has never connected.
  *   3. It promotes the learners that keep up with the log.  If learner D was added to replace
  *      member A, one change both promotes D and removes A. */
-#include "learner_promotion.h"
+#include <node/membership/learner_promotion.h>
 
-#include "../health/member_health.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
-#include "configs.h"
-#include "dead_members.h"
-#include "member_plan.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
-#include <holdfast/node.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine_members.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <node/health/member_health.h>
+#include <node/membership/configs.h>
+#include <node/membership/dead_members.h>
+#include <node/membership/member_plan.h>
+#include <node/modes.h>
+#include <node/node.h>
+#include <node/peers.h>
+#include <node/replication/raft_core.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine_members.h>
+#include <wire/configuration.h>
 
 #include <inttypes.h>
 

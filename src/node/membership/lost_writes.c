@@ -12,19 +12,18 @@
  * messages are delayed, lost or duplicated.  So a node whose log ends before the index in its own
  * receipt has lost writes.  The node records the loss on disk, stops, and refuses to start
  * again. */
-#include "lost_writes.h"
+#include <node/membership/lost_writes.h>
 
-#include "../health/digest_check.h"
-#include "../peers.h"
-#include "../replication/log_writer.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/hex.h>
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/encoding/hex.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/health/digest_check.h>
+#include <node/peers.h>
+#include <node/replication/log_writer.h>
+#include <peer/peer.h>
+#include <storage/meta_table.h>
 
 #include <inttypes.h>
 #include <sha256.h>

@@ -7,12 +7,11 @@
 #ifndef NODE_MEMBERSHIP_LOST_WRITES_H
 #define NODE_MEMBERSHIP_LOST_WRITES_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/log_store.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <storage/log_store.h>
+#include <wire/frame/frame.h>
+#include <wire/node_identity.h>
 
 void lost_start(struct node *node);
 /* Copies the data directory's secret key to `key`. Returns false if the key is not on disk yet, and

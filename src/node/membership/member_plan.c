@@ -3,24 +3,23 @@
  * A new member always begins as a learner. The configuration records whether that learner is to be
  * promoted, and which member it replaces. So a new leader can continue a change that its
  * predecessor began. learner_promotion.c carries out the promotions. */
-#include "member_plan.h"
+#include <node/membership/member_plan.h>
 
-#include "../health/leadership.h"
-#include "../health/member_health.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
-#include "configs.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_members.h>
-#include <holdfast/text.h>
+#include <base/arithmetic.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <node/health/leadership.h>
+#include <node/health/member_health.h>
+#include <node/membership/configs.h>
+#include <node/node.h>
+#include <node/peers.h>
+#include <node/replication/raft_core.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_members.h>
+#include <wire/member_report.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdarg.h>

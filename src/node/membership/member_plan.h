@@ -6,13 +6,12 @@
 #ifndef NODE_MEMBERSHIP_MEMBER_PLAN_H
 #define NODE_MEMBERSHIP_MEMBER_PLAN_H
 
-#include "../node_private.h"
-#include "dead_members.h"
-
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/member_change.h>
-#include <holdfast/raft.h>
+#include <base/err.h>
+#include <node/membership/dead_members.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/configuration.h>
+#include <wire/member_change.h>
 
 struct plan {
     struct configuration to;

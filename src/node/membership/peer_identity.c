@@ -8,21 +8,20 @@
  * The Raft core already ignores votes and acknowledgements from the wrong incarnation.  This file
  * also answers their sender with a *refusal*, a message that gives the reason.  refusals.h says how
  * the refused node reacts. */
-#include "peer_identity.h"
+#include <node/membership/peer_identity.h>
 
-#include "../modes.h"
-#include "../peers.h"
-#include "configs.h"
-#include "refusals.h"
-#include "split_guard.h"
-
-#include <holdfast/cluster_version.h>
-#include <holdfast/configuration.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/log.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine_members.h>
+#include <base/log.h>
+#include <node/membership/configs.h>
+#include <node/membership/refusals.h>
+#include <node/membership/split_guard.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/directory_identity.h>
+#include <wire/cluster_version.h>
+#include <wire/configuration.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,10 +3,9 @@
 #ifndef NODE_MEMBERSHIP_PEER_IDENTITY_H
 #define NODE_MEMBERSHIP_PEER_IDENTITY_H
 
-#include "../node_private.h"
-
-#include <holdfast/envelope.h>
-#include <holdfast/peer.h>
+#include <node/node_private.h>
+#include <peer/peer.h>
+#include <wire/frame/envelope.h>
 
 /* Decides whether to accept a message, judging by its header `envelope`. Unless the result is
  * VERDICT_ACCEPTED, writes the reason to `why`, which must have REFUSAL_MAX bytes. */

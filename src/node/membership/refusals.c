@@ -1,22 +1,21 @@
 /* refusals.c - a peer may reject this node's messages, and claim that this node was removed or
  * replaced.  This file decides whether to believe that claim.  refusals.h has the rules. */
-#include "refusals.h"
+#include <node/membership/refusals.h>
 
-#include "../modes.h"
-#include "../peers.h"
-#include "configs.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/node.h>
+#include <node/peers.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <storage/directory_identity.h>
+#include <wire/checksum.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -20,10 +20,9 @@
 #ifndef NODE_MEMBERSHIP_REFUSALS_H
 #define NODE_MEMBERSHIP_REFUSALS_H
 
-#include "../node_private.h"
-
-#include <holdfast/configuration.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/configuration.h>
 
 /* The first word of a refusal that means: "The refused node now runs in a different cluster, but
  * the refusing node's cluster still lists it as a member."  That happens, for example, after

@@ -1,13 +1,12 @@
 /* roster.c - keeps a witness's list of members (the *roster*) up to date.  A witness is a voter
  * without a log, so it cannot apply membership changes.  Instead, the list is copied from the
  * leader's applied state into the witness's state, which is otherwise empty. */
-#include "roster.h"
+#include <node/membership/roster.h>
 
-#include "configs.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_members.h>
+#include <node/membership/configs.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_members.h>
+#include <wire/checksum.h>
 
 uint64_t roster_checksum(const struct node *node)
 {

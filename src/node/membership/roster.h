@@ -10,12 +10,11 @@
 #ifndef NODE_MEMBERSHIP_ROSTER_H
 #define NODE_MEMBERSHIP_ROSTER_H
 
-#include "../node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/member_report.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/member_report.h>
 
 /* Returns the checksum of this node's list of members, or 0 if it has no such list. */
 uint64_t roster_checksum(const struct node *node);

@@ -4,26 +4,25 @@
  * A member of the new cluster only reports the conflict.  A member of the old cluster may be
  * *fenced*: it stops voting and serving clients, so that the two clusters do not both accept
  * writes.  split_guard.h has the rules. */
-#include "split_guard.h"
+#include <node/membership/split_guard.h>
 
-#include "../peers.h"
-#include "../replication/log_writer.h"
-#include "../timeouts.h"
-#include "configs.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/configuration.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_members.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/membership/configs.h>
+#include <node/peers.h>
+#include <node/replication/log_writer.h>
+#include <node/timeouts.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/directory_identity.h>
+#include <storage/meta_table.h>
+#include <wire/command/command.h>
+#include <wire/configuration.h>
+#include <wire/node_identity.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -26,11 +26,10 @@
 #ifndef NODE_MEMBERSHIP_SPLIT_GUARD_H
 #define NODE_MEMBERSHIP_SPLIT_GUARD_H
 
-#include "../node_private.h"
-
-#include <holdfast/envelope.h>
-#include <holdfast/node.h>
-#include <holdfast/raft.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/frame/envelope.h>
 
 /* Call at startup.  Restores `modes.fenced` from disk: a node that has stopped serving because a
  * newer cluster replaced its cluster must not serve again just because it has restarted. */

@@ -5,17 +5,16 @@
  * This file has the code for both sides.  A survivor reports itself to the nodes of the new
  * cluster, and those nodes store the report to show it to the operator.  survivors.h has an
  * example. */
-#include "survivors.h"
+#include <node/membership/survivors.h>
 
-#include "../peers.h"
-#include "configs.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine_members.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <node/membership/configs.h>
+#include <node/peers.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/directory_identity.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -19,9 +19,8 @@
 #ifndef NODE_MEMBERSHIP_SURVIVORS_H
 #define NODE_MEMBERSHIP_SURVIVORS_H
 
-#include "../node_private.h"
-
-#include <holdfast/node.h>
+#include <node/node.h>
+#include <node/node_private.h>
 
 /* Call regularly.  A *survivor* is a node that still has an earlier cluster's data after the other
  * voters have formed a new cluster.  It reports that fact to the new cluster.  This function

@@ -9,22 +9,21 @@
  *   - the node is idle,
  *   - memory or disk space runs short, or
  *   - a restart would have too many entries to replay. */
-#include "apply_log.h"
+#include <node/replication/apply_log.h>
 
-#include "../modes.h"
-#include "../space/space.h"
-#include "flush_policy.h"
-#include "lease_clock.h"
-#include "log_writer.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/histogram.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/histogram.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/modes.h>
+#include <node/replication/flush_policy.h>
+#include <node/replication/lease_clock.h>
+#include <node/replication/log_writer.h>
+#include <node/space/space.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_reads.h>
 
 #include <inttypes.h>
 

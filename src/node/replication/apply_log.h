@@ -6,15 +6,14 @@
 #ifndef NODE_REPLICATION_APPLY_LOG_H
 #define NODE_REPLICATION_APPLY_LOG_H
 
-#include "../node_private.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/command_result.h>
-#include <holdfast/log_record.h>
-#include <holdfast/raft.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
+#include <base/arithmetic.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <storage/state_store.h>
+#include <wire/command/command_result.h>
+#include <wire/log_record.h>
 
 /* Prepares the node to apply entries to its current state.  Call at startup, and again when a
  * snapshot has replaced the state. */

@@ -1,7 +1,7 @@
 /* clock_majority.c - finds the time on which a majority of the voters agrees. */
-#include "clock_majority.h"
+#include <node/replication/clock_majority.h>
 
-#include <holdfast/log_record.h>
+#include <wire/log_record.h>
 
 #include <stdlib.h>
 

@@ -5,7 +5,7 @@
 #ifndef NODE_REPLICATION_CLOCK_MAJORITY_H
 #define NODE_REPLICATION_CLOCK_MAJORITY_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 /* Clocks agree if they differ by at most this.  It is well below CLOCK_STEP_MS, so that a change
  * from one such clock to another is no step. */

@@ -1,17 +1,16 @@
 /* cluster_clock.c - measures the clocks, and follows the majority and the steps in the log. */
-#include "cluster_clock.h"
+#include <node/replication/cluster_clock.h>
 
-#include "../membership/configs.h"
-#include "../peers.h"
-#include "clock_majority.h"
-#include "log_writer.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/log.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/membership/configs.h>
+#include <node/peers.h>
+#include <node/replication/clock_majority.h>
+#include <node/replication/log_writer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -7,11 +7,10 @@
 #ifndef NODE_REPLICATION_CLUSTER_CLOCK_H
 #define NODE_REPLICATION_CLUSTER_CLOCK_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/log_record.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
+#include <wire/log_record.h>
 
 /* Call at the start, and when a snapshot has replaced the state. */
 void cluster_clock_start(struct node *node);

@@ -3,12 +3,11 @@
  * --write-buffer.
  *
  * Flushing late saves disk writes: a page that changes many times is written only once. */
-#include "flush_policy.h"
+#include <node/replication/flush_policy.h>
 
-#include "../space/space.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <node/space/space.h>
+#include <statemachine/statemachine.h>
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,

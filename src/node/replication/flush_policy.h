@@ -7,7 +7,7 @@
 #ifndef NODE_REPLICATION_FLUSH_POLICY_H
 #define NODE_REPLICATION_FLUSH_POLICY_H
 
-#include "../node_private.h"
+#include <node/node_private.h>
 
 /* Returns `work`, a budget of processor time in units of about 50 ns, capped so that applying
  * entries for that long cannot overfill the write buffer.  The cap assumes that each unit adds the

@@ -10,17 +10,16 @@
  *
  * The choice affects latency only.  If B turns slow, one or two commits take linger_ms longer, and
  * then C takes B's place. */
-#include "follower_pacing.h"
+#include <node/replication/follower_pacing.h>
 
-#include "../membership/configs.h"
-#include "../moving_average.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/command_result.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/peer.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <node/membership/configs.h>
+#include <node/moving_average.h>
+#include <peer/peer.h>
+#include <wire/command/command_result.h>
+#include <wire/configuration.h>
+#include <wire/frame/frame.h>
 
 /* A follower that is more than this many entries behind the leader is not keeping up. */
 enum { LAG_MAX = 16 * 1024 };

@@ -3,10 +3,9 @@
 #ifndef NODE_REPLICATION_FOLLOWER_PACING_H
 #define NODE_REPLICATION_FOLLOWER_PACING_H
 
-#include "../node_private.h"
-#include "../peers.h"
-
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <node/peers.h>
+#include <raft/raft.h>
 
 /* Records that the entries up to `last` were sent to the peer, in order to measure how long the
  * peer takes to acknowledge them. */

@@ -4,13 +4,12 @@
  * promise across a restart, even if --election-timeout is shorter afterwards.  So the node stores
  * the duration in the log's `meta` table before it makes the promise, and lowers the stored value
  * only after the old promises have expired. */
-#include "leader_promise.h"
+#include <node/replication/leader_promise.h>
 
-#include "log_writer.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/meta_table.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <node/replication/log_writer.h>
+#include <storage/meta_table.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -9,9 +9,8 @@
 #ifndef NODE_REPLICATION_LEADER_PROMISE_H
 #define NODE_REPLICATION_LEADER_PROMISE_H
 
-#include "../node_private.h"
-
-#include <holdfast/log_store.h>
+#include <node/node_private.h>
+#include <storage/log_store.h>
 
 void promise_start(struct node *node);
 /* A follower promises its leader not to vote for another node for some time.  Returns the longest

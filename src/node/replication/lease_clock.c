@@ -1,12 +1,12 @@
 /* lease_clock.c - converts between this node's monotonic clock and the lease clock.  The lease
  * clock is a replicated counter of milliseconds, against which the deadlines of leases are
  * checked. */
-#include "lease_clock.h"
+#include <node/replication/lease_clock.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine_leases.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine_leases.h>
 
 struct lease_clock {
     uint64_t last_entry_ms; /* When this node got the last entry of its log, or was started. */

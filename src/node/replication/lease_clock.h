@@ -11,9 +11,8 @@
 #ifndef NODE_REPLICATION_LEASE_CLOCK_H
 #define NODE_REPLICATION_LEASE_CLOCK_H
 
-#include "../node_private.h"
-
-#include <holdfast/log_record.h>
+#include <node/node_private.h>
+#include <wire/log_record.h>
 
 void lease_clock_start(struct node *node);
 /* Call when this node, as the leader, appends entries.  Returns the value for `record.elapsed_ms`

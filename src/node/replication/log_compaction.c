@@ -11,20 +11,19 @@
  *
  * The log is shortened in small steps that share a transaction with new entries (log_writer.c), so
  * no client waits for a large deletion. */
-#include "log_compaction.h"
+#include <node/replication/log_compaction.h>
 
-#include "../modes.h"
-#include "../snapshot/snapshot_send.h"
-#include "../space/space.h"
-#include "../space/space_sample.h"
-#include "log_writer.h"
-#include "raft_core.h"
-#include "term_history.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <node/modes.h>
+#include <node/replication/log_writer.h>
+#include <node/replication/raft_core.h>
+#include <node/replication/term_history.h>
+#include <node/snapshot/snapshot_send.h>
+#include <node/space/space.h>
+#include <node/space/space_sample.h>
+#include <statemachine/statemachine.h>
 
 enum {
     STEP_ENTRIES = 512, /* One write of the log drops at most this many entries. */

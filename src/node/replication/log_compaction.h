@@ -2,9 +2,8 @@
 #ifndef NODE_REPLICATION_LOG_COMPACTION_H
 #define NODE_REPLICATION_LOG_COMPACTION_H
 
-#include "../node_private.h"
-
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
 
 /* Resets the progress of log compaction.  Call at startup, and again after a snapshot was
  * installed.  `base` is the index just before the log's first entry. */

@@ -3,19 +3,18 @@
  * The newest entries also stay in memory, in a ring buffer called the *tail*. The tail has all
  * entries that are not yet durable or not yet applied, and older entries up to a size limit. So
  * followers and the state machine rarely have to read the log from disk. */
-#include "log_writer.h"
+#include <node/replication/log_writer.h>
 
-#include "../moving_average.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/histogram.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/histogram.h>
+#include <base/memory_limit.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/moving_average.h>
+#include <statemachine/statemachine.h>
+#include <storage/meta_table.h>
 
 #include <stdio.h>
 #include <stdlib.h>

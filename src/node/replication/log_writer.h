@@ -10,10 +10,9 @@
 #ifndef NODE_REPLICATION_LOG_WRITER_H
 #define NODE_REPLICATION_LOG_WRITER_H
 
-#include "../node_private.h"
-
-#include <holdfast/log_store.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <storage/log_store.h>
 
 /* The most writes that may be pending. Each step of the Raft core adds at most one. */
 enum { LOG_WRITES_MAX = 256 };

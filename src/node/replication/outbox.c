@@ -4,19 +4,18 @@
  * When the core produces an AppendEntries message, it gives only a range of log indexes.  This file
  * reads the entries in that range, and splits them into network frames of limited size.  If only
  * part of the range is sent, peer->truncated_at records that, and the core sends the rest later. */
-#include "outbox.h"
+#include <node/replication/outbox.h>
 
-#include "../membership/lost_writes.h"
-#include "../peers.h"
-#include "follower_pacing.h"
-#include "leader_promise.h"
-#include "log_writer.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/frame.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/membership/lost_writes.h>
+#include <node/peers.h>
+#include <node/replication/follower_pacing.h>
+#include <node/replication/leader_promise.h>
+#include <node/replication/log_writer.h>
+#include <peer/peer.h>
+#include <wire/frame/frame.h>
 
 #include <string.h>
 

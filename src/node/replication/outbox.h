@@ -6,9 +6,8 @@
 #ifndef NODE_REPLICATION_OUTBOX_H
 #define NODE_REPLICATION_OUTBOX_H
 
-#include "../node_private.h"
-
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
 
 /* An append from the Raft core sends at most this many bytes of entries, even if it is split into
  * several network frames.  The core sends the remaining entries later. */

@@ -3,26 +3,25 @@
  * This file builds the log write and sends the messages that the update asks for.  All other
  * effects, such as a new leader or a confirmed read, go to node.c through node->on_step. */
 
-#include "raft_core.h"
+#include <node/replication/raft_core.h>
 
-#include "../membership/configs.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "cluster_clock.h"
-#include "follower_pacing.h"
-#include "lease_clock.h"
-#include "log_writer.h"
-#include "outbox.h"
-#include "term_history.h"
-
-#include <holdfast/err.h>
-#include <holdfast/log.h>
-#include <holdfast/log_store.h>
-#include <holdfast/mark_row.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/op.h>
-#include <holdfast/panic.h>
-#include <holdfast/statemachine_leases.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/op.h>
+#include <node/peers.h>
+#include <node/replication/cluster_clock.h>
+#include <node/replication/follower_pacing.h>
+#include <node/replication/lease_clock.h>
+#include <node/replication/log_writer.h>
+#include <node/replication/outbox.h>
+#include <node/replication/term_history.h>
+#include <statemachine/statemachine_leases.h>
+#include <storage/log_store.h>
+#include <storage/mark_row.h>
+#include <storage/meta_table.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,15 +5,14 @@
 #ifndef NODE_REPLICATION_RAFT_CORE_H
 #define NODE_REPLICATION_RAFT_CORE_H
 
-#include "../node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/configuration.h>
-#include <holdfast/log_record.h>
-#include <holdfast/op_list.h>
-#include <holdfast/raft.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <node/node_private.h>
+#include <node/op_list.h>
+#include <raft/raft.h>
+#include <storage/set_aside.h>
+#include <wire/configuration.h>
+#include <wire/log_record.h>
 
 /* The payload that accompanies an event for the Raft core.  The core sees only indexes and terms,
  * so when it asks to store entries, their bytes come from this struct.  Only the fields that apply

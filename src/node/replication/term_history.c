@@ -12,16 +12,15 @@
  *
  * The history is stored as text in the rows `terms`, `terms.1` and so on of the log's `meta`
  * table. */
-#include "term_history.h"
+#include <node/replication/term_history.h>
 
-#include "log_writer.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <node/replication/log_writer.h>
+#include <statemachine/statemachine.h>
+#include <wire/checksum.h>
 
 #include <inttypes.h>
 #include <stdio.h>

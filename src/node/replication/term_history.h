@@ -16,13 +16,12 @@
 #ifndef NODE_REPLICATION_TERM_HISTORY_H
 #define NODE_REPLICATION_TERM_HISTORY_H
 
-#include "../node_private.h"
-
-#include <holdfast/log_store.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/raft.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/snapshot_info.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <storage/log_store.h>
+#include <storage/meta_table.h>
+#include <storage/set_aside.h>
+#include <wire/snapshot_info.h>
 
 enum {
     TERM_ROWS_MAX = 32,

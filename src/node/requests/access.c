@@ -4,24 +4,24 @@
  * This node's state may lag. For example, it may lack a token that was just created through another
  * node. So before a request is denied, the node catches up with the leader and checks again. A
  * write is checked once more when it is applied, on every node. */
-#include "access.h"
+#include <node/requests/access.h>
 
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_program.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/missing_permission.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_import.h>
-#include <holdfast/statemachine_members.h>
-#include <holdfast/statemachine_reads.h>
+#include <auth/auth.h>
+#include <auth/missing_permission.h>
+#include <auth/permission_checks.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_import.h>
+#include <statemachine/statemachine_members.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
 
 #include <stdio.h>
 #include <string.h>

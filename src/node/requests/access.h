@@ -6,10 +6,9 @@
 #ifndef NODE_REQUESTS_ACCESS_H
 #define NODE_REQUESTS_ACCESS_H
 
-#include "../node_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/op.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/op.h>
 
 enum access {
     ACCESS_GRANTED,

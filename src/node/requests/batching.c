@@ -4,9 +4,9 @@
  * one, and then its own.  If the leader had waited a little, one commit would have covered that
  * write too.  But the wait is wasted if no write comes.  If recent waits have wasted more time than
  * they saved, the leader commits at once. */
-#include "batching.h"
+#include <node/requests/batching.h>
 
-#include <holdfast/arithmetic.h>
+#include <base/arithmetic.h>
 
 enum {
     WAIT_US_MAX = 10 * 1000,

@@ -4,16 +4,15 @@
  * Sorting a million keys at once would block the event loop, so this is a merge sort in small
  * steps.  Each iteration of the event loop reads some keys, and sorts them into a *run*.  The runs
  * are merged later, while the commands are built. */
-#include "expiry_backlog.h"
+#include <node/requests/expiry_backlog.h>
 
-#include "../replication/lease_clock.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/command.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/rb_tree.h>
-#include <holdfast/slice.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/rb_tree.h>
+#include <base/slice.h>
+#include <node/replication/lease_clock.h>
+#include <wire/command/command.h>
+#include <wire/kv.h>
 
 #include <stdlib.h>
 

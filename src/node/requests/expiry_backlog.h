@@ -15,10 +15,9 @@
 #ifndef NODE_REQUESTS_EXPIRY_BACKLOG_H
 #define NODE_REQUESTS_EXPIRY_BACKLOG_H
 
-#include "../node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/statemachine_leases.h>
+#include <base/blob.h>
+#include <node/node_private.h>
+#include <statemachine/statemachine_leases.h>
 
 #include <bsd/sys/tree.h>
 

@@ -8,27 +8,26 @@
  * prevent that, each request names the term of the leader that it is meant for.  The node ignores a
  * request for a term that began before its last restart.  It does not even send a refusal, because
  * it may already have applied the request. */
-#include "forwarded_requests.h"
+#include <node/requests/forwarded_requests.h>
 
-#include "../membership/change_requests.h"
-#include "../peers.h"
-#include "../replication/follower_pacing.h"
-#include "reads.h"
-#include "waiters.h"
-#include "writes.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/log_record.h>
-#include <holdfast/member_change.h>
-#include <holdfast/node.h>
-#include <holdfast/op.h>
-#include <holdfast/peer.h>
-#include <holdfast/slice.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <node/membership/change_requests.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <node/peers.h>
+#include <node/replication/follower_pacing.h>
+#include <node/requests/reads.h>
+#include <node/requests/waiters.h>
+#include <node/requests/writes.h>
+#include <peer/peer.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/configuration.h>
+#include <wire/log_record.h>
+#include <wire/member_change.h>
 
 #include <string.h>
 

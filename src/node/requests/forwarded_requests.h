@@ -10,10 +10,9 @@
 #ifndef NODE_REQUESTS_FORWARDED_REQUESTS_H
 #define NODE_REQUESTS_FORWARDED_REQUESTS_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame);

@@ -9,26 +9,25 @@
  * majority has no disk space for a write.  If only a minority lacks space, the history is kept, and
  * those members fall behind. */
 
-#include "history_retention.h"
+#include <node/requests/history_retention.h>
 
-#include "../modes.h"
-#include "../replication/cluster_clock.h"
-#include "../replication/flush_policy.h"
-#include "../space/charge_limit.h"
-#include "../space/space.h"
-#include "../space/space_sample.h"
-#include "../timeouts.h"
-#include "writes.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <node/modes.h>
+#include <node/op.h>
+#include <node/replication/cluster_clock.h>
+#include <node/replication/flush_policy.h>
+#include <node/requests/writes.h>
+#include <node/space/charge_limit.h>
+#include <node/space/space.h>
+#include <node/space/space_sample.h>
+#include <node/timeouts.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <wire/command/command.h>
 
 #include <inttypes.h>
 

@@ -6,7 +6,7 @@
 #ifndef NODE_REQUESTS_HISTORY_RETENTION_H
 #define NODE_REQUESTS_HISTORY_RETENTION_H
 
-#include "../node_private.h"
+#include <node/node_private.h>
 
 void retention_start(struct node *node);
 void retention_run(struct node *node);

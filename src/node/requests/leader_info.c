@@ -5,23 +5,22 @@
  * A follower fetches that description from the leader.  The description names members only by id,
  * and their names are in the replicated state.  So before it answers, the follower waits until it
  * has applied the log up to the leader's commit index. */
-#include "leader_info.h"
+#include <node/requests/leader_info.h>
 
-#include "../health/blocked_links.h"
-#include "../health/member_health.h"
-#include "../membership/configs.h"
-#include "../peers.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/leader_view.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/op_list.h>
-#include <holdfast/peer.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <node/health/blocked_links.h>
+#include <node/health/member_health.h>
+#include <node/membership/configs.h>
+#include <node/op_list.h>
+#include <node/peers.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
+#include <wire/configuration.h>
+#include <wire/leader_view.h>
+#include <wire/member_report.h>
 
 /* To answer a client, a follower asks the leader for information about the cluster.  The follower
  * waits this long for the reply, or for raft_network_timeout if that is longer.  Without a reply,

@@ -4,11 +4,10 @@
 #ifndef NODE_REQUESTS_LEADER_INFO_H
 #define NODE_REQUESTS_LEADER_INFO_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 void info_submit(struct node *node, struct op *op);
 /* Call this after applying entries.  An OP_INFO request that has received the leader's description

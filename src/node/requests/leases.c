@@ -22,28 +22,27 @@
  *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it has
  *     proposed that expiry.  It then drops the expiry, and does not propose it in a later term,
  *     because another leader may have renewed the lease in between. */
-#include "leases.h"
+#include <node/requests/leases.h>
 
-#include "../modes.h"
-#include "../replication/lease_clock.h"
-#include "../timeouts.h"
-#include "expiry_backlog.h"
-#include "reads.h"
-#include "writes.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_import.h>
-#include <holdfast/statemachine_leases.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <node/modes.h>
+#include <node/replication/lease_clock.h>
+#include <node/requests/expiry_backlog.h>
+#include <node/requests/reads.h>
+#include <node/requests/writes.h>
+#include <node/timeouts.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_import.h>
+#include <statemachine/statemachine_leases.h>
+#include <wire/command/command.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
 
 #include <stdlib.h>
 

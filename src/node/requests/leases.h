@@ -6,9 +6,8 @@
 #ifndef NODE_REQUESTS_LEASES_H
 #define NODE_REQUESTS_LEASES_H
 
-#include "../node_private.h"
-
-#include <holdfast/op.h>
+#include <node/node_private.h>
+#include <node/op.h>
 
 void leases_start(struct node *node);
 void leases_stop(struct node *node);

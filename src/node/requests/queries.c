@@ -14,27 +14,26 @@
  *   - The read asks for an old version of a key, or for the revision at a given time.  These
  *     lookups search the history, which can be slow.  So each iteration spends only a limited time
  *     on them, and queues the remaining ones like large reads. */
-#include "queries.h"
+#include <node/requests/queries.h>
 
-#include "../replication/cluster_clock.h"
-#include "../replication/lease_clock.h"
-#include "../snapshot/backup_entries.h"
-#include "access.h"
-#include "history_retention.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_result.h>
-#include <holdfast/kv.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/when.h>
+#include <auth/auth.h>
+#include <auth/permission_checks.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/config/when.h>
+#include <base/slice.h>
+#include <node/replication/cluster_clock.h>
+#include <node/replication/lease_clock.h>
+#include <node/requests/access.h>
+#include <node/requests/history_retention.h>
+#include <node/snapshot/backup_entries.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 enum {
     LARGE_VALUE = 64 * 1024,

@@ -3,10 +3,9 @@
 #ifndef NODE_REQUESTS_QUERIES_H
 #define NODE_REQUESTS_QUERIES_H
 
-#include "../node_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/op.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/op.h>
 
 /* Performs the read `op`, whose permissions the caller has checked.  Returns true if the read has
  * ended, with its error code in `*err`.  Returns false if the caller must call again later.

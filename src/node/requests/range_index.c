@@ -1,8 +1,8 @@
 /* range_index.c - an interval tree, implemented as a treap. Random weights keep the tree balanced,
  * and each node caches the greatest upper bound in its subtree. */
-#include "range_index.h"
+#include <node/requests/range_index.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 /* Compares two upper bounds. An empty bound means "unbounded", and is greater than any other. */
 static int compare_upper(struct slice a, struct slice b)

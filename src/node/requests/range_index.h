@@ -14,7 +14,7 @@
 #ifndef NODE_REQUESTS_RANGE_INDEX_H
 #define NODE_REQUESTS_RANGE_INDEX_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 struct range_node {
     /* The range has the keys with lower <= key < upper.  An empty slice means no bound.  The caller

@@ -15,28 +15,27 @@
  *   behind     waits for a revision that the client has asked for, or for a compaction to finish
  *   cold       waits for pages from the disk
  *   large      is too large to serve at once, and is served in several steps */
-#include "reads.h"
+#include <node/requests/reads.h>
 
-#include "../health/serving.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/apply_log.h"
-#include "../replication/raft_core.h"
-#include "../space/space.h"
-#include "../timeouts.h"
-#include "access.h"
-#include "queries.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/fair_queue.h>
-#include <holdfast/limits.h>
-#include <holdfast/op_list.h>
-#include <holdfast/peer.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_reads.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <node/fair_queue.h>
+#include <node/health/serving.h>
+#include <node/modes.h>
+#include <node/op_list.h>
+#include <node/peers.h>
+#include <node/replication/apply_log.h>
+#include <node/replication/raft_core.h>
+#include <node/requests/access.h>
+#include <node/requests/queries.h>
+#include <node/space/space.h>
+#include <node/timeouts.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_reads.h>
 
 enum {
     /* At most this many requests for a read index are in flight. Reads that arrive meanwhile share

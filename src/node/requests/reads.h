@@ -4,12 +4,11 @@
 #ifndef NODE_REQUESTS_READS_H
 #define NODE_REQUESTS_READS_H
 
-#include "../node_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 void reads_start(struct node *node);
 /* Submits a read, or an OP_WRITE whose command only reads.  A read that accepts stale data may

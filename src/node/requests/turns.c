@@ -1,9 +1,9 @@
 /* turns.c - keeps a line of nodes for each condition, and forgets the oldest lines. */
-#include "turns.h"
+#include <node/requests/turns.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/limits.h>
-#include <holdfast/rb_tree.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/rb_tree.h>
 
 #include <bsd/sys/queue.h>
 #include <bsd/sys/tree.h>

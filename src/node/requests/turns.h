@@ -9,7 +9,7 @@
 #ifndef NODE_REQUESTS_TURNS_H
 #define NODE_REQUESTS_TURNS_H
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 enum { TURNS_LINES_MAX = 4096 }; /* Beyond this, the line that was joined longest ago is dropped. */
 

@@ -1,13 +1,13 @@
 /* wait_condition.c - a write with ?wait= is held back until a condition holds, for example until a
  * queue has a job.  This file builds a read-only transaction that tests the condition.  It also
  * finds the keys whose changes can make the condition true. */
-#include "wait_condition.h"
+#include <node/requests/wait_condition.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/checksum.h>
-#include <holdfast/command_header.h>
-#include <holdfast/err.h>
-#include <holdfast/panic.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <wire/checksum.h>
+#include <wire/command/command_header.h>
 
 /* ---- how the operations of a batch affect its pops */
 

@@ -17,11 +17,11 @@
 #ifndef NODE_REQUESTS_WAIT_CONDITION_H
 #define NODE_REQUESTS_WAIT_CONDITION_H
 
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
 
 /* A client may send WAITING_OPS_MAX operations in a request with ?wait=.  If the request is a
  * transaction, its encoded form has one extra operation: a jump over the "else" branch. */

@@ -3,16 +3,15 @@
  *
  * The monitor submits ordinary reads and watches to this node, as a client would.  So reads.c and
  * watches.c take care of limits on processor time, compactions, snapshots and replication lag. */
-#include "wait_monitor.h"
+#include <node/requests/wait_monitor.h>
 
-#include "reads.h"
-#include "watches.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <node/requests/reads.h>
+#include <node/requests/watches.h>
+#include <statemachine/statemachine.h>
+#include <wire/kv.h>
 
 enum {
     /* A client's write can wait for a condition, such as "the queue has a job", which this node

@@ -16,12 +16,11 @@
 #ifndef NODE_REQUESTS_WAIT_MONITOR_H
 #define NODE_REQUESTS_WAIT_MONITOR_H
 
-#include "../node_private.h"
-#include "wait_condition.h"
-
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/op.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <node/requests/wait_condition.h>
+#include <wire/command/command_result.h>
 
 enum monitor_state {
     MONITOR_UNKNOWN,

@@ -10,32 +10,31 @@
  *
  * Other modules call this file's callbacks while they iterate over their own lists.  So a callback
  * must not submit a request or free a wait queue.  It leaves that to waiters_run. */
-#include "waiters.h"
+#include <node/requests/waiters.h>
 
-#include "../replication/follower_pacing.h"
-#include "access.h"
-#include "reads.h"
-#include "turns.h"
-#include "wait_condition.h"
-#include "wait_monitor.h"
-#include "watches.h"
-#include "writes.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/raft.h>
-#include <holdfast/rb_tree.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/memory_limit.h>
+#include <base/rb_tree.h>
+#include <base/slice.h>
+#include <node/replication/follower_pacing.h>
+#include <node/requests/access.h>
+#include <node/requests/reads.h>
+#include <node/requests/turns.h>
+#include <node/requests/wait_condition.h>
+#include <node/requests/wait_monitor.h>
+#include <node/requests/watches.h>
+#include <node/requests/writes.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/checksum.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
 
 #include <bsd/sys/tree.h>
 #include <stdlib.h>

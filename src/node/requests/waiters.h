@@ -13,9 +13,8 @@
 #ifndef NODE_REQUESTS_WAITERS_H
 #define NODE_REQUESTS_WAITERS_H
 
-#include "../node_private.h"
-
-#include <holdfast/op.h>
+#include <node/node_private.h>
+#include <node/op.h>
 
 void waiters_start(struct node *node);
 /* Fails all waiters.  Call only when no read, write or watch that this module has submitted is

@@ -1,13 +1,13 @@
 /* watch_reads.c - caches the results of recent reads of the change history, so that watches with
  * the same query can share one read. */
-#include "watch_reads.h"
+#include <node/requests/watch_reads.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_reads.h>
 
 static unsigned count_kept(const struct watch_reads *recent)
 {

@@ -3,14 +3,13 @@
 #ifndef NODE_REQUESTS_WATCH_READS_H
 #define NODE_REQUESTS_WATCH_READS_H
 
-#include "../node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/change_page.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <node/change_page.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <wire/kv.h>
 
 enum {
     /* How many recent reads of the change history are cached for watches to share.  A single read

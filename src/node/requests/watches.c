@@ -9,28 +9,27 @@
  * skip it.  Each of its watches then reads its changes (watch_reads.h), and completes.  The topic
  * is freed when its last watch has left. */
 
-#include "watches.h"
+#include <node/requests/watches.h>
 
-#include "../health/serving.h"
-#include "../timeouts.h"
-#include "access.h"
-#include "history_retention.h"
-#include "range_index.h"
-#include "watch_reads.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/change_page.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op_list.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_import.h>
-#include <holdfast/statemachine_reads.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <node/change_page.h>
+#include <node/health/serving.h>
+#include <node/op_list.h>
+#include <node/requests/access.h>
+#include <node/requests/history_retention.h>
+#include <node/requests/range_index.h>
+#include <node/requests/watch_reads.h>
+#include <node/timeouts.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_import.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/kv.h>
 
 #include <stdlib.h>
 

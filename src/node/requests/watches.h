@@ -12,10 +12,9 @@
 #ifndef NODE_REQUESTS_WATCHES_H
 #define NODE_REQUESTS_WATCHES_H
 
-#include "../node_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/op.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/op.h>
 
 void watches_start(struct node *node);
 void watches_fini(struct node *node);

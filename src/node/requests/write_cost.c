@@ -6,10 +6,10 @@
  *
  * Writes that are only moderately expensive are proposed in groups.  After a group, the leader
  * pauses for as long as the group took to apply.  So these writes get at most half of the time. */
-#include "write_cost.h"
+#include <node/requests/write_cost.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
 
 enum {
     /* If an expensive write took the time t from proposal to answer, the leader pauses for

@@ -16,39 +16,38 @@
  * applied an entry of a later term without having seen the write's entry, that write will never be
  * applied, and the node sends it again.  Before that, a timeout must report an unknown outcome, not
  * a failure (pitfall B48 in docs/internals/TESTING.md). */
-#include "writes.h"
+#include <node/requests/writes.h>
 
-#include "../health/serving.h"
-#include "../membership/configs.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/flush_policy.h"
-#include "../replication/log_writer.h"
-#include "../replication/outbox.h"
-#include "../replication/raft_core.h"
-#include "../space/charge_limit.h"
-#include "../space/space.h"
-#include "../timeouts.h"
-#include "access.h"
-#include "batching.h"
-#include "write_cost.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/budget.h>
-#include <holdfast/command.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_program.h>
-#include <holdfast/fair_queue.h>
-#include <holdfast/histogram.h>
-#include <holdfast/limits.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/op_list.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_leases.h>
+#include <base/arithmetic.h>
+#include <base/budget.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <base/memory_limit.h>
+#include <base/panic.h>
+#include <node/fair_queue.h>
+#include <node/health/serving.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/op_list.h>
+#include <node/peers.h>
+#include <node/replication/flush_policy.h>
+#include <node/replication/log_writer.h>
+#include <node/replication/outbox.h>
+#include <node/replication/raft_core.h>
+#include <node/requests/access.h>
+#include <node/requests/batching.h>
+#include <node/requests/write_cost.h>
+#include <node/space/charge_limit.h>
+#include <node/space/space.h>
+#include <node/timeouts.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_leases.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_program.h>
 
 enum {
     /* The size in bytes up to which the leader may delay a batch, so that more writes can join it.

@@ -4,15 +4,14 @@
 #ifndef NODE_REQUESTS_WRITES_H
 #define NODE_REQUESTS_WRITES_H
 
-#include "../node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/log_record.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <wire/command/command_result.h>
+#include <wire/frame/frame.h>
+#include <wire/log_record.h>
 
 #include <stdlib.h>
 

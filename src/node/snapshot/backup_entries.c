@@ -3,21 +3,20 @@
  *
  * Each request gets a fixed amount of processor time.  The block ends when that time is spent, or
  * when the block is full, and the client then asks for the rest. */
-#include "backup_entries.h"
+#include <node/snapshot/backup_entries.h>
 
-#include "../health/backup_end.h"
-#include "../health/backup_lag.h"
-#include "../replication/cluster_clock.h"
-#include "../replication/log_writer.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/entry_block.h>
-#include <holdfast/log_record.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_members.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <node/health/backup_end.h>
+#include <node/health/backup_lag.h>
+#include <node/replication/cluster_clock.h>
+#include <node/replication/log_writer.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_members.h>
+#include <wire/entry_block.h>
+#include <wire/log_record.h>
 
 enum {
     BLOCK_BYTES = 2 * 1024 * 1024, /* A block ends with the entry that takes it to this size. */

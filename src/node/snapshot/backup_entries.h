@@ -5,10 +5,9 @@
 #ifndef NODE_SNAPSHOT_BACKUP_ENTRIES_H
 #define NODE_SNAPSHOT_BACKUP_ENTRIES_H
 
-#include "../node_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/op.h>
+#include <base/err.h>
+#include <node/node_private.h>
+#include <node/op.h>
 
 /* Copies the applied log entries that follow the index op->after into the response, op->block.
  * Returns ERR_COMPACTED if the log no longer has the first requested entry.

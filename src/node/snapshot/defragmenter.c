@@ -9,30 +9,29 @@
  *   3. The state file is copied, and the copy is installed like a snapshot from the leader.  The
  *      copy has the same rows as the old file, so the state machine can keep its buffer of
  *      unflushed changes. */
-#include "defragmenter.h"
+#include <node/snapshot/defragmenter.h>
 
-#include "../replication/apply_log.h"
-#include "../replication/log_compaction.h"
-#include "../replication/log_writer.h"
-#include "../space/space.h"
-#include "../space/space_budget.h"
-#include "../space/space_sample.h"
-#include "snapshot_fetch.h"
-#include "snapshot_send.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/op_list.h>
-#include <holdfast/panic.h>
-#include <holdfast/progress.h>
-#include <holdfast/raft.h>
-#include <holdfast/shortage.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_checks.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/progress_report.h>
+#include <base/shortage.h>
+#include <node/op_list.h>
+#include <node/replication/apply_log.h>
+#include <node/replication/log_compaction.h>
+#include <node/replication/log_writer.h>
+#include <node/snapshot/snapshot_fetch.h>
+#include <node/snapshot/snapshot_send.h>
+#include <node/space/space.h>
+#include <node/space/space_budget.h>
+#include <node/space/space_sample.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_checks.h>
+#include <statemachine/statemachine_compaction.h>
+#include <storage/meta_table.h>
 
 #include <inttypes.h>
 #include <stdio.h>

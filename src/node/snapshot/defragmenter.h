@@ -3,12 +3,11 @@
 #ifndef NODE_SNAPSHOT_DEFRAGMENTER_H
 #define NODE_SNAPSHOT_DEFRAGMENTER_H
 
-#include "../node_private.h"
-
-#include <holdfast/log_store.h>
-#include <holdfast/node.h>
-#include <holdfast/op.h>
-#include <holdfast/snapshot_store.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <storage/log_store.h>
+#include <storage/snapshot_store.h>
 
 void defrag_start(struct node *node);
 void defrag_fini(struct node *node); /* Fails all pending requests with ERR_SHUTTING_DOWN. */

@@ -22,32 +22,31 @@
  *
  * A follower that has no disk space for the snapshot stays behind (docs/internals/SPACE.md, "A
  * member that is fuller than the majority"). */
-#include "snapshot_fetch.h"
+#include <node/snapshot/snapshot_fetch.h>
 
-#include "../health/member_health.h"
-#include "../membership/configs.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
-#include "../replication/term_history.h"
-#include "../space/space.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/member_report.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/progress.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_checks.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/progress_report.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <node/health/member_health.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <node/replication/raft_core.h>
+#include <node/replication/term_history.h>
+#include <node/space/space.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_checks.h>
+#include <storage/set_aside.h>
+#include <wire/configuration.h>
+#include <wire/member_report.h>
+#include <wire/snapshot_info.h>
 
 #include <inttypes.h>
 #include <string.h>

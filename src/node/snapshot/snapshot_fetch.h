@@ -4,12 +4,11 @@
 #ifndef NODE_SNAPSHOT_SNAPSHOT_FETCH_H
 #define NODE_SNAPSHOT_SNAPSHOT_FETCH_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/node.h>
-#include <holdfast/raft.h>
-#include <holdfast/snapshot_store.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <raft/raft.h>
+#include <storage/snapshot_store.h>
+#include <wire/frame/frame.h>
 
 void fetch_start(struct node *node);
 void fetch_fini(struct node *node);

@@ -9,35 +9,34 @@
  * chunks, so the event loop never waits for the file.  Transfers are throttled if they delay
  * commits (transfer_pace.h).  A transfer is ended if its receiver has been silent for too long, or
  * if the snapshot holds disk space that writes need. */
-#include "snapshot_send.h"
+#include <node/snapshot/snapshot_send.h>
 
-#include "../health/serving.h"
-#include "../membership/configs.h"
-#include "../modes.h"
-#include "../peers.h"
-#include "../replication/apply_log.h"
-#include "../replication/raft_core.h"
-#include "../replication/term_history.h"
-#include "../space/snapshot_space.h"
-#include "../space/space.h"
-#include "transfer_pace.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/histogram.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/progress.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_checks.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_members.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/histogram.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/progress_report.h>
+#include <base/slice.h>
+#include <node/health/serving.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/peers.h>
+#include <node/replication/apply_log.h>
+#include <node/replication/raft_core.h>
+#include <node/replication/term_history.h>
+#include <node/snapshot/transfer_pace.h>
+#include <node/space/snapshot_space.h>
+#include <node/space/space.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_checks.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_members.h>
+#include <wire/configuration.h>
+#include <wire/snapshot_info.h>
 
 #include <inttypes.h>
 

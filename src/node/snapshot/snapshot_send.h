@@ -3,13 +3,12 @@
 #ifndef NODE_SNAPSHOT_SNAPSHOT_SEND_H
 #define NODE_SNAPSHOT_SNAPSHOT_SEND_H
 
-#include "../node_private.h"
-
-#include <holdfast/frame.h>
-#include <holdfast/node.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
-#include <holdfast/snapshot_store.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <storage/snapshot_store.h>
+#include <wire/frame/frame.h>
 
 void sender_start(struct node *node);
 /* Fails all pending backup requests with ERR_SHUTTING_DOWN. */

@@ -3,11 +3,10 @@
  * In each interval, the average duration of a commit is compared with the usual duration without a
  * transfer. If commits take more than 1.5 times as long, the rate is halved. Otherwise the rate
  * grows by an eighth. If there are no commits, the rate is unlimited. */
-#include "transfer_pace.h"
+#include <node/snapshot/transfer_pace.h>
 
-#include "../moving_average.h"
-
-#include <holdfast/arithmetic.h>
+#include <base/arithmetic.h>
+#include <node/moving_average.h>
 
 enum {
     GROWTH_DIVISOR = 8, /* Raising the rate limit adds 1/GROWTH_DIVISOR of its value. */

@@ -3,26 +3,25 @@
  *
  * This file collects the members' reports of free disk space.  It then admits, delays or refuses
  * each write, according to the policy in space_decide.c. */
-#include "charge_limit.h"
+#include <node/space/charge_limit.h>
 
-#include "../health/leadership.h"
-#include "../health/member_health.h"
-#include "../membership/configs.h"
-#include "../peers.h"
-#include "space.h"
-#include "space_budget.h"
-#include "space_decide.h"
-#include "space_quorum.h"
-#include "space_sample.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/command.h>
-#include <holdfast/configuration.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_compaction.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
+#include <node/health/leadership.h>
+#include <node/health/member_health.h>
+#include <node/membership/configs.h>
+#include <node/peers.h>
+#include <node/space/space.h>
+#include <node/space/space_budget.h>
+#include <node/space/space_decide.h>
+#include <node/space/space_quorum.h>
+#include <node/space/space_sample.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_compaction.h>
+#include <wire/command/command.h>
+#include <wire/configuration.h>
+#include <wire/member_report.h>
 
 /* All fields are zero on a node that is not the leader. */
 struct charge_limit {

@@ -8,12 +8,11 @@
 #ifndef NODE_SPACE_CHARGE_LIMIT_H
 #define NODE_SPACE_CHARGE_LIMIT_H
 
-#include "../node_private.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/frame.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
+#include <base/blob.h>
+#include <node/node_private.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 void charge_limit_start(struct node *node);
 

@@ -3,14 +3,13 @@
  * A snapshot that is read directly from the state's file keeps LMDB from reusing freed pages.
  * space_decide.c decides when that costs too much space.  This module then asks the snapshot store
  * to move the snapshot to a temporary file. */
-#include "snapshot_space.h"
+#include <node/space/snapshot_space.h>
 
-#include "space.h"
-#include "space_sample.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <node/space/space.h>
+#include <node/space/space_sample.h>
 
 #include <inttypes.h>
 

@@ -9,10 +9,9 @@
 #ifndef NODE_SPACE_SNAPSHOT_SPACE_H
 #define NODE_SPACE_SNAPSHOT_SPACE_H
 
-#include "../node_private.h"
-#include "space_decide.h"
-
-#include <holdfast/snapshot_store.h>
+#include <node/node_private.h>
+#include <node/space/space_decide.h>
+#include <storage/snapshot_store.h>
 
 /* Tracks the disk space that one outgoing snapshot occupies on the sending node. */
 struct snapshot_space {

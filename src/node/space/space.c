@@ -5,23 +5,22 @@
  *
  * Measuring takes system calls, so it is not done for every write.  It is done once a second, after
  * a flush of the state, after a file has grown, and after every 64 pages written to a file. */
-#include "space.h"
+#include <node/space/space.h>
 
-#include "../modes.h"
-#include "space_alarm.h"
-#include "space_budget.h"
-#include "space_decide.h"
-#include "space_facts.h"
-#include "space_measure.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/member_report.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <node/modes.h>
+#include <node/space/space_alarm.h>
+#include <node/space/space_budget.h>
+#include <node/space/space_decide.h>
+#include <node/space/space_facts.h>
+#include <node/space/space_measure.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_compaction.h>
+#include <storage/storage.h>
+#include <wire/member_report.h>
 
 enum {
     TICK_MS = 1000,

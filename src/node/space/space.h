@@ -18,13 +18,12 @@
 #ifndef NODE_SPACE_SPACE_H
 #define NODE_SPACE_SPACE_H
 
-#include "../node_private.h"
-#include "space_sample.h"
-
-#include <holdfast/command_result.h>
-#include <holdfast/log_record.h>
-#include <holdfast/node.h>
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <node/space/space_sample.h>
+#include <wire/command/command_result.h>
+#include <wire/log_record.h>
 
 /* Initializes the tracking of disk space, and takes a measurement.  Call this at startup, and again
  * after a snapshot has replaced the state. */

@@ -3,23 +3,22 @@
  * Free space jumps up and down with every flush.  To avoid flapping, the out-of-space alarm and the
  * low-space warning stay on for a few seconds after their cause has gone.  Each is logged only when
  * it begins and when it ends. */
-#include "space_alarm.h"
+#include <node/space/space_alarm.h>
 
-#include "space_budget.h"
-#include "space_measure.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
-#include <holdfast/log_store.h>
-#include <holdfast/member_report.h>
-#include <holdfast/raft.h>
-#include <holdfast/shortage.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/shortage.h>
+#include <node/space/space_budget.h>
+#include <node/space/space_measure.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_compaction.h>
+#include <storage/log_store.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <wire/member_report.h>
 
 #include <inttypes.h>
 

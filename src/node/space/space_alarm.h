@@ -5,11 +5,10 @@
 #ifndef NODE_SPACE_SPACE_ALARM_H
 #define NODE_SPACE_SPACE_ALARM_H
 
-#include "../node_private.h"
-#include "space_sample.h"
-
-#include <holdfast/command_result.h>
-#include <holdfast/node.h>
+#include <node/node.h>
+#include <node/node_private.h>
+#include <node/space/space_sample.h>
+#include <wire/command/command_result.h>
 
 /* The state of the disk space alarm.  A zeroed struct means no alarm and no warning. */
 struct space_alarm {

@@ -1,14 +1,14 @@
 /* space_budget.c - computes one node's disk space budget (see space_budget.h).  The functions are
  * pure: they read no clock, no disk and no state of the node.  So their results can be worked out
  * by hand, and are checked by a table-driven test. */
-#include "space_budget.h"
+#include <node/space/space_budget.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
-#include <holdfast/row_charge.h>
-#include <holdfast/space_reserves.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
+#include <node/space_reserves.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
+#include <storage/row_charge.h>
 
 /* ---- what both stores have in common */
 

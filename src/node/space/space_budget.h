@@ -19,10 +19,9 @@
 #ifndef NODE_SPACE_SPACE_BUDGET_H
 #define NODE_SPACE_SPACE_BUDGET_H
 
-#include "space_facts.h"
-
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
+#include <node/space/space_facts.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -5,10 +5,10 @@
  * refuses a write that would take the total charge over a limit (src/statemachine/charges.c).  So a
  * wrong decision here cannot overfill that file.  Checking early only keeps hopeless writes out of
  * the Raft log, and allows time for space to be freed. */
-#include "space_decide.h"
+#include <node/space/space_decide.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
 
 /* ---- writes */
 

@@ -9,10 +9,9 @@
 #ifndef NODE_SPACE_SPACE_DECIDE_H
 #define NODE_SPACE_SPACE_DECIDE_H
 
-#include "space_quorum.h"
-
-#include <holdfast/member_report.h>
-#include <holdfast/statemachine_charges.h>
+#include <node/space/space_quorum.h>
+#include <statemachine/statemachine_charges.h>
+#include <wire/member_report.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -6,9 +6,9 @@
 #ifndef NODE_SPACE_SPACE_FACTS_H
 #define NODE_SPACE_SPACE_FACTS_H
 
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/storage.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
+#include <storage/storage.h>
 
 #include <stdint.h>
 

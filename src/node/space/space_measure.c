@@ -1,13 +1,12 @@
 /* space_measure.c - asks the stores and the state machine for their sizes, and makes sure that the
  * answers describe the same moment. */
-#include "space_measure.h"
+#include <node/space/space_measure.h>
 
-#include "../replication/log_writer.h"
-#include "../replication/outbox.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_charges.h>
+#include <base/arithmetic.h>
+#include <node/replication/log_writer.h>
+#include <node/replication/outbox.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_charges.h>
 
 struct log_facts space_measure_log(const struct node *node, struct log_stats *stats,
                                    struct store_demand demand)

@@ -3,11 +3,10 @@
 #ifndef NODE_SPACE_SPACE_MEASURE_H
 #define NODE_SPACE_SPACE_MEASURE_H
 
-#include "../node_private.h"
-#include "space_facts.h"
-
-#include <holdfast/log_store.h>
-#include <holdfast/state_store.h>
+#include <node/node_private.h>
+#include <node/space/space_facts.h>
+#include <storage/log_store.h>
+#include <storage/state_store.h>
 
 /* Refreshes `stats` from the log store, and returns the inputs for computing the log's disk space
  * budget. */

@@ -1,10 +1,10 @@
 /* space_quorum.c - computes how much disk space a majority of the voters has.  The result is the
  * largest N such that every voter of some majority has reported at least N bytes.  Raft finds the
  * commit index from the match indexes in the same way. */
-#include "space_quorum.h"
+#include <node/space/space_quorum.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
 
 /* Returns the largest amount that at least `count` of the `n` values reach.  For example, two of
  * the values 10, 20 and 30 reach 20.  Returns 0 if there are fewer than `count` values, and

@@ -8,7 +8,7 @@
 #ifndef NODE_SPACE_SPACE_QUORUM_H
 #define NODE_SPACE_SPACE_QUORUM_H
 
-#include <holdfast/member_report.h>
+#include <wire/member_report.h>
 
 #include <stdbool.h>
 #include <stdint.h>

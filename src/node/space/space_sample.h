@@ -4,9 +4,9 @@
 #ifndef NODE_SPACE_SPACE_SAMPLE_H
 #define NODE_SPACE_SPACE_SAMPLE_H
 
-#include <holdfast/log_store.h>
-#include <holdfast/member_report.h>
-#include <holdfast/state_store.h>
+#include <storage/log_store.h>
+#include <storage/state_store.h>
+#include <wire/member_report.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -3,37 +3,36 @@
  * In each round the node resolves the DNS name, and sends GET /raft/whois to every address.  The
  * rounds continue until discover_rules.c decides to bootstrap or join a cluster.  Meanwhile the
  * node runs a separate event loop, on which it answers GET /raft/whois from the other nodes. */
-#include "discover.h"
+#include <server/bootstrap/discover.h>
 
-#include "../loop.h"
-#include "../process.h"
-#include "../release.h"
-#include "../supervisor.h"
-#include "discover_dns.h"
-#include "discover_rules.h"
-#include "first_start.h"
-#include "question.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/directory_release.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/http_client.h>
-#include <holdfast/json.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/lookup.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/options.h>
-#include <holdfast/panic.h>
-#include <holdfast/random.h>
-#include <holdfast/slice.h>
-#include <holdfast/storage.h>
-#include <holdfast/values.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/random.h>
+#include <base/slice.h>
+#include <dial/http_client.h>
+#include <dial/name_lookup.h>
+#include <http/http.h>
+#include <server/bootstrap/discover_dns.h>
+#include <server/bootstrap/discover_rules.h>
+#include <server/bootstrap/first_start.h>
+#include <server/bootstrap/question.h>
+#include <server/directory_advice.h>
+#include <server/loop.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <server/release.h>
+#include <server/supervisor.h>
+#include <storage/datadir/directory_release.h>
+#include <storage/storage.h>
+#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>

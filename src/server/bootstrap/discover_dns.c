@@ -3,11 +3,11 @@
  * Discovery counts the addresses, so each node must appear only once.  Therefore AAAA records are
  * used only if the name has no A records, and each target of an SRV record contributes only its
  * first address. */
-#include "discover_dns.h"
+#include <server/bootstrap/discover_dns.h>
 
-#include <holdfast/address.h>
-#include <holdfast/panic.h>
-#include <holdfast/text.h>
+#include <base/address.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
 
 #include <arpa/inet.h>
 #include <arpa/nameser.h>

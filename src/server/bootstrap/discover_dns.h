@@ -2,10 +2,10 @@
 #ifndef SERVER_BOOTSTRAP_DISCOVER_DNS_H
 #define SERVER_BOOTSTRAP_DISCOVER_DNS_H
 
-#include <holdfast/limits.h>
-#include <holdfast/lookup.h>
-#include <holdfast/options.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <dial/name_lookup.h>
+#include <server/options.h>
 
 #include <stdbool.h>
 

@@ -25,11 +25,11 @@
  *      not committed.
  *
  * docs/internals/MEMBERSHIP.md, "Finding the others", has the proof and its limits. */
-#include "discover_rules.h"
+#include <server/bootstrap/discover_rules.h>
 
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <raft/raft.h>
+#include <wire/node_identity.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,10 +5,9 @@
 #ifndef SERVER_BOOTSTRAP_DISCOVER_RULES_H
 #define SERVER_BOOTSTRAP_DISCOVER_RULES_H
 
-#include "discover_dns.h"
-
-#include <holdfast/limits.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <server/bootstrap/discover_dns.h>
 
 #include <stdbool.h>
 

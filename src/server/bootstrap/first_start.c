@@ -8,29 +8,28 @@
  *     unknown for now, and comes from the other nodes later (join.c, discover.c).
  *   - Otherwise the node creates a new cluster with its --peers.  The ids are hashes of the raft
  *     addresses, so all initial members compute the same configuration without communicating. */
-#include "first_start.h"
+#include <server/bootstrap/first_start.h>
 
-#include "../mount_check.h"
-#include "../process.h"
-#include "../rejoin.h"
-#include "../rejoin_advice.h"
-#include "join.h"
-
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/protections.h>
-#include <holdfast/raft.h>
-#include <holdfast/random.h>
-#include <holdfast/server.h>
-#include <holdfast/slice.h>
-#include <holdfast/storage.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/memory_limit.h>
+#include <base/panic.h>
+#include <base/random.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <server/bootstrap/join.h>
+#include <server/mount_check.h>
+#include <server/process.h>
+#include <server/protections.h>
+#include <server/rejoin.h>
+#include <server/rejoin_advice.h>
+#include <server/server.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/directory_identity.h>
+#include <storage/meta_table.h>
+#include <storage/storage.h>
+#include <wire/node_identity.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,9 +3,9 @@
 #ifndef SERVER_BOOTSTRAP_FIRST_START_H
 #define SERVER_BOOTSTRAP_FIRST_START_H
 
-#include <holdfast/err.h>
-#include <holdfast/node.h>
-#include <holdfast/options.h>
+#include <base/err.h>
+#include <node/node.h>
+#include <server/options.h>
 
 #include <stdbool.h>
 

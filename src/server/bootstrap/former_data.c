@@ -16,17 +16,17 @@
  *
  * With --storage=memory only DIR/NAME is examined.  Such a node is meant to start empty, but it
  * should not take the place of a node that has data on disk. */
-#include "former_data.h"
+#include <server/bootstrap/former_data.h>
 
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/directory_scan.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/readonly.h>
-#include <holdfast/slice.h>
-#include <holdfast/storage.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <server/directory_advice.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/readonly.h>
+#include <storage/storage.h>
 
 #include <dirent.h>
 #include <libgen.h>

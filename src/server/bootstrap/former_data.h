@@ -15,9 +15,9 @@
 #ifndef SERVER_BOOTSTRAP_FORMER_DATA_H
 #define SERVER_BOOTSTRAP_FORMER_DATA_H
 
-#include <holdfast/err.h>
-#include <holdfast/node.h>
-#include <holdfast/options.h>
+#include <base/err.h>
+#include <node/node.h>
+#include <server/options.h>
 
 /* Call before this node creates a new cluster with the members in `config`.  Searches the disk for
  * existing data that the operator may have meant the node to use instead of starting empty.

@@ -9,29 +9,28 @@
  *
  * A node may crash after it was admitted and before it created its directory.  It then joins again
  * from the same raft address with a new id, and replaces the member that never started. */
-#include "join.h"
+#include <server/bootstrap/join.h>
 
-#include "../process.h"
-#include "../supervisor.h"
-#include "question.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/formats.h>
-#include <holdfast/http_client.h>
-#include <holdfast/json.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/options.h>
-#include <holdfast/random.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/random.h>
+#include <base/slice.h>
+#include <dial/http_client.h>
+#include <node/node.h>
+#include <server/bootstrap/question.h>
+#include <server/options.h>
+#include <server/process.h>
+#include <server/supervisor.h>
+#include <storage/meta_table.h>
+#include <wire/cluster_version.h>
+#include <wire/formats.h>
+#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

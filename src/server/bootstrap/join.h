@@ -3,7 +3,8 @@
 #ifndef SERVER_BOOTSTRAP_JOIN_H
 #define SERVER_BOOTSTRAP_JOIN_H
 
-#include <holdfast/directory_identity.h>
+#include <storage/directory_identity.h>
+
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -18,27 +18,26 @@
  *     (question.h).
  *   - An answer may show that another cluster has formed at a voter's address
  *     (survivor_notice.h). */
-#include "locate_members.h"
+#include <server/bootstrap/locate_members.h>
 
-#include "../loop.h"
-#include "../process.h"
-#include "discover_dns.h"
-#include "question.h"
-#include "survivor_notice.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/http_client.h>
-#include <holdfast/json.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/lookup.h>
-#include <holdfast/node.h>
-#include <holdfast/options.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <base/blob.h>
+#include <base/config/values.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <dial/http_client.h>
+#include <dial/name_lookup.h>
+#include <node/node.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
+#include <server/bootstrap/discover_dns.h>
+#include <server/bootstrap/question.h>
+#include <server/bootstrap/survivor_notice.h>
+#include <server/loop.h>
+#include <server/options.h>
+#include <server/process.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>

@@ -4,20 +4,19 @@
  *
  * The new node's main event loop is not running yet.  So the functions here block, and run a
  * private event loop while they wait. */
-#include "question.h"
+#include <server/bootstrap/question.h>
 
-#include "../tls_files.h"
-
-#include <holdfast/address.h>
-#include <holdfast/blob.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/log.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/peer.h>
-#include <holdfast/random.h>
-#include <holdfast/text.h>
-#include <holdfast/tls.h>
+#include <base/address.h>
+#include <base/blob.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/random.h>
+#include <peer/peer.h>
+#include <server/tls_files.h>
+#include <tls/tls.h>
+#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>

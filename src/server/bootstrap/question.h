@@ -13,15 +13,14 @@
 #ifndef SERVER_BOOTSTRAP_QUESTION_H
 #define SERVER_BOOTSTRAP_QUESTION_H
 
-#include "../process.h"
-
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/http_client.h>
-#include <holdfast/json.h>
-#include <holdfast/options.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <dial/http_client.h>
+#include <http/http.h>
+#include <server/options.h>
+#include <server/process.h>
 
 #include <cjson/cJSON.h>
 

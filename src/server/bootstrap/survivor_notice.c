@@ -2,15 +2,14 @@
  *
  * A new cluster may form at the addresses of an earlier cluster.  A node that still has the earlier
  * cluster's data (a survivor) sends this request to announce itself to the new cluster. */
-#include "survivor_notice.h"
+#include <server/bootstrap/survivor_notice.h>
 
-#include "question.h"
-
-#include <holdfast/address.h>
-#include <holdfast/api.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/options.h>
-#include <holdfast/slice.h>
+#include <api/api.h>
+#include <base/address.h>
+#include <base/encoding/json_tree.h>
+#include <base/slice.h>
+#include <server/bootstrap/question.h>
+#include <server/options.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -8,11 +8,10 @@
 #ifndef SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 #define SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 
-#include "../process.h"
-
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/node.h>
+#include <base/encoding/json.h>
+#include <http/http.h>
+#include <node/node.h>
+#include <server/process.h>
 
 #include <cjson/cJSON.h>
 

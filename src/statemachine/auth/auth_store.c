@@ -16,28 +16,27 @@
  * The clock changes with nearly every entry, so its row is written only once per flush to disk.
  * The state's checksum is still updated immediately on each change, because nodes may compare their
  * checksums between flushes. */
-#include "auth_store.h"
+#include <statemachine/auth/auth_store.h>
 
-#include "../mvcc/tables.h"
-#include "../mvcc/work.h"
-#include "../mvcc/write_buffer.h"
-#include "../statemachine_private.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_program.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/text.h>
+#include <auth/auth.h>
+#include <auth/permission_checks.h>
+#include <auth/role_edits.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/write_buffer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_private.h>
+#include <storage/state_store.h>
+#include <wire/checksum.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_program.h>
 
 #include <stdlib.h>
 #include <string.h>

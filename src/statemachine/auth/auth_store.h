@@ -3,10 +3,10 @@
 #ifndef STATEMACHINE_AUTH_AUTH_STORE_H
 #define STATEMACHINE_AUTH_AUTH_STORE_H
 
-#include <holdfast/command.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/log_record.h>
+#include <base/err.h>
+#include <wire/command/command.h>
+#include <wire/command/command_result.h>
+#include <wire/log_record.h>
 
 #include <stdint.h>
 

@@ -16,34 +16,33 @@
  *   TABLE_LEASE_KEYS   <id><key>    empty; the row says that the key is bound to the lease
  *
  * A key's row in TABLE_KEYS also names its lease. */
-#include "lease_store.h"
+#include <statemachine/lease/lease_store.h>
 
-#include "../auth/auth_store.h"
-#include "../mvcc/mvcc.h"
-#include "../mvcc/ranges.h"
-#include "../mvcc/rows.h"
-#include "../mvcc/tables.h"
-#include "../mvcc/tombstones.h"
-#include "../mvcc/versions.h"
-#include "../mvcc/work.h"
-#include "../mvcc/write_buffer.h"
-#include "../statemachine_private.h"
-#include "own_leases.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/budget.h>
-#include <holdfast/checksum.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/limits.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/raft.h>
-#include <holdfast/rb_tree.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_members.h>
+#include <auth/permission_checks.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/budget.h>
+#include <base/encoding/lock_key.h>
+#include <base/limits.h>
+#include <base/rb_tree.h>
+#include <raft/raft.h>
+#include <statemachine/auth/auth_store.h>
+#include <statemachine/lease/own_leases.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/tombstones.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/write_buffer.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_members.h>
+#include <statemachine/statemachine_private.h>
+#include <storage/state_store.h>
+#include <wire/checksum.h>
+#include <wire/cluster_version.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,17 +3,16 @@
 #ifndef STATEMACHINE_LEASE_LEASE_STORE_H
 #define STATEMACHINE_LEASE_LEASE_STORE_H
 
-#include "../mvcc/updates.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/command.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
+#include <auth/auth.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 struct due_cursor;
 struct lease;

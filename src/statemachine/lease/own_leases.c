@@ -15,19 +15,18 @@
  *   0 'd' <deadline> <id>   empty; these rows sort the leases by deadline
  *   0 'o' <id>              the lease (struct own_lease)
  *   0 't'                   the totals (struct own_totals) */
-#include "own_leases.h"
+#include <statemachine/lease/own_leases.h>
 
-#include "../mvcc/rows.h"
-#include "../mvcc/tables.h"
-#include "../mvcc/tombstones.h"
-#include "../mvcc/work.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/checksum.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/tombstones.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine.h>
+#include <storage/state_store.h>
+#include <wire/checksum.h>
 
 enum {
     SECTION_DEADLINES = 'd',

@@ -19,10 +19,9 @@
 #ifndef STATEMACHINE_LEASE_OWN_LEASES_H
 #define STATEMACHINE_LEASE_OWN_LEASES_H
 
-#include "../mvcc/mvcc.h"
-
-#include <holdfast/err.h>
-#include <holdfast/statemachine_leases.h>
+#include <base/err.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/statemachine_leases.h>
 
 struct own_lease {
     uint64_t id, ttl_ms;

@@ -3,15 +3,15 @@
  *
  * TABLE_REVISIONS is sorted by revision.  So a watch needs no queue of events: it only remembers
  * its position in that table, and scans forward from there. */
-#include "changes.h"
-#include "rows.h"
-#include "tables.h"
-#include "versions.h"
-#include "work.h"
+#include <statemachine/mvcc/changes.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/pattern.h>
-#include <holdfast/state_store.h>
+#include <base/arithmetic.h>
+#include <base/pattern.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <storage/state_store.h>
 
 /* Appends the change `row` to `out`.  If the query asks for the version that the change replaced,
  * also reads that version, and adds its size to *examined. */

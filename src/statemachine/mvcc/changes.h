@@ -2,11 +2,10 @@
 #ifndef STATEMACHINE_MVCC_CHANGES_H
 #define STATEMACHINE_MVCC_CHANGES_H
 
-#include "mvcc.h"
-
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/err.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/kv.h>
 
 #include <stdint.h>
 

@@ -7,9 +7,9 @@
  * Creating or deleting a job or its claim makes the job's range *stale*: the range may now have a
  * free job, or a different number of jobs.  The next KV_POP examines that range job by job.
  * claim_cache.h has an example. */
-#include "claim_cache.h"
+#include <statemachine/mvcc/claim_cache.h>
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -15,7 +15,7 @@
 #ifndef STATEMACHINE_MVCC_CLAIM_CACHE_H
 #define STATEMACHINE_MVCC_CLAIM_CACHE_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 /* Beyond this many queues, the cache drops the queue that has gone longest without a pop. */
 enum { CLAIM_CACHE_QUEUES_MAX = 32 };

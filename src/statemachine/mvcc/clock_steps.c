@@ -1,10 +1,10 @@
 /* clock_steps.c - keeps the list of steps in one row of TABLE_META, as decimal numbers. */
-#include "clock_steps.h"
+#include <statemachine/mvcc/clock_steps.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/checksum.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/arithmetic.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <wire/checksum.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,9 +5,8 @@
 #ifndef STATEMACHINE_MVCC_CLOCK_STEPS_H
 #define STATEMACHINE_MVCC_CLOCK_STEPS_H
 
-#include "tables.h"
-
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <statemachine/mvcc/tables.h>
 
 /* A further step replaces the oldest.  So in a full list, span 0 may hide steps. */
 enum { CLOCK_STEPS_MAX = 32 };

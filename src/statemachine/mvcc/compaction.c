@@ -24,22 +24,21 @@
  * is obsolete only from (4,0), because each change stores the position of its key's previous
  * change.  If (4,0) were removed first and the node then crashed, (2,0) would stay forever.  Since
  * the older row always goes first, an interrupted sweep can simply start over. */
-#include "compaction.h"
+#include <statemachine/mvcc/compaction.h>
 
-#include "clock_steps.h"
-#include "rows.h"
-#include "tables.h"
-#include "times.h"
-#include "work.h"
-#include "write_buffer.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/times.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/write_buffer.h>
+#include <statemachine/statemachine.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
 
 #include <stdlib.h>
 

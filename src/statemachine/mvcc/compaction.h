@@ -6,10 +6,9 @@
 #ifndef STATEMACHINE_MVCC_COMPACTION_H
 #define STATEMACHINE_MVCC_COMPACTION_H
 
-#include "mvcc.h"
-
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
+#include <base/err.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <wire/kv.h>
 
 /* Makes `revision` the oldest revision that new reads may ask for, but deletes nothing yet.
  * Returns ERR_COMPACTED if `revision` is not above that of the previous compaction, and

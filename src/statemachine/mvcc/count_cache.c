@@ -5,7 +5,7 @@
  *
  * The cache is a short array.  Searching it linearly costs little compared with counting a large
  * range. */
-#include "count_cache.h"
+#include <statemachine/mvcc/count_cache.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,9 +6,9 @@
 #ifndef STATEMACHINE_MVCC_COUNT_CACHE_H
 #define STATEMACHINE_MVCC_COUNT_CACHE_H
 
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <wire/kv.h>
 
 /* The capacity of the cache.  A client that reads a range page by page occupies one entry. */
 enum { COUNT_CACHE_ENTRIES = 64 };

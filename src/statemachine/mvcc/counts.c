@@ -15,20 +15,19 @@
  * The correction can also take much longer than a plain scan of the requested range, and neither
  * cost is known in advance.  So the two methods take turns, and the first to finish gives the
  * result.  A count therefore costs about twice as much as the cheaper method. */
-#include "counts.h"
+#include <statemachine/mvcc/counts.h>
 
-#include "count_cache.h"
-#include "ranges.h"
-#include "rows.h"
-#include "tables.h"
-#include "versions.h"
-#include "work.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/count_cache.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <storage/state_store.h>
 
 enum {
     /* Two methods take turns until either has counted the keys: one scans the range, and the other

@@ -2,11 +2,10 @@
 #ifndef STATEMACHINE_MVCC_COUNTS_H
 #define STATEMACHINE_MVCC_COUNTS_H
 
-#include "mvcc.h"
-
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/err.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/kv.h>
 
 /* Returns true if `query` asks just for the number of keys in a range: it has `count_only` set, and
  * none of the options `match`, `delimiter`, `reader` and `changed_only`.  mvcc_count accepts only

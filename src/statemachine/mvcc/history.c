@@ -7,19 +7,19 @@
  * Each change links to the previous change of its key, so a read for one key follows those links.
  * A read for a prefix must scan the changes of all keys backward.  That scan examines a limited
  * number of bytes for each page of results, even if few changes match. */
-#include "history.h"
-#include "rows.h"
-#include "tables.h"
-#include "times.h"
-#include "versions.h"
-#include "work.h"
+#include <statemachine/mvcc/history.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/pattern.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/pattern.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/times.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <storage/state_store.h>
+#include <wire/kv.h>
 
 #include <stdlib.h>
 

@@ -2,10 +2,9 @@
 #ifndef STATEMACHINE_MVCC_HISTORY_H
 #define STATEMACHINE_MVCC_HISTORY_H
 
-#include "mvcc.h"
-
-#include <holdfast/err.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/err.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/statemachine_reads.h>
 
 #include <stdint.h>
 

@@ -1,9 +1,9 @@
 /* key_gaps.c - keeps the gaps (ranges of keys without a row) in a red-black tree, sorted by start
  * key.  Gaps never overlap.  So the only gap that can contain a given key is the last one that
  * starts at or before that key. */
-#include "key_gaps.h"
+#include <statemachine/mvcc/key_gaps.h>
 
-#include <holdfast/rb_tree.h>
+#include <base/rb_tree.h>
 
 #include <stdlib.h>
 

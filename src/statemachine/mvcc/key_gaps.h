@@ -13,8 +13,8 @@
 #ifndef STATEMACHINE_MVCC_KEY_GAPS_H
 #define STATEMACHINE_MVCC_KEY_GAPS_H
 
-#include <holdfast/blob.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
 
 #include <bsd/sys/tree.h>
 

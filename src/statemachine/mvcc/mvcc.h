@@ -26,13 +26,12 @@
 #ifndef STATEMACHINE_MVCC_MVCC_H
 #define STATEMACHINE_MVCC_MVCC_H
 
-#include "claim_cache.h"
-#include "clock_steps.h"
-#include "count_cache.h"
-#include "tables.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
+#include <base/blob.h>
+#include <statemachine/mvcc/claim_cache.h>
+#include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/mvcc/count_cache.h>
+#include <statemachine/mvcc/tables.h>
+#include <wire/kv.h>
 
 /* A row of TABLE_REVISIONS that a compaction has made unreadable, and that waits to be deleted. */
 struct obsolete_change {

@@ -11,22 +11,21 @@
  * A listing seeks past the keys that the client may not read.  It also seeks past the remaining
  * keys of a *folder*: with the delimiter "/", the keys "a/1", "a/2" and "b" are listed as "a/" and
  * "b", and "a/2" is never visited. */
-#include "ranges.h"
+#include <statemachine/mvcc/ranges.h>
 
-#include "count_cache.h"
-#include "rows.h"
-#include "tables.h"
-#include "tombstones.h"
-#include "versions.h"
-#include "work.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command_program.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/pattern.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/state_store.h>
+#include <auth/permission_checks.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/pattern.h>
+#include <statemachine/mvcc/count_cache.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/tombstones.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <storage/state_store.h>
+#include <wire/command/command_program.h>
 
 #include <sys/param.h>
 

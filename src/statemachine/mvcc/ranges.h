@@ -3,12 +3,11 @@
 #ifndef STATEMACHINE_MVCC_RANGES_H
 #define STATEMACHINE_MVCC_RANGES_H
 
-#include "mvcc.h"
-
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/kv.h>
 
 /* Lists or counts the keys that `query` selects, as they were at the point `view` in the history (a
  * revision, and a change within that revision).  Stops when the time budget `*work` is spent, so

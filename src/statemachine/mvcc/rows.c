@@ -2,11 +2,11 @@
  *
  * Numbers in a row's key are big-endian, so that they sort correctly as bytes.  A position in the
  * history (struct kv_position) is always big-endian too.  All other numbers are little-endian. */
-#include "rows.h"
+#include <statemachine/mvcc/rows.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/row_charge.h>
-#include <holdfast/state_store.h>
+#include <base/arithmetic.h>
+#include <storage/row_charge.h>
+#include <storage/state_store.h>
 
 enum {
     /* The smallest size of a key's row in TABLE_KEYS.  If the key has no lease, the row omits the

@@ -6,9 +6,9 @@
 #ifndef STATEMACHINE_MVCC_ROWS_H
 #define STATEMACHINE_MVCC_ROWS_H
 
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <wire/kv.h>
 
 /* ---- positions (revision, number within it), encoded so that they sort as bytes
  *

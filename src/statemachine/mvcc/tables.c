@@ -4,12 +4,12 @@
  * A walk is an iterator that merges the layers.  It keeps a position in each layer, and its current
  * key is whichever of the three keys comes first.  If several layers have that key, the row comes
  * from the newest layer, and the next step advances all of those layers. */
-#include "tables.h"
+#include <statemachine/mvcc/tables.h>
 
-#include <holdfast/checksum.h>
-#include <holdfast/kv.h>
-#include <holdfast/panic.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
+#include <wire/checksum.h>
+#include <wire/kv.h>
 
 #include <inttypes.h>
 #include <stdio.h>

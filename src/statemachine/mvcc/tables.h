@@ -13,12 +13,11 @@
 #ifndef STATEMACHINE_MVCC_TABLES_H
 #define STATEMACHINE_MVCC_TABLES_H
 
-#include "key_gaps.h"
-#include "write_buffer.h"
-
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/key_gaps.h>
+#include <statemachine/mvcc/write_buffer.h>
+#include <storage/state_store.h>
 
 struct tables {
     struct state_store *store;

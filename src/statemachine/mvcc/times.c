@@ -4,15 +4,14 @@
  * Each change stores the time of its revision: the time stamp of its log entry.  Times go back only
  * at a step of the clock, so a binary search finds a time within a span (clock_steps.h).  A time
  * names a revision if all spans that contain the time agree on that revision. */
-#include "times.h"
+#include <statemachine/mvcc/times.h>
 
-#include "clock_steps.h"
-#include "rows.h"
-#include "tables.h"
-#include "versions.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/kv.h>
+#include <base/arithmetic.h>
+#include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/versions.h>
+#include <wire/kv.h>
 
 #include <string.h>
 

@@ -2,10 +2,9 @@
 #ifndef STATEMACHINE_MVCC_TIMES_H
 #define STATEMACHINE_MVCC_TIMES_H
 
-#include "mvcc.h"
-
-#include <holdfast/err.h>
-#include <holdfast/when.h>
+#include <base/config/when.h>
+#include <base/err.h>
+#include <statemachine/mvcc/mvcc.h>
 
 /* Returns the oldest revision that a new read may ask for, with its time. */
 struct moment mvcc_oldest(const struct mvcc *mvcc);

@@ -7,13 +7,12 @@
  * Nothing limits how many tombstones a scan meets, so skipping them has to be cheap.  A long run of
  * tombstones is scanned once and then remembered as an empty range, which later scans jump over
  * (key_gaps.h). */
-#include "tombstones.h"
+#include <statemachine/mvcc/tombstones.h>
 
-#include "key_gaps.h"
-#include "work.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/key_gaps.h>
+#include <statemachine/mvcc/work.h>
 
 /* A scan may record a run of deleted keys as a gap, which later scans jump over.  The jump costs
  * one lookup, so a run is recorded only if stepping through it cost at least that much. */

@@ -2,10 +2,9 @@
 #ifndef STATEMACHINE_MVCC_TOMBSTONES_H
 #define STATEMACHINE_MVCC_TOMBSTONES_H
 
-#include "mvcc.h"
-#include "tables.h"
-
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/tables.h>
 
 #include <stdint.h>
 

@@ -6,21 +6,20 @@
  *
  * A rollback removes the appended row, and rebuilds the key's row in TABLE_KEYS from the key's
  * previous change. */
-#include "updates.h"
+#include <statemachine/mvcc/updates.h>
 
-#include "claim_cache.h"
-#include "compaction.h"
-#include "count_cache.h"
-#include "tables.h"
-#include "versions.h"
-#include "work.h"
-#include "write_buffer.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/checksum.h>
-#include <holdfast/panic.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <statemachine/mvcc/claim_cache.h>
+#include <statemachine/mvcc/compaction.h>
+#include <statemachine/mvcc/count_cache.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/write_buffer.h>
+#include <statemachine/statemachine.h>
+#include <storage/state_store.h>
+#include <wire/checksum.h>
 
 #include <stdlib.h>
 

@@ -5,12 +5,11 @@
 #ifndef STATEMACHINE_MVCC_UPDATES_H
 #define STATEMACHINE_MVCC_UPDATES_H
 
-#include "mvcc.h"
-#include "rows.h"
-
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/rows.h>
+#include <wire/kv.h>
 
 /* Adds a put of `key` to the next, uncommitted revision.  `before` is the key's current row in
  * TABLE_KEYS, or NULL if the key does not exist.  Sets *after to the new row.  It is safe for

@@ -7,13 +7,12 @@
  *
  * If the key itself has changed often, one lookup in TABLE_VERSIONS skips most of the links, so
  * that at most VERSION_STRIDE remain to be followed. */
-#include "versions.h"
+#include <statemachine/mvcc/versions.h>
 
-#include "work.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
-#include <holdfast/state_store.h>
+#include <base/blob.h>
+#include <base/panic.h>
+#include <statemachine/mvcc/work.h>
+#include <storage/state_store.h>
 
 #include <sys/param.h>
 

@@ -5,13 +5,12 @@
 #ifndef STATEMACHINE_MVCC_VERSIONS_H
 #define STATEMACHINE_MVCC_VERSIONS_H
 
-#include "mvcc.h"
-#include "rows.h"
-#include "tables.h"
-
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <wire/kv.h>
 
 /* One version of a key.  `row` holds its metadata.  `row.value_checksum` is set only if this is the
  * key's latest version. */

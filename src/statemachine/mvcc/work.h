@@ -6,14 +6,13 @@
 #ifndef STATEMACHINE_MVCC_WORK_H
 #define STATEMACHINE_MVCC_WORK_H
 
-#include "mvcc.h"
-#include "tables.h"
-
-#include <holdfast/limits.h>
-#include <holdfast/pattern.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <base/limits.h>
+#include <base/pattern.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/statemachine.h>
+#include <storage/state_store.h>
 
 enum {
     WORK_ITEM = 3,    /* The cost of verifying, decoding and copying one row of TABLE_KEYS. */

@@ -5,13 +5,13 @@
  *
  * The buffer also estimates how many LMDB pages its flush will rewrite.  LMDB holds those pages in
  * memory until it commits, so the server counts them when it decides whether to flush. */
-#include "write_buffer.h"
+#include <statemachine/mvcc/write_buffer.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/rb_tree.h>
-#include <holdfast/row_charge.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/rb_tree.h>
+#include <storage/row_charge.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -11,9 +11,9 @@
 #ifndef STATEMACHINE_MVCC_WRITE_BUFFER_H
 #define STATEMACHINE_MVCC_WRITE_BUFFER_H
 
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <base/slice.h>
+#include <statemachine/statemachine.h>
+#include <storage/state_store.h>
 
 #include <bsd/sys/tree.h>
 

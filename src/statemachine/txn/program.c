@@ -9,18 +9,17 @@
  *
  * Guards must see the state from before the program, so they all run before the first change.
  * "Programs" in docs/internals/MVCC.md has more. */
-#include "program.h"
+#include <statemachine/txn/program.h>
 
-#include "../lease/lease_store.h"
-#include "../mvcc/mvcc.h"
-#include "../mvcc/updates.h"
-#include "../mvcc/versions.h"
-#include "../mvcc/work.h"
-#include "revert.h"
-#include "steps.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command_program.h>
+#include <base/blob.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/txn/revert.h>
+#include <statemachine/txn/steps.h>
+#include <wire/command/command_program.h>
 
 #include <stdlib.h>
 

@@ -9,18 +9,17 @@
 #ifndef STATEMACHINE_TXN_PROGRAM_H
 #define STATEMACHINE_TXN_PROGRAM_H
 
-#include "../mvcc/claim_cache.h"
-#include "../mvcc/rows.h"
-#include "../statemachine_private.h"
-
-#include <holdfast/command.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_record.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/mvcc/claim_cache.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
+#include <wire/log_record.h>
 
 /* An operation on a range fetches its keys in pages of at most this many bytes. */
 enum { STEP_LIST_BYTES = 16 * 1024 };

@@ -10,25 +10,25 @@
  *
  * The old versions cannot disappear while a revert is being applied.  Only a compaction could
  * delete them, and that would be a later log entry. */
-#include "revert.h"
-#include "../charges.h"
-#include "../lease/lease_store.h"
-#include "../mvcc/mvcc.h"
-#include "../mvcc/ranges.h"
-#include "../mvcc/rows.h"
-#include "../mvcc/updates.h"
-#include "../mvcc/versions.h"
-#include "../mvcc/work.h"
-#include "../mvcc/write_buffer.h"
-#include "program.h"
+#include <statemachine/txn/revert.h>
 
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
+#include <base/encoding/lock_key.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/charges.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/write_buffer.h>
+#include <statemachine/statemachine_reads.h>
+#include <statemachine/txn/program.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 enum {
     /* The estimated time to revert one key, in units of about 50 ns.  It is high because the key's

@@ -3,9 +3,8 @@
 #ifndef STATEMACHINE_TXN_REVERT_H
 #define STATEMACHINE_TXN_REVERT_H
 
-#include "steps.h"
-
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <statemachine/txn/steps.h>
 
 /* Runs or continues a KV_REVERT, which restores keys to earlier values.  Call again as long as
  * `step->run->is_range_unfinished` is set.

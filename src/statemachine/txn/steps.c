@@ -11,28 +11,27 @@
  *
  * For a range, mvcc_list passes each key to a filter function in this file.  The filter counts the
  * key against `run->read_left`, and can end the scan.  So no key is read without being counted. */
-#include "steps.h"
+#include <statemachine/txn/steps.h>
 
-#include "../charges.h"
-#include "../lease/lease_store.h"
-#include "../mvcc/claim_cache.h"
-#include "../mvcc/mvcc.h"
-#include "../mvcc/ranges.h"
-#include "../mvcc/rows.h"
-#include "../mvcc/tables.h"
-#include "../mvcc/updates.h"
-#include "../mvcc/versions.h"
-#include "../mvcc/work.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/log_record.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_reads.h>
+#include <auth/auth.h>
+#include <base/encoding/lock_key.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/charges.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/claim_cache.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/kv.h>
+#include <wire/log_record.h>
 
 #include <inttypes.h>
 #include <stdio.h>

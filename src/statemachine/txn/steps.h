@@ -7,14 +7,13 @@
 #ifndef STATEMACHINE_TXN_STEPS_H
 #define STATEMACHINE_TXN_STEPS_H
 
-#include "../statemachine_private.h"
-#include "program.h"
-
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/pattern.h>
+#include <base/err.h>
+#include <base/pattern.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/txn/program.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
 
 /* One operation, `op`, together with the transaction that it belongs to. */
 struct step {

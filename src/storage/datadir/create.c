@@ -5,36 +5,36 @@
  * they are moved up into the data directory: `state` first, and `log` last.  Moving `log` is the
  * commit point, because a data directory without `log` counts as holding no node.  `creating` is
  * removed at the very end, so its presence shows that a creation was interrupted. */
-#include "create.h"
-#include "../crash_point.h"
-#include "../files.h"
-#include "../lmdb/bulk_load.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/lmdb_txn.h"
-#include "../lmdb/long_keys.h"
-#include "../lmdb/state_env.h"
-#include "../lmdb_internals/reader_table.h"
-#include "../meta_rows.h"
-#include "../snapshot/snapshot_swap.h"
-#include <holdfast/state_stream.h>
+#include <storage/datadir/create.h>
 
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/hex.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/mark_row.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/progress.h>
-#include <holdfast/raft.h>
-#include <holdfast/random.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_file.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
+#include <base/encoding/hex.h>
+#include <base/encoding/text.h>
+#include <base/progress_report.h>
+#include <base/random.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/crash_point.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/directory_identity.h>
+#include <storage/files.h>
+#include <storage/lmdb/bulk_load.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb_internals/reader_table.h>
+#include <storage/lmdb_stores.h>
+#include <storage/mark_row.h>
+#include <storage/meta_rows.h>
+#include <storage/meta_table.h>
+#include <storage/snapshot/snapshot_file.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <wire/node_identity.h>
+#include <wire/row_stream.h>
 
 #include <errno.h>
 #include <inttypes.h>

@@ -2,8 +2,8 @@
 #ifndef STORAGE_DATADIR_CREATE_H
 #define STORAGE_DATADIR_CREATE_H
 
-#include <holdfast/err.h>
-#include <holdfast/snapshot_info.h>
+#include <base/err.h>
+#include <wire/snapshot_info.h>
 
 #include <lmdb.h>
 

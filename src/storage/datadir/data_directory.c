@@ -2,31 +2,31 @@
  * permissions, and locks it.  The lock is held until the directory is closed.  Opening also cleans
  * up after an interrupted creation or snapshot installation, but never touches the files of other
  * programs. */
-#include "../crash_point.h"
-#include "../files.h"
-#include "../lmdb/copy_on_write.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/meta_read.h"
-#include "../snapshot/snapshot_progress.h"
-#include "../snapshot/snapshot_swap.h"
-#include "create.h"
-#include "directory_access.h"
-#include "directory_lock.h"
-#include "identity_check.h"
-#include "markers.h"
-#include "startup_check.h"
+#include <storage/datadir/data_directory.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_release.h>
-#include <holdfast/lmdb_version_check.h>
-#include <holdfast/log.h>
-#include <holdfast/mapped_files.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/random.h>
-#include <holdfast/snapshot_file.h>
+#include <base/blob.h>
+#include <base/log.h>
+#include <base/mapped_files.h>
+#include <base/panic.h>
+#include <base/random.h>
+#include <storage/crash_point.h>
+#include <storage/datadir/create.h>
+#include <storage/datadir/directory_access.h>
+#include <storage/datadir/directory_lock.h>
+#include <storage/datadir/directory_release.h>
+#include <storage/datadir/identity_check.h>
+#include <storage/datadir/markers.h>
+#include <storage/datadir/startup_check.h>
+#include <storage/files.h>
+#include <storage/lmdb/copy_on_write.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/meta_read.h>
+#include <storage/lmdb_version_check.h>
+#include <storage/meta_table.h>
+#include <storage/snapshot/snapshot_file.h>
+#include <storage/snapshot/snapshot_progress.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <wire/node_identity.h>
 
 #include <dirent.h>
 #include <errno.h>

@@ -10,20 +10,19 @@
  *
  * If the process runs as root and the directory belongs to another user, the process accesses the
  * directory as that user. */
-#include "directory_access.h"
+#include <storage/datadir/directory_access.h>
 
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-#include "../snapshot/snapshot_progress.h"
-#include "../snapshot/snapshot_swap.h"
-#include "create.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/file_user.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/set_aside.h>
+#include <base/blob.h>
+#include <base/file_user.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <storage/datadir/create.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/set_aside.h>
+#include <storage/snapshot/snapshot_progress.h>
+#include <storage/snapshot/snapshot_swap.h>
 
 #include <dirent.h>
 #include <errno.h>

@@ -2,7 +2,7 @@
 #ifndef STORAGE_DATADIR_DIRECTORY_ACCESS_H
 #define STORAGE_DATADIR_DIRECTORY_ACCESS_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 /* Returns true if Holdfast uses `name` for a file or a folder at the top of a data directory. */
 bool directory_uses_name(const char *name);

@@ -1,14 +1,13 @@
 /* directory_lock.c - keeps a second process out of a data directory, with byte-range locks on the
  * file LOCK.  One byte's lock does the excluding.  The locks on two more bytes serve as flags
  * that other processes can test (see the enum below). */
-#include "directory_lock.h"
+#include <storage/datadir/directory_lock.h>
 
-#include "../crash_point.h"
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_release.h>
+#include <storage/crash_point.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_release.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
 
 #include <errno.h>
 #include <fcntl.h>

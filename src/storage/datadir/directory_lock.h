@@ -2,7 +2,7 @@
 #ifndef STORAGE_DATADIR_DIRECTORY_LOCK_H
 #define STORAGE_DATADIR_DIRECTORY_LOCK_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 /* Locks the data directory `path` until *fd is closed.  If it is locked already, returns ERR_LOCKED
  * with a `message` that names the holder. */

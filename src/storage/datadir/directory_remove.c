@@ -1,10 +1,10 @@
 /* directory_remove.c - deletes or empties a data directory, or deletes a temporary directory. */
-#include <holdfast/directory_remove.h>
+#include <storage/datadir/directory_remove.h>
 
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-#include "directory_access.h"
-#include "directory_lock.h"
+#include <storage/datadir/directory_access.h>
+#include <storage/datadir/directory_lock.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
 
 #include <dirent.h>
 #include <errno.h>

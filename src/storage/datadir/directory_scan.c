@@ -1,27 +1,26 @@
 /* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
  * lock, without changing or locking anything. */
-#include <holdfast/directory_scan.h>
+#include <storage/datadir/directory_scan.h>
 
-#include "../disk_size.h"
-#include "../files.h"
-#include "../format_version.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb_internals/page_check.h"
-#include "../snapshot/snapshot_progress.h"
-#include "../snapshot/snapshot_swap.h"
-#include "../value_checksum.h"
-#include "create.h"
-#include "directory_access.h"
-#include "directory_lock.h"
-#include "markers.h"
-
-#include <holdfast/data_directory.h>
-#include <holdfast/formats.h>
-#include <holdfast/lmdb_version_check.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/slice.h>
+#include <storage/datadir/create.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_access.h>
+#include <storage/datadir/directory_lock.h>
+#include <storage/datadir/markers.h>
+#include <storage/disk_size.h>
+#include <storage/files.h>
+#include <storage/format_version.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/lmdb_version_check.h>
+#include <storage/meta_table.h>
+#include <storage/set_aside.h>
+#include <storage/snapshot/snapshot_progress.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <storage/state_store.h>
+#include <storage/value_checksum.h>
+#include <wire/formats.h>
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,23 +1,23 @@
 /* identity_check.c - compares the identity stored in a data directory with the node's flags.  The
  * directory holds the node's votes, so another node, or the same node in another cluster, must
  * never use it. */
-#include "identity_check.h"
-#include "../files.h"
-#include "../format_version.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/meta_read.h"
-#include "../meta_rows.h"
-#include "create.h"
+#include <storage/datadir/identity_check.h>
 
-#include <holdfast/data_directory.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/formats.h>
-#include <holdfast/lmdb_version_check.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <storage/datadir/create.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/directory_identity.h>
+#include <storage/files.h>
+#include <storage/format_version.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/meta_read.h>
+#include <storage/lmdb_version_check.h>
+#include <storage/meta_rows.h>
+#include <storage/meta_table.h>
+#include <wire/formats.h>
+#include <wire/node_identity.h>
 
 #include <errno.h>
 #include <inttypes.h>

@@ -2,7 +2,7 @@
 #ifndef STORAGE_DATADIR_IDENTITY_CHECK_H
 #define STORAGE_DATADIR_IDENTITY_CHECK_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 struct identity;
 

@@ -1,10 +1,9 @@
 /* markers.c - the empty files that record an unfinished restore or join in a data directory. */
-#include "markers.h"
+#include <storage/datadir/markers.h>
 
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-
-#include <holdfast/data_directory.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
 
 #include <errno.h>
 #include <fcntl.h>

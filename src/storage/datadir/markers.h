@@ -3,7 +3,7 @@
 #ifndef STORAGE_DATADIR_MARKERS_H
 #define STORAGE_DATADIR_MARKERS_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 /* Returns true if `name` is one of the two marker files, RESTORING_FILE or JOINING_FILE.  They are
  * the only files of Holdfast that may exist in a data directory before its lock file, LOCK, is

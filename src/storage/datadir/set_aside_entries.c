@@ -6,22 +6,22 @@
  *
  * The copy is a new log, in a folder that is laid out like a data directory.  So `holdfast inspect`
  * and `holdfast recover` work on it. */
-#include "set_aside_entries.h"
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/lmdb_txn.h"
-#include "../lmdb/log_row.h"
-#include "../meta_rows.h"
-#include "../snapshot/snapshot_swap.h"
-#include "create.h"
+#include <storage/datadir/set_aside_entries.h>
 
-#include <holdfast/data_directory.h>
-#include <holdfast/log.h>
-#include <holdfast/log_record.h>
-#include <holdfast/log_store.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/raft.h>
-#include <holdfast/set_aside.h>
+#include <base/log.h>
+#include <raft/raft.h>
+#include <storage/datadir/create.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb/log_row.h>
+#include <storage/log_store.h>
+#include <storage/meta_rows.h>
+#include <storage/meta_table.h>
+#include <storage/set_aside.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <wire/log_record.h>
 
 #include <errno.h>
 #include <inttypes.h>

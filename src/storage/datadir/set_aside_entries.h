@@ -3,7 +3,7 @@
 #ifndef STORAGE_DATADIR_SET_ASIDE_ENTRIES_H
 #define STORAGE_DATADIR_SET_ASIDE_ENTRIES_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 #include <lmdb.h>
 

@@ -5,19 +5,19 @@
  * only if the previous process found damage or crashed, and so left the marker file CHECK behind.
  * This module ignores errors that are not damage, such as missing permissions or an unknown format.
  * The code that opens the files reports those errors. */
-#include "startup_check.h"
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/log_row.h"
-#include "../lmdb_internals/page_check.h"
-#include "../snapshot/snapshot_swap.h"
-#include "../snapshot/verify_steps.h"
+#include <storage/datadir/startup_check.h>
 
-#include <holdfast/log_record.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/verify.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/log_row.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <storage/snapshot/verify.h>
+#include <storage/snapshot/verify_steps.h>
+#include <wire/log_record.h>
 
 #include <errno.h>
 #include <fcntl.h>

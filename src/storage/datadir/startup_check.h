@@ -3,8 +3,8 @@
 #ifndef STORAGE_DATADIR_STARTUP_CHECK_H
 #define STORAGE_DATADIR_STARTUP_CHECK_H
 
-#include <holdfast/data_directory.h>
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <storage/datadir/data_directory.h>
 
 /* Verifies the log as far as `check` asks.  Returns ERR_CORRUPT, with advice in `message`, if the
  * log is damaged. */

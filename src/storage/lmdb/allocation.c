@@ -10,19 +10,18 @@
  *   - fallocate succeeds without allocating any blocks.
  *   - A write to allocated blocks fails for lack of space.
  *   - An earlier run has switched, and left behind the filler file of copy_on_write.c. */
-#include "allocation.h"
+#include <storage/lmdb/allocation.h>
 
-#include "../disk_size.h"
-#include "../files.h"
-#include "../lmdb_internals/lmdb_numbers.h"
-#include "ballast.h"
-#include "data_file.h"
-#include "lmdb_env.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/shortage.h>
+#include <base/arithmetic.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/shortage.h>
+#include <storage/disk_size.h>
+#include <storage/files.h>
+#include <storage/lmdb/ballast.h>
+#include <storage/lmdb/data_file.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/lmdb_numbers.h>
 
 #include <errno.h>
 #include <sys/param.h>

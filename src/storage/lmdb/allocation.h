@@ -17,16 +17,15 @@
 #ifndef STORAGE_LMDB_ALLOCATION_H
 #define STORAGE_LMDB_ALLOCATION_H
 
-#include <holdfast/storage.h>
+#include <storage/lmdb/copy_on_write.h>
+#include <storage/lmdb/in_place.h>
+#include <storage/storage.h>
 
 #include <lmdb.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-
-#include "copy_on_write.h"
-#include "in_place.h"
 
 struct allocation {
     /* True on a witness (a voter that stores no data).  Its files grow in smaller steps: 32 pages

@@ -8,14 +8,13 @@
  * btrfs refuses once a quota or the metadata space is used up.  But removing a file is always
  * allowed.  So if the ballast cannot be truncated, it is removed and created again with the smaller
  * size. */
-#include "ballast.h"
+#include <storage/lmdb/ballast.h>
 
-#include "../files.h"
-#include "lmdb_env.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/random.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/random.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
 
 #include <errno.h>
 #include <fcntl.h>

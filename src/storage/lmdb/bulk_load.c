@@ -4,16 +4,15 @@
  * disk, and then has the kernel start writing N.  Unwritten pages therefore cannot pile up in
  * memory, and an fdatasync of the Raft log never waits behind more than one of these
  * transactions. */
-#include "bulk_load.h"
+#include <storage/lmdb/bulk_load.h>
 
-#include "../crash_point.h"
-#include "../files.h"
-#include "../lmdb_internals/paced_flush.h"
-#include "../lmdb_internals/reader_table.h"
-#include "in_place.h"
-#include "long_keys.h"
-
-#include <holdfast/state_store.h>
+#include <storage/crash_point.h>
+#include <storage/files.h>
+#include <storage/lmdb/in_place.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb_internals/paced_flush.h>
+#include <storage/lmdb_internals/reader_table.h>
+#include <storage/state_store.h>
 
 #include <errno.h>
 #include <lmdb.h>

@@ -6,11 +6,10 @@
 #ifndef STORAGE_LMDB_BULK_LOAD_H
 #define STORAGE_LMDB_BULK_LOAD_H
 
-#include "lmdb_env.h"
-#include "lmdb_txn.h"
-
-#include <holdfast/err.h>
-#include <holdfast/row_stream.h>
+#include <base/err.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/lmdb_txn.h>
+#include <wire/row_stream.h>
 
 #include <lmdb.h>
 

@@ -16,22 +16,21 @@
  * Later commits add the freed pages to the free list, each in a row that fits into one page.  Until
  * then, these pages are called *unlisted*.  After a crash, the next start finds them by checking
  * the whole file. */
-#include "committer.h"
+#include <storage/lmdb/committer.h>
 
-#include "../lmdb_internals/lmdb_numbers.h"
-#include "../lmdb_internals/lmdb_private.h"
-#include "../lmdb_internals/paced_flush.h"
-#include "../lmdb_internals/page_access.h"
-#include "../lmdb_internals/page_check.h"
-#include "lmdb_env.h"
-#include "loop_reader.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/slice.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb_internals/lmdb_numbers.h>
+#include <storage/lmdb_internals/lmdb_private.h>
+#include <storage/lmdb_internals/paced_flush.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/storage.h>
 
 #include <errno.h>
 #include <lmdb.h>

@@ -4,10 +4,9 @@
 #ifndef STORAGE_LMDB_COMMITTER_H
 #define STORAGE_LMDB_COMMITTER_H
 
-#include "allocation.h"
-#include "lmdb_txn.h"
-
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <storage/lmdb/allocation.h>
+#include <storage/lmdb/lmdb_txn.h>
 
 #include <lmdb.h>
 #include <stdatomic.h>

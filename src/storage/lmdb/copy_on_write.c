@@ -5,22 +5,21 @@
  *   - the file system's free space;
  *   - the free pages of the store's data file;
  *   - the ballast, a file that exists only to reserve blocks (ballast.h). */
-#include "copy_on_write.h"
+#include <storage/lmdb/copy_on_write.h>
 
-#include "../disk_size.h"
-#include "../files.h"
-#include "../lmdb_internals/page_access.h"
-#include "ballast.h"
-#include "data_file.h"
-#include "lmdb_env.h"
-#include "loop_reader.h"
-#include "pinned_pages.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <base/clock.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <storage/disk_size.h>
+#include <storage/files.h>
+#include <storage/lmdb/ballast.h>
+#include <storage/lmdb/data_file.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb/pinned_pages.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/storage.h>
 
 #include <errno.h>
 #include <libgen.h>

@@ -1,10 +1,9 @@
 /* data_file.c - measures data.mdb with fstat.  LMDB only counts its pages, and does not know how
  * many disk blocks the file occupies. */
-#include "data_file.h"
+#include <storage/lmdb/data_file.h>
 
-#include "lmdb_env.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <storage/lmdb/lmdb_env.h>
 
 #include <errno.h>
 #include <sys/param.h>

@@ -1,12 +1,11 @@
 /* in_place.c - preallocates disk blocks for a data file with fallocate, without changing the file's
  * length. */
-#include "in_place.h"
+#include <storage/lmdb/in_place.h>
 
-#include "../disk_size.h"
-#include "data_file.h"
-#include "lmdb_env.h"
-
-#include <holdfast/arithmetic.h>
+#include <base/arithmetic.h>
+#include <storage/disk_size.h>
+#include <storage/lmdb/data_file.h>
+#include <storage/lmdb/lmdb_env.h>
 
 #include <errno.h>
 #include <fcntl.h>

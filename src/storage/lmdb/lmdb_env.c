@@ -1,18 +1,17 @@
 /* lmdb_env.c - opens LMDB environments with fully synchronous commits, detects truncated files, and
  * translates LMDB's error codes into ours, with advice for the operator. */
-#include "lmdb_env.h"
+#include <storage/lmdb/lmdb_env.h>
 
-#include "../files.h"
-#include "../lmdb_internals/env_files.h"
-#include "../lmdb_internals/page_access.h"
-#include "../lmdb_internals/reader_table.h"
-#include "loop_reader.h"
-
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log.h>
-#include <holdfast/memory_limit.h>
-#include <holdfast/panic.h>
-#include <holdfast/storage.h>
+#include <base/log.h>
+#include <base/memory_limit.h>
+#include <base/panic.h>
+#include <storage/files.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb_internals/env_files.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/lmdb_internals/reader_table.h>
+#include <storage/lmdb_stores.h>
+#include <storage/storage.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,10 +2,10 @@
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
-#include <holdfast/err.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/err.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <storage/state_store.h>
 
 #include <lmdb.h>
 

@@ -1,15 +1,14 @@
 /* lmdb_txn.c - a write transaction with a sticky error.  The first failure aborts the transaction
  * and turns later calls into no-ops. */
-#include "lmdb_txn.h"
+#include <storage/lmdb/lmdb_txn.h>
 
-#include "../lmdb_internals/lmdb_private.h"
-#include "../lmdb_internals/page_access.h"
-#include "../value_checksum.h"
-#include "loop_reader.h"
-
-#include <holdfast/panic.h>
-#include <holdfast/shortage.h>
-#include <holdfast/state_store.h>
+#include <base/panic.h>
+#include <base/shortage.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb_internals/lmdb_private.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/state_store.h>
+#include <storage/value_checksum.h>
 
 #include <lmdb.h>
 

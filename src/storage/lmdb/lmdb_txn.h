@@ -9,12 +9,11 @@
 #ifndef STORAGE_LMDB_LMDB_TXN_H
 #define STORAGE_LMDB_LMDB_TXN_H
 
-#include "../lmdb_internals/lmdb_numbers.h"
-#include "lmdb_env.h"
-
-#include <holdfast/err.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/lmdb_numbers.h>
+#include <storage/meta_table.h>
 
 #include <lmdb.h>
 

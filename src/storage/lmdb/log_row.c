@@ -1,13 +1,12 @@
 /* log_row.c - packs log entries into LMDB rows, and unpacks them.  A row needs no checksum of its
  * own, because each entry has one.  If a count or a size in the row is damaged, the row is split at
  * the wrong places, and the entries fail their checksums. */
-#include "log_row.h"
+#include <storage/lmdb/log_row.h>
 
-#include "../lmdb_internals/page_access.h"
-#include "lmdb_env.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/log_record.h>
+#include <base/blob.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <wire/log_record.h>
 
 #include <lmdb.h>
 #include <stdlib.h>

@@ -14,13 +14,12 @@
 #ifndef STORAGE_LMDB_LOG_ROW_H
 #define STORAGE_LMDB_LOG_ROW_H
 
-#include "../lmdb_internals/lmdb_numbers.h"
-#include "lmdb_txn.h"
-
-#include <holdfast/err.h>
-#include <holdfast/log_store.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb_internals/lmdb_numbers.h>
+#include <storage/log_store.h>
 
 #include <lmdb.h>
 

@@ -22,14 +22,13 @@
  * A large value, even that of a short key, is stored in the database `parts` (parts.h), and the
  * key's row only points to it.  The record in `parts` looks like a leaf: table number, key, value.
  * The value's checksum covers all three, so the record can be verified without the key's row. */
-#include "long_keys.h"
+#include <storage/lmdb/long_keys.h>
 
-#include "../lmdb_internals/page_access.h"
-#include "../value_checksum.h"
-#include "lmdb_env.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/value_checksum.h>
+#include <wire/checksum.h>
 
 #include <lmdb.h>
 #include <sha256.h>

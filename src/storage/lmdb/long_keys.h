@@ -14,13 +14,12 @@
 #ifndef STORAGE_LMDB_LONG_KEYS_H
 #define STORAGE_LMDB_LONG_KEYS_H
 
-#include "../lmdb_internals/parts.h"
-#include "lmdb_txn.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb_internals/parts.h>
+#include <storage/state_store.h>
 
 #include <lmdb.h>
 

@@ -7,10 +7,10 @@
  *
  * A mutex protects the handover.  It is never held during a call to LMDB, so the event loop never
  * waits for the disk when it takes the mutex. */
-#include "loop_reader.h"
+#include <storage/lmdb/loop_reader.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/panic.h>
+#include <base/blob.h>
+#include <base/panic.h>
 
 #include <pthread.h>
 #include <stdlib.h>

@@ -4,21 +4,20 @@
  * changed, or that belongs to another key.  But a read cannot detect a damaged key: the lookup just
  * finds nothing, and many rows are optional.  At startup the node therefore verifies every row, and
  * compares the number of rows with LMDB's count. */
-#include "meta_read.h"
+#include <storage/lmdb/meta_read.h>
 
-#include "../format_version.h"
-#include "../lmdb_internals/page_check.h"
-#include "../lmdb_internals/parts.h"
-#include "../lmdb_internals/reader_table.h"
-#include "../value_checksum.h"
-#include "lmdb_env.h"
-
-#include <holdfast/formats.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <storage/format_version.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/lmdb_internals/parts.h>
+#include <storage/lmdb_internals/reader_table.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <storage/value_checksum.h>
+#include <wire/formats.h>
 
 #include <ctype.h>
 #include <lmdb.h>

@@ -3,8 +3,8 @@
 #ifndef STORAGE_LMDB_META_READ_H
 #define STORAGE_LMDB_META_READ_H
 
-#include <holdfast/err.h>
-#include <holdfast/meta_table.h>
+#include <base/err.h>
+#include <storage/meta_table.h>
 
 #include <lmdb.h>
 #include <stddef.h>

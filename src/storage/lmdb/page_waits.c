@@ -7,10 +7,10 @@
  *
  * Both major faults and block reads count as disk reads.  Major faults alone would miss the waits
  * for pages that are being read ahead. */
-#include "page_waits.h"
+#include <storage/lmdb/page_waits.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/storage.h>
+#include <base/clock.h>
+#include <storage/storage.h>
 
 #include <sys/resource.h>
 

@@ -3,15 +3,14 @@
  *
  * LMDB's free list has one row per commit, keyed by transaction id.  The pages freed since the
  * reader began are therefore in the rows from the reader's transaction id on. */
-#include "pinned_pages.h"
+#include <storage/lmdb/pinned_pages.h>
 
-#include "../lmdb_internals/page_access.h"
-#include "../lmdb_internals/reader_table.h"
-#include "lmdb_env.h"
-#include "loop_reader.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/log.h>
+#include <base/arithmetic.h>
+#include <base/log.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/lmdb_internals/reader_table.h>
 
 #include <lmdb.h>
 #include <sys/param.h>

@@ -6,7 +6,7 @@
 #ifndef STORAGE_LMDB_PINNED_PAGES_H
 #define STORAGE_LMDB_PINNED_PAGES_H
 
-#include <holdfast/storage.h>
+#include <storage/storage.h>
 
 #include <lmdb.h>
 #include <stddef.h>

@@ -1,16 +1,15 @@
 /* prefetch.c - the thread that loads pages of the state into the page cache.  One thread is enough
  * to keep a disk busy, because it first asks the kernel for a whole batch of pages, and only then
  * waits for each. */
-#include "prefetch.h"
+#include <storage/lmdb/prefetch.h>
 
-#include "../lmdb_internals/cold_pages.h"
-#include "../lmdb_internals/parts.h"
-#include "../writer_thread.h"
-#include "lmdb_env.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/limits.h>
+#include <base/blob.h>
+#include <base/job_queue.h>
+#include <base/limits.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/cold_pages.h>
+#include <storage/lmdb_internals/parts.h>
+#include <storage/writer_thread.h>
 
 #include <fcntl.h>
 #include <lmdb.h>

@@ -4,11 +4,10 @@
 #ifndef STORAGE_LMDB_PREFETCH_H
 #define STORAGE_LMDB_PREFETCH_H
 
-#include "state_env.h"
-
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
+#include <base/slice.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
 
 #include <lmdb.h>
 

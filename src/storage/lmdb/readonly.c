@@ -1,27 +1,25 @@
 /* readonly.c - opens a node's log store or state store read-only, for `holdfast inspect` and
  * `doctor`.  It reads through LMDB, but expects damage.  A scan checks that keys ascend.  If a row
  * has a bad checksum, the scan reports the row to its caller and continues. */
-#include <holdfast/readonly.h>
-
-#include "../format_version.h"
-#include "../lmdb_internals/page_access.h"
-#include "../lmdb_internals/page_check.h"
-#include "../lmdb_internals/parts.h"
-#include "../lmdb_internals/reader_table.h"
-#include "../snapshot/verify_steps.h"
-#include "../value_checksum.h"
-#include "lmdb_env.h"
-#include "log_row.h"
-#include "long_keys.h"
-#include "meta_read.h"
-#include "state_env.h"
-#include "state_lmdb.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/formats.h>
-#include <holdfast/lmdb_version_check.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/text.h>
+#include <storage/format_version.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/log_row.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/meta_read.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/lmdb_internals/parts.h>
+#include <storage/lmdb_internals/reader_table.h>
+#include <storage/lmdb_version_check.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
+#include <storage/snapshot/verify_steps.h>
+#include <storage/value_checksum.h>
+#include <wire/formats.h>
 
 #include <errno.h>
 #include <lmdb.h>

@@ -1,17 +1,16 @@
 /* state_env.c - opens the state's LMDB environment with its databases, and counts references to it.
  * Installing a snapshot switches the state to a new environment.  The old environment stays open
  * for as long as a thread still reads it. */
-#include "state_env.h"
+#include <storage/lmdb/state_env.h>
 
-#include "../lmdb_internals/reader_table.h"
-#include "../meta_rows.h"
-#include "loop_reader.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/formats.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb_internals/reader_table.h>
+#include <storage/meta_rows.h>
+#include <storage/meta_table.h>
+#include <storage/state_store.h>
+#include <wire/formats.h>
 
 #include <lmdb.h>
 #include <stdlib.h>

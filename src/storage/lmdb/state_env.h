@@ -3,11 +3,10 @@
 #ifndef STORAGE_LMDB_STATE_ENV_H
 #define STORAGE_LMDB_STATE_ENV_H
 
-#include "lmdb_env.h"
-#include "lmdb_txn.h"
-
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <storage/directory_identity.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/lmdb_txn.h>
 
 #include <lmdb.h>
 #include <stdatomic.h>

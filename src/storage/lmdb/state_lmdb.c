@@ -7,40 +7,39 @@
  * Installing a snapshot replaces the whole LMDB environment.  The event loop keeps reading the old
  * environment until the loop collects the finished installation job from the writer thread (in
  * `drain`). */
-#include "state_lmdb.h"
+#include <storage/lmdb/state_lmdb.h>
 
-#include "../crash_point.h"
-#include "../lmdb_internals/lmdb_private.h"
-#include "../lmdb_internals/paced_flush.h"
-#include "../lmdb_internals/page_access.h"
-#include "../lmdb_internals/parts.h"
-#include "../lmdb_internals/readahead.h"
-#include "../snapshot/snapshot_swap.h"
-#include "../value_checksum.h"
-#include "../writer_thread.h"
-#include "allocation.h"
-#include "committer.h"
-#include "lmdb_env.h"
-#include "lmdb_txn.h"
-#include "long_keys.h"
-#include "loop_reader.h"
-#include "page_waits.h"
-#include "pinned_pages.h"
-#include "prefetch.h"
-#include "state_env.h"
-#include "warm_rows.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/err.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/limits.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/storage.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/err.h>
+#include <base/job_queue.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <storage/crash_point.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/lmdb/allocation.h>
+#include <storage/lmdb/committer.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb/page_waits.h>
+#include <storage/lmdb/pinned_pages.h>
+#include <storage/lmdb/prefetch.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/warm_rows.h>
+#include <storage/lmdb_internals/lmdb_private.h>
+#include <storage/lmdb_internals/paced_flush.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/lmdb_internals/parts.h>
+#include <storage/lmdb_internals/readahead.h>
+#include <storage/lmdb_stores.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <storage/storage.h>
+#include <storage/value_checksum.h>
+#include <storage/writer_thread.h>
 
 #include <lmdb.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #ifndef STORAGE_LMDB_STATE_LMDB_H
 #define STORAGE_LMDB_STATE_LMDB_H
 
-#include <holdfast/state_store.h>
+#include <storage/state_store.h>
 
 #include <lmdb.h>
 #include <stdint.h>

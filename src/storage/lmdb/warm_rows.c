@@ -6,9 +6,9 @@
  *
  * Only a hash of each key is stored, so a collision can make a row seem cached.  The event loop
  * then merely waits for the disk once. */
-#include "warm_rows.h"
+#include <storage/lmdb/warm_rows.h>
 
-#include <holdfast/checksum.h>
+#include <wire/checksum.h>
 
 void warm_rows_add(struct warm_rows *rows, enum state_table table, struct slice key,
                    uint64_t now_ms)

@@ -9,8 +9,8 @@
 #ifndef STORAGE_LMDB_WARM_ROWS_H
 #define STORAGE_LMDB_WARM_ROWS_H
 
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/slice.h>
+#include <storage/state_store.h>
 
 enum {
     WARM_ROWS_MAX = 16 * 1024,

@@ -4,9 +4,9 @@
  * it asks the kernel whether the leaf is in the page cache.  It does not ask the kernel about the
  * branch pages.  They are few and normally stay cached, and asking about each would double the cost
  * of a lookup. */
-#include "cold_pages.h"
+#include <storage/lmdb_internals/cold_pages.h>
 
-#include "page_format.h"
+#include <storage/lmdb_internals/page_format.h>
 
 #include <string.h>
 #include <sys/mman.h>

@@ -7,7 +7,7 @@
 #ifndef STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 #define STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 #include <lmdb.h>
 

@@ -1,7 +1,8 @@
 /* env_files.c - works around two flaws in how LMDB opens an environment.  LMDB allocates no disk
  * blocks for its lock file, and it lets child processes inherit the descriptor of its data file. */
-#include "env_files.h"
-#include "../files.h"
+#include <storage/lmdb_internals/env_files.h>
+
+#include <storage/files.h>
 
 #include <dirent.h>
 #include <errno.h>

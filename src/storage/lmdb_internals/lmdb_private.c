@@ -4,9 +4,9 @@
  * fields to keep a commit from writing beyond the disk blocks that we have preallocated.  LMDB's
  * only public way to limit a file's size is mdb_env_set_mapsize, which would move the memory map
  * while other threads read it. */
-#include "lmdb_private.h"
+#include <storage/lmdb_internals/lmdb_private.h>
 
-#include <holdfast/panic.h>
+#include <base/panic.h>
 
 #include <errno.h>
 

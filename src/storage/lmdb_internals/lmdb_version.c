@@ -1,14 +1,14 @@
 /* lmdb_version.c - checks that the LMDB library and the data files have the LMDB version that we
  * expect.  LMDB reports a file from another version merely as invalid.  Without this check, a node
  * would take that file for damaged, and replace it. */
-#include "lmdb_version.h"
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-#include "page_format.h"
+#include <storage/lmdb_internals/lmdb_version.h>
 
-#include <holdfast/err.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/lmdb_version_check.h>
+#include <base/err.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/page_format.h>
+#include <storage/lmdb_stores.h>
+#include <storage/lmdb_version_check.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,7 +4,7 @@
  * The steps must happen after LMDB has written a transaction's pages, and before it syncs them.
  * LMDB has no hook there, so this file overrides libc's fdatasync.  The override always ends by
  * calling the real fdatasync, so durability does not depend on the steps. */
-#include "paced_flush.h"
+#include <storage/lmdb_internals/paced_flush.h>
 
 #include <dlfcn.h>
 #include <errno.h>

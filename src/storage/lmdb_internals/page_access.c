@@ -3,12 +3,11 @@
  * The free list is a database that maps a transaction id to the pages that the transaction has
  * freed.  Each value is an array of size_t: a count, and then the page numbers in descending
  * order. */
-#include "page_access.h"
+#include <storage/lmdb_internals/page_access.h>
 
-#include "../lmdb/lmdb_env.h"
-#include "page_format.h"
-
-#include <holdfast/mapped_files.h>
+#include <base/mapped_files.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/page_format.h>
 
 #include <errno.h>
 #include <fcntl.h>

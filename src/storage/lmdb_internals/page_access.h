@@ -3,7 +3,7 @@
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 #define STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 
-#include <holdfast/slice.h>
+#include <base/slice.h>
 
 #include <lmdb.h>
 

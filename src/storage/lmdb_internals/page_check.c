@@ -6,14 +6,13 @@
  * name of each database to that database's own tree.
  *
  * A page that is not a meta page may be referenced only once, by a tree or by the free list. */
-#include "page_check.h"
+#include <storage/lmdb_internals/page_check.h>
 
-#include "../writer_thread.h"
-#include "lmdb_numbers.h"
-#include "page_format.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/descriptors.h>
+#include <base/blob.h>
+#include <base/descriptors.h>
+#include <storage/lmdb_internals/lmdb_numbers.h>
+#include <storage/lmdb_internals/page_format.h>
+#include <storage/writer_thread.h>
 
 #include <lmdb.h>
 #include <stdint.h>

@@ -6,8 +6,8 @@
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_CHECK_H
 #define STORAGE_LMDB_INTERNALS_PAGE_CHECK_H
 
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
 
 /* Callbacks for pages_check, each of which may be NULL.  The slices are valid only during the
  * call. */

@@ -6,7 +6,7 @@
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_FORMAT_H
 #define STORAGE_LMDB_INTERNALS_PAGE_FORMAT_H
 
-#include "lmdb_numbers.h"
+#include <storage/lmdb_internals/lmdb_numbers.h>
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -15,13 +15,12 @@
  *
  * A new record gets the highest id, so its parts are appended to the database.  That saves space:
  * on an append, LMDB starts a new leaf page instead of splitting a full one in half. */
-#include "parts.h"
+#include <storage/lmdb_internals/parts.h>
 
-#include "../lmdb/lmdb_env.h"
-#include "page_format.h"
-#include "readahead.h"
-
-#include <holdfast/storage.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/page_format.h>
+#include <storage/lmdb_internals/readahead.h>
+#include <storage/storage.h>
 
 #include <lmdb.h>
 #include <string.h>

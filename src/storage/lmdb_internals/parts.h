@@ -8,10 +8,9 @@
 #ifndef STORAGE_LMDB_INTERNALS_PARTS_H
 #define STORAGE_LMDB_INTERNALS_PARTS_H
 
-#include "../lmdb/lmdb_txn.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/slice.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <storage/lmdb/lmdb_txn.h>
 
 #include <lmdb.h>
 

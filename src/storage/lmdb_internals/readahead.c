@@ -7,14 +7,13 @@
  * requests those.
  *
  * The calls of madvise are only hints, so their errors are ignored. */
-#include "readahead.h"
+#include <storage/lmdb_internals/readahead.h>
 
-#include "../lmdb/lmdb_env.h"
-#include "cold_pages.h"
-#include "page_format.h"
-
-#include <holdfast/memory_limit.h>
-#include <holdfast/storage.h>
+#include <base/memory_limit.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/cold_pages.h>
+#include <storage/lmdb_internals/page_format.h>
+#include <storage/storage.h>
 
 #include <lmdb.h>
 #include <string.h>

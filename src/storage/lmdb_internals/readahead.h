@@ -8,10 +8,9 @@
 #ifndef STORAGE_LMDB_INTERNALS_READAHEAD_H
 #define STORAGE_LMDB_INTERNALS_READAHEAD_H
 
-#include "../lmdb/state_env.h"
-
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/slice.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/state_store.h>
 
 #include <lmdb.h>
 

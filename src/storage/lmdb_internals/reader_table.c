@@ -7,12 +7,11 @@
  *
  * LMDB has no option to set the id, so this file overrides getpid.  While an environment is being
  * created or closed, getpid returns a random number above all real pids. */
-#include "reader_table.h"
+#include <storage/lmdb_internals/reader_table.h>
 
-#include "../files.h"
-#include "../lmdb/loop_reader.h"
-
-#include <holdfast/random.h>
+#include <base/random.h>
+#include <storage/files.h>
+#include <storage/lmdb/loop_reader.h>
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -8,16 +8,14 @@
  *
  * The figures are for pages of 4 KiB.  They also hold for larger pages, which waste a smaller
  * share. */
-#include <holdfast/row_charge.h>
-
-#include "../lmdb/long_keys.h"
-#include "../value_checksum.h"
-#include "page_format.h"
-#include "parts.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <base/limits.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb_internals/page_format.h>
+#include <storage/lmdb_internals/parts.h>
+#include <storage/row_charge.h>
+#include <storage/storage.h>
+#include <storage/value_checksum.h>
 
 #include <sys/param.h>
 

@@ -1,21 +1,20 @@
 /* log_memory.c - the log store on a simulated disk.  It behaves like log_lmdb.c, but has no thread.
  * Each write job runs immediately inside `submit`, unless a test delays the jobs by setting the
  * disk's `held` flag. */
-#include "../meta_rows.h"
-#include "../term_runs.h"
-#include "memory_disk.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/log_record.h>
-#include <holdfast/log_store.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/storage.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/job_queue.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/log_store.h>
+#include <storage/memory/memory_disk.h>
+#include <storage/memory_stores.h>
+#include <storage/meta_rows.h>
+#include <storage/meta_table.h>
+#include <storage/storage.h>
+#include <storage/term_runs.h>
+#include <wire/log_record.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,20 +2,19 @@
  * state's tables.  Entries and values have the same bytes as in LMDB, so the same checksums detect
  * a flipped bit.  In tests, tests/storage/memory_faults.c controls when writes reach this disk, and
  * which of them a crash loses. */
-#include "memory_disk.h"
+#include <storage/memory/memory_disk.h>
 
-#include "../meta_rows.h"
-#include "../value_checksum.h"
-#include <holdfast/state_stream.h>
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/formats.h>
-#include <holdfast/mark_row.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
-#include <holdfast/random.h>
-#include <holdfast/rb_tree.h>
+#include <base/arithmetic.h>
+#include <base/panic.h>
+#include <base/random.h>
+#include <base/rb_tree.h>
+#include <storage/mark_row.h>
+#include <storage/memory_stores.h>
+#include <storage/meta_rows.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/value_checksum.h>
+#include <wire/formats.h>
+#include <wire/node_identity.h>
 
 #include <stdlib.h>
 #include <string.h>

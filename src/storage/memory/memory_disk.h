@@ -3,18 +3,18 @@
 #ifndef STORAGE_MEMORY_MEMORY_DISK_H
 #define STORAGE_MEMORY_MEMORY_DISK_H
 
-#include <holdfast/blob.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/raft.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
-#include <holdfast/verify.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/directory_identity.h>
+#include <storage/meta_table.h>
+#include <storage/set_aside.h>
+#include <storage/snapshot/verify.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <wire/row_stream.h>
+#include <wire/snapshot_info.h>
 
 #include <bsd/sys/tree.h>
 

@@ -1,23 +1,22 @@
 /* snapshot_memory.c - the snapshot store on a simulated disk.  It behaves like snapshot_lmdb.c, but
  * has no thread.  It keeps each snapshot as one buffer, and decodes an incoming snapshot only when
  * all its bytes have arrived. */
-#include "../snapshot/snapshot_progress.h"
-#include "memory_disk.h"
-#include <holdfast/state_stream.h>
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/limits.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/panic.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
-#include <holdfast/verify.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/job_queue.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <storage/memory/memory_disk.h>
+#include <storage/memory_stores.h>
+#include <storage/snapshot/snapshot_progress.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/snapshot/verify.h>
+#include <storage/snapshot_store.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <wire/row_stream.h>
 
 #include <stdlib.h>
 #include <string.h>

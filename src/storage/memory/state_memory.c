@@ -1,20 +1,19 @@
 /* state_memory.c - the state store on a simulated disk.  It behaves like state_lmdb.c, but has no
  * thread.  Unlike LMDB, it changes its tables in place, so writes wait while a read transaction is
  * open. */
-#include "../value_checksum.h"
-#include "memory_disk.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/memory_stores.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/job_queue.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/memory/memory_disk.h>
+#include <storage/memory_stores.h>
+#include <storage/meta_table.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <storage/value_checksum.h>
+#include <wire/row_stream.h>
 
 #include <stdlib.h>
 #include <string.h>

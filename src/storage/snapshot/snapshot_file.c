@@ -1,19 +1,18 @@
 /* snapshot_file.c - verifies a backup file or a state's LMDB file, and opens it as a read-only
  * state store.  The file is mapped into memory, so its rows are not copied. */
-#include <holdfast/snapshot_file.h>
+#include <storage/snapshot/snapshot_file.h>
 
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/state_lmdb.h"
-#include "../lmdb_internals/page_check.h"
-#include "stream_view.h"
-#include "verify_steps.h"
-#include <holdfast/state_stream.h>
-
-#include <holdfast/checksum.h>
-#include <holdfast/progress.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/slice.h>
-#include <holdfast/verify.h>
+#include <base/progress_report.h>
+#include <base/slice.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/snapshot/stream_view.h>
+#include <storage/snapshot/verify.h>
+#include <storage/snapshot/verify_steps.h>
+#include <wire/checksum.h>
+#include <wire/row_stream.h>
 
 #include <errno.h>
 #include <fcntl.h>

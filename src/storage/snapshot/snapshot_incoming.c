@@ -9,27 +9,27 @@
  * Encoding the rows again also recomputes their checksum, on which the next block's checksum
  * depends.  So if the next block that arrives is valid, the stored rows have survived the restart
  * unchanged. */
-#include "snapshot_incoming.h"
-#include "../crash_point.h"
-#include "../files.h"
-#include "../lmdb/allocation.h"
-#include "../lmdb/ballast.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/loop_reader.h"
-#include "../lmdb/state_env.h"
-#include "../lmdb/state_lmdb.h"
-#include "../lmdb_internals/page_check.h"
-#include "../writer_thread.h"
-#include "snapshot_swap.h"
+#include <storage/snapshot/snapshot_incoming.h>
 
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <storage/crash_point.h>
+#include <storage/files.h>
+#include <storage/lmdb/allocation.h>
+#include <storage/lmdb/ballast.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/set_aside.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <storage/snapshot_store.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <storage/writer_thread.h>
+#include <wire/row_stream.h>
+#include <wire/snapshot_info.h>
 
 #include <errno.h>
 #include <fcntl.h>

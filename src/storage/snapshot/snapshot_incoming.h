@@ -3,15 +3,14 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_INCOMING_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_INCOMING_H
 
-#include "../lmdb/bulk_load.h"
-#include "snapshot_progress.h"
-#include <holdfast/state_stream.h>
-
-#include <holdfast/data_directory.h>
-#include <holdfast/err.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/verify.h>
+#include <base/err.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/lmdb/bulk_load.h>
+#include <storage/snapshot/snapshot_progress.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/snapshot/verify.h>
 
 struct snapshot_job;
 

@@ -4,29 +4,28 @@
  * The thread reads the state only in its own LMDB read transactions, and holds a reference to the
  * state's environment while it does.  It shares no other data with the event loop or the writer
  * threads. */
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/state_env.h"
-#include "../lmdb/state_lmdb.h"
-#include "../writer_thread.h"
-#include "snapshot_incoming.h"
-#include "snapshot_outgoing.h"
-#include "verify_steps.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/err.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/limits.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
-#include <holdfast/verify.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/err.h>
+#include <base/job_queue.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb_stores.h>
+#include <storage/snapshot/snapshot_incoming.h>
+#include <storage/snapshot/snapshot_outgoing.h>
+#include <storage/snapshot/verify.h>
+#include <storage/snapshot/verify_steps.h>
+#include <storage/snapshot_store.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <storage/writer_thread.h>
 
 #include <lmdb.h>
 #include <stdlib.h>

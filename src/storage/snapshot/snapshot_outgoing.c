@@ -6,28 +6,27 @@
  * are announced to the receiver.  The scan does not keep the blocks, but only the offset and the
  * first key of each.  When the receiver asks for a block, the block is encoded again, starting from
  * that key. */
-#include "snapshot_outgoing.h"
+#include <storage/snapshot/snapshot_outgoing.h>
 
-#include "../crash_point.h"
-#include "../disk_size.h"
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/state_env.h"
-#include "../lmdb/state_lmdb.h"
-#include "../lmdb_internals/page_access.h"
-#include "../writer_thread.h"
-#include "snapshot_swap.h"
-#include <holdfast/state_stream.h>
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/descriptors.h>
-#include <holdfast/log.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
-#include <holdfast/verify.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/descriptors.h>
+#include <base/log.h>
+#include <storage/crash_point.h>
+#include <storage/disk_size.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb_internals/page_access.h>
+#include <storage/snapshot/snapshot_swap.h>
+#include <storage/snapshot/state_stream.h>
+#include <storage/snapshot/verify.h>
+#include <storage/snapshot_store.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <storage/writer_thread.h>
+#include <wire/row_stream.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,8 +3,8 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_OUTGOING_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_OUTGOING_H
 
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
 
 #include <stdint.h>
 

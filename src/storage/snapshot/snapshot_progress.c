@@ -1,10 +1,9 @@
 /* snapshot_progress.c - writes and parses `info`, the text file with an incoming snapshot's
  * description and progress.  The file is replaced atomically, by a rename. */
-#include "snapshot_progress.h"
+#include <storage/snapshot/snapshot_progress.h>
 
-#include "../files.h"
-
-#include <holdfast/descriptors.h>
+#include <base/descriptors.h>
+#include <storage/files.h>
 
 #include <errno.h>
 #include <fcntl.h>

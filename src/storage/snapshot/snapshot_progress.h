@@ -2,8 +2,8 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_PROGRESS_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_PROGRESS_H
 
-#include <holdfast/err.h>
-#include <holdfast/snapshot_info.h>
+#include <base/err.h>
+#include <wire/snapshot_info.h>
 
 #define INCOMING_DIRECTORY "snapshot.incoming"
 /* Keep this version number equal to the one in STATE_FORMAT (formats.h). */

@@ -8,23 +8,22 @@
  *
  * A node may therefore start and find its state's applied index below the index in `install`.  It
  * must then complete the swap. */
-#include "snapshot_swap.h"
+#include <storage/snapshot/snapshot_swap.h>
 
-#include "../crash_point.h"
-#include "../files.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/meta_read.h"
-#include "../meta_rows.h"
-#include "snapshot_progress.h"
-
-#include <holdfast/log.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/crash_point.h>
+#include <storage/files.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/meta_read.h>
+#include <storage/meta_rows.h>
+#include <storage/meta_table.h>
+#include <storage/set_aside.h>
+#include <storage/snapshot/snapshot_progress.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -2,8 +2,8 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <storage/directory_identity.h>
 
 #define STATE_DIRECTORY "state"
 /* If a node must discard its state to make space for a snapshot, it renames the state's data.mdb to

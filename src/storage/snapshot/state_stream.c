@@ -1,14 +1,13 @@
 /* state_stream.c - encodes a state store as a snapshot stream (row_stream.h), and decodes and
  * verifies such streams. */
-#include <holdfast/state_stream.h>
+#include <storage/snapshot/state_stream.h>
 
-#include "../format_version.h"
-#include "verify_steps.h"
-
-#include <holdfast/formats.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <storage/format_version.h>
+#include <storage/snapshot/verify_steps.h>
+#include <wire/formats.h>
+#include <wire/snapshot_info.h>
 
 #include <inttypes.h>
 

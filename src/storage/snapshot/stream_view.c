@@ -3,12 +3,12 @@
  * The rows in the file are sorted.  This module divides each table into runs of adjacent rows, of
  * about RUN_BYTES each.  A search bisects the runs, and then scans one of them.  That takes 16
  * bytes of memory for each run, and no disk space. */
-#include "stream_view.h"
+#include <storage/snapshot/stream_view.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/row_stream.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
+#include <base/blob.h>
+#include <base/slice.h>
+#include <storage/state_store.h>
+#include <wire/row_stream.h>
 
 #include <stdlib.h>
 #include <sys/param.h>

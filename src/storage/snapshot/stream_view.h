@@ -3,7 +3,7 @@
 #ifndef STORAGE_SNAPSHOT_STREAM_VIEW_H
 #define STORAGE_SNAPSHOT_STREAM_VIEW_H
 
-#include <holdfast/err.h>
+#include <base/err.h>
 
 struct stream_row;
 

@@ -7,21 +7,20 @@
  *
  * Only a file that has passed these checks is opened with LMDB.  As a last check, the state machine
  * then tries to load it. */
-#include <holdfast/verify.h>
+#include <storage/snapshot/verify.h>
 
-#include "../format_version.h"
-#include "../lmdb/lmdb_env.h"
-#include "../lmdb/long_keys.h"
-#include "../lmdb/state_env.h"
-#include "../lmdb_internals/page_check.h"
-#include "../meta_rows.h"
-#include "../value_checksum.h"
-#include "snapshot_progress.h"
-#include "verify_steps.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/formats.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <storage/format_version.h>
+#include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/state_env.h>
+#include <storage/lmdb_internals/page_check.h>
+#include <storage/meta_rows.h>
+#include <storage/snapshot/snapshot_progress.h>
+#include <storage/snapshot/verify_steps.h>
+#include <storage/value_checksum.h>
+#include <wire/checksum.h>
+#include <wire/formats.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -2,9 +2,8 @@
 #ifndef STORAGE_SNAPSHOT_VERIFY_STEPS_H
 #define STORAGE_SNAPSHOT_VERIFY_STEPS_H
 
-#include "../lmdb/lmdb_env.h"
-
-#include <holdfast/err.h>
+#include <base/err.h>
+#include <storage/lmdb/lmdb_env.h>
 
 struct verifier;
 

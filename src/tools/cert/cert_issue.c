@@ -3,16 +3,15 @@
  *
  * All keys are EC P-256.  A node's certificate is valid for both server and client authentication,
  * because nodes accept connections from each other and also open them. */
-#include "cert_issue.h"
+#include <tools/cert/cert_issue.h>
 
-#include "cert_names.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/random.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/shortage.h>
-#include <holdfast/text.h>
-#include <holdfast/values.h>
+#include <base/config/command_line.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/random.h>
+#include <base/secret_file.h>
+#include <base/shortage.h>
+#include <tools/cert/cert_names.h>
 
 #include <errno.h>
 #include <openssl/err.h>

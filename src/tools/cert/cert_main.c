@@ -1,14 +1,13 @@
 /* cert_main.c - parses the flags of `holdfast cert`, and runs its subcommand: init, issue, show or
  * revoke. */
-#include "cert_issue.h"
-#include "cert_names.h"
-#include "cert_show.h"
-#include <holdfast/command_line.h>
-#include <holdfast/tools.h>
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <tools/cert/cert_issue.h>
+#include <tools/cert/cert_names.h>
+#include <tools/cert/cert_show.h>
+#include <tools/tools.h>
 
 #include <string.h>
-
-#include <holdfast/flags.h>
 
 #define AT(member) .at = offsetof(struct cert_options, member)
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)

@@ -1,8 +1,8 @@
 /* cert_names.c - collects the host names and IP addresses of a certificate, from the command line
  * or from an existing certificate. */
-#include "cert_names.h"
+#include <tools/cert/cert_names.h>
 
-#include <holdfast/values.h>
+#include <base/config/values.h>
 
 #include <arpa/inet.h>
 #include <openssl/x509v3.h>

@@ -2,7 +2,7 @@
 #ifndef TOOLS_CERT_CERT_NAMES_H
 #define TOOLS_CERT_CERT_NAMES_H
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
 
 #include <openssl/x509.h>
 #include <stdbool.h>

@@ -1,12 +1,14 @@
 /* cert_show.c - `holdfast cert show` prints the certificates in a file, or those that a server
  * presents.  It checks their dates, but does not verify their signatures. */
-#include "cert_show.h"
-#include "cert_issue.h"
-#include "cert_names.h"
-#include <holdfast/address.h>
-#include <holdfast/command_line.h>
-#include <holdfast/hex.h>
-#include <holdfast/text.h>
+#include <tools/cert/cert_show.h>
+
+#include <base/address.h>
+#include <base/config/command_line.h>
+#include <base/encoding/hex.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <tools/cert/cert_issue.h>
+#include <tools/cert/cert_names.h>
 
 #include <errno.h>
 #include <netdb.h>
@@ -18,8 +20,6 @@
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
-
-#include <holdfast/slice.h>
 
 enum { TIMEOUT_SECONDS = 5, NAME_TEXT_MAX = 256 };
 

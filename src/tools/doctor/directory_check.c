@@ -1,11 +1,10 @@
 /* directory_check.c - helpers for doctor's checks of a data directory.  The helpers make sure that
  * the repair advice is printed only once.  They also prepare the message that doctor prints if a
  * damaged page makes LMDB crash. */
-#include "directory_check.h"
+#include <tools/doctor/directory_check.h>
 
-#include "../offline.h"
-
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <tools/offline.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,11 +4,10 @@
 #ifndef TOOLS_DOCTOR_DIRECTORY_CHECK_H
 #define TOOLS_DOCTOR_DIRECTORY_CHECK_H
 
-#include "doctor_report.h"
-
-#include <holdfast/directory_scan.h>
-#include <holdfast/options.h>
-#include <holdfast/readonly.h>
+#include <server/options.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/readonly.h>
+#include <tools/doctor/doctor_report.h>
 
 #include <stdbool.h>
 

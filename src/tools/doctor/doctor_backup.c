@@ -2,24 +2,24 @@
  *
  * The newest moment is tried in the same way as by a restore, and only its failure or its age is a
  * problem.  All other files are verified but not replayed, and damage to them is a warning. */
-#include "doctor_backup.h"
+#include <tools/doctor/doctor_backup.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/backup_checksums.h>
-#include <holdfast/backup_file.h>
-#include <holdfast/backup_folder.h>
-#include <holdfast/backup_listing.h>
-#include <holdfast/backup_segment.h>
-#include <holdfast/backup_source.h>
-#include <holdfast/clock.h>
-#include <holdfast/err.h>
-#include <holdfast/raft.h>
-#include <holdfast/run_reader.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_restore.h>
-#include <holdfast/text.h>
-#include <holdfast/when.h>
+#include <backup/backup_checksums.h>
+#include <backup/backup_file.h>
+#include <backup/backup_folder.h>
+#include <backup/backup_listing.h>
+#include <backup/backup_segment.h>
+#include <backup/backup_source.h>
+#include <backup/run_reader.h>
+#include <base/arithmetic.h>
+#include <base/clock.h>
+#include <base/config/when.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_restore.h>
 
 #include <inttypes.h>
 #include <stdio.h>

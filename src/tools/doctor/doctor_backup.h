@@ -3,7 +3,7 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_BACKUP_H
 #define TOOLS_DOCTOR_DOCTOR_BACKUP_H
 
-#include "doctor_report.h"
+#include <tools/doctor/doctor_report.h>
 
 /* Prints the findings, and returns the exit status.  `run` and `max_age_ms` may be 0 for any. */
 int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_t max_age_ms);

@@ -1,13 +1,13 @@
 /* doctor_bundle.c - `holdfast doctor --bundle` writes one JSON file for a bug report, with the
  * findings and each node's status.  It requests only documents that never contain a key, a value or
  * a secret, so nothing has to be filtered out. */
-#include "doctor_bundle.h"
+#include <tools/doctor/doctor_bundle.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/shortage.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>

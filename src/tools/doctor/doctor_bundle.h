@@ -3,10 +3,9 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_BUNDLE_H
 #define TOOLS_DOCTOR_DOCTOR_BUNDLE_H
 
-#include "observed_cluster.h"
-
+#include <base/encoding/json.h>
 #include <holdfast/client.h>
-#include <holdfast/json.h>
+#include <tools/doctor/observed_cluster.h>
 
 #include <stdio.h>
 

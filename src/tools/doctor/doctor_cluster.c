@@ -4,25 +4,24 @@
  * stores the responses in a struct observed_cluster, called a sample.  If the sample shows a
  * transient state, such as an election, doctor waits and takes another.  Then doctor_diagnose.c
  * turns the last sample into findings. */
-#include "doctor_cluster.h"
+#include <tools/doctor/doctor_cluster.h>
 
-#include "doctor_bundle.h"
-#include "doctor_diagnose.h"
-#include "doctor_identity.h"
-
-#include <holdfast/api.h>
-#include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/overload.h>
-#include <holdfast/server.h>
-#include <holdfast/text.h>
+#include <api/api.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/overload.h>
+#include <node/node.h>
+#include <server/server.h>
+#include <tools/doctor/doctor_bundle.h>
+#include <tools/doctor/doctor_diagnose.h>
+#include <tools/doctor/doctor_identity.h>
+#include <wire/member_report.h>
+#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <poll.h>

@@ -2,11 +2,10 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_CLUSTER_H
 #define TOOLS_DOCTOR_DOCTOR_CLUSTER_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
-
 #include <holdfast/client.h>
-#include <holdfast/connect.h>
+#include <tools/connect.h>
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Queries all nodes, prints the findings and their summary, and returns the exit status.
  * `timeout_ms` applies to each request. */

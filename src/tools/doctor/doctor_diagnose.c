@@ -5,28 +5,28 @@
  * A "node" here is a process at an HTTP address that doctor has tried.  A "member" is an entry in
  * the cluster's configuration.  Many findings come from matching the nodes against the members.
  * This code does no I/O except printing, so tests can pass it any cluster. */
-#include <holdfast/address.h>
-#include <holdfast/arithmetic.h>
+#include <tools/doctor/doctor_diagnose.h>
+
+#include <base/address.h>
+#include <base/arithmetic.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
 #include <holdfast/client.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
-#include <holdfast/text.h>
+#include <raft/raft.h>
+#include <tools/doctor/doctor_identity.h>
+#include <tools/doctor/doctor_names.h>
+#include <tools/doctor/doctor_nodes.h>
+#include <tools/doctor/doctor_recovery.h>
+#include <tools/doctor/doctor_split.h>
+#include <tools/doctor/doctor_survivors.h>
+#include <tools/doctor/doctor_witness.h>
+#include <wire/member_report.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "doctor_diagnose.h"
-#include "doctor_identity.h"
-#include "doctor_names.h"
-#include "doctor_nodes.h"
-#include "doctor_recovery.h"
-#include "doctor_split.h"
-#include "doctor_survivors.h"
-#include "doctor_witness.h"
 
 enum { BACKUP_AGE_MAX_HOURS = 48, BACKUP_LAG_MAX_MS = 60 * 1000, HOUR_MS = 3600 * 1000 };
 

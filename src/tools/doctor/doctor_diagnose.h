@@ -3,8 +3,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_DIAGNOSE_H
 #define TOOLS_DOCTOR_DOCTOR_DIAGNOSE_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Runs all checks on `cluster`, and prints the findings without a summary. */
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);

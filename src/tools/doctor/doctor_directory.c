@@ -3,26 +3,26 @@
  *
  * This file checks which files exist, the free disk space, and that the log continues where the
  * state ends.  doctor_meta.c, doctor_state.c and doctor_log.c then check the contents. */
-#include "doctor_directory.h"
-#include "../offline.h"
-#include "directory_check.h"
-#include "doctor_log.h"
-#include "doctor_meta.h"
-#include "doctor_state.h"
+#include <tools/doctor/doctor_directory.h>
 
-#include <holdfast/command_line.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/directory_scan.h>
-#include <holdfast/err.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/panic.h>
-#include <holdfast/readonly.h>
-#include <holdfast/set_aside.h>
-#include <holdfast/shortage.h>
-#include <holdfast/slice.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <base/shortage.h>
+#include <base/slice.h>
+#include <server/directory_advice.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
+#include <storage/set_aside.h>
+#include <storage/storage.h>
+#include <tools/doctor/directory_check.h>
+#include <tools/doctor/doctor_log.h>
+#include <tools/doctor/doctor_meta.h>
+#include <tools/doctor/doctor_state.h>
+#include <tools/offline.h>
+#include <wire/snapshot_info.h>
 
 #include <errno.h>
 #include <inttypes.h>

@@ -2,7 +2,7 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_DIRECTORY_H
 #define TOOLS_DOCTOR_DOCTOR_DIRECTORY_H
 
-#include "doctor_report.h"
+#include <tools/doctor/doctor_report.h>
 
 /* Runs all checks on the node's directory `path`, prints the findings and their summary, and
  * returns the exit status.  The node may be running. */

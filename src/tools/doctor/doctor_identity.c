@@ -2,9 +2,9 @@
  * doctor` diagnoses.  A matching cluster id is not enough.  A member that has lost its disk and
  * restarted with its old flags has the same cluster id and node id as before, but the other members
  * refuse it. */
-#include "doctor_identity.h"
+#include <tools/doctor/doctor_identity.h>
 
-#include <holdfast/peer.h>
+#include <peer/peer.h>
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_IDENTITY_H
 #define TOOLS_DOCTOR_DOCTOR_IDENTITY_H
 
-#include "observed_cluster.h"
+#include <tools/doctor/observed_cluster.h>
 
 /* Returns true if the node responds, and belongs to the cluster being diagnosed. */
 bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node);

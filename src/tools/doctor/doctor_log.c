@@ -1,15 +1,15 @@
 /* doctor_log.c - reads the whole Raft log for `holdfast doctor --data-dir`.  It checks that each
  * entry matches its checksum, that no entry is missing, and that terms never decrease. */
-#include "doctor_log.h"
-#include "../readonly_walk.h"
-#include "doctor_report.h"
+#include <tools/doctor/doctor_log.h>
 
-#include <holdfast/err.h>
-#include <holdfast/log_record.h>
-#include <holdfast/progress.h>
-#include <holdfast/raft.h>
-#include <holdfast/readonly.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/progress_report.h>
+#include <raft/raft.h>
+#include <storage/readonly.h>
+#include <tools/doctor/doctor_report.h>
+#include <tools/readonly_walk.h>
+#include <wire/log_record.h>
 
 #include <inttypes.h>
 #include <stdio.h>

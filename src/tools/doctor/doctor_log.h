@@ -2,7 +2,7 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_LOG_H
 #define TOOLS_DOCTOR_DOCTOR_LOG_H
 
-#include "directory_check.h"
+#include <tools/doctor/directory_check.h>
 
 /* Reads every log entry, and reports the damaged and missing entries.  Does nothing if the log
  * could not be opened. */

@@ -1,17 +1,16 @@
 /* doctor_main.c - parses the flags of `holdfast doctor`, and chooses between checking a data
  * directory, a backup and a cluster. */
-#include "../offline.h"
-#include "doctor_backup.h"
-#include "doctor_bundle.h"
-#include "doctor_cluster.h"
-#include "doctor_directory.h"
-#include "doctor_report.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
-#include <holdfast/flags.h>
-#include <holdfast/options.h>
-#include <holdfast/tools.h>
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <server/options.h>
+#include <tools/connect.h>
+#include <tools/doctor/doctor_backup.h>
+#include <tools/doctor/doctor_bundle.h>
+#include <tools/doctor/doctor_cluster.h>
+#include <tools/doctor/doctor_directory.h>
+#include <tools/doctor/doctor_report.h>
+#include <tools/offline.h>
+#include <tools/tools.h>
 
 #include <inttypes.h>
 #include <stdio.h>

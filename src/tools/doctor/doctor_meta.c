@@ -1,20 +1,20 @@
 /* doctor_meta.c - checks the metadata of the log and the state for `holdfast doctor --data-dir`.
  * It reports files that belong to different nodes, faults that the node has recorded earlier, a
  * nearly full LMDB map, and processes that keep a read transaction open. */
-#include <holdfast/err.h>
-#include <holdfast/mark_row.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/raft.h>
-#include <holdfast/readonly.h>
-#include <holdfast/text.h>
+#include <tools/doctor/doctor_meta.h>
+
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <raft/raft.h>
+#include <storage/mark_row.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
+#include <tools/doctor/doctor_report.h>
 
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-
-#include "doctor_meta.h"
-#include "doctor_report.h"
 
 /* ---- Checking that the log and the state belong to the same node */
 

@@ -2,7 +2,7 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_META_H
 #define TOOLS_DOCTOR_DOCTOR_META_H
 
-#include "directory_check.h"
+#include <tools/doctor/directory_check.h>
 
 /* Checks for these problems, and reports them: the log and the state belong to different nodes, the
  * node has recorded a fault in its files, an LMDB map is nearly full, or a process keeps a read

@@ -1,9 +1,9 @@
 /* doctor_names.c - reports members that have the same name, which happens when machines are cloned
  * from one template.  It also makes sure that the commands that doctor suggests do not use an
  * ambiguous name. */
-#include "doctor_names.h"
+#include <tools/doctor/doctor_names.h>
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -3,8 +3,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_NAMES_H
 #define TOOLS_DOCTOR_DOCTOR_NAMES_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Returns the argument that identifies `member` in a suggested command, such as `member remove`.
  * This is normally the member's name, or its Raft address if it has no name.  If that would be

@@ -1,13 +1,12 @@
 /* doctor_nodes.c - derives findings from each node's own /status: its alarms, the limits that it
  * has reached, and whether it accepts connections without TLS or authentication.  It also compares
  * the nodes' disks, clocks and versions. */
-#include "doctor_nodes.h"
+#include <tools/doctor/doctor_nodes.h>
 
-#include "doctor_space.h"
-#include "doctor_split.h"
-
-#include <holdfast/overload.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/overload.h>
+#include <tools/doctor/doctor_space.h>
+#include <tools/doctor/doctor_split.h>
 
 #include <inttypes.h>
 #include <stdio.h>

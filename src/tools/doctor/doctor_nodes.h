@@ -3,8 +3,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_NODES_H
 #define TOOLS_DOCTOR_DOCTOR_NODES_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Reports on each node that responds: its alarms, its disk space, the limits that it has reached,
  * and whether --optional lets it accept connections without TLS or authentication. */

@@ -1,9 +1,9 @@
 /* doctor_recovery.c - chooses the one node on which doctor advises running `holdfast recover`.
  * Each recovery creates a new cluster, so advice that named two nodes would lead to two
  * clusters. */
-#include "doctor_recovery.h"
+#include <tools/doctor/doctor_recovery.h>
 
-#include "doctor_identity.h"
+#include <tools/doctor/doctor_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

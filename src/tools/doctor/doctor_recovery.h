@@ -2,9 +2,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_RECOVERY_H
 #define TOOLS_DOCTOR_DOCTOR_RECOVERY_H
 
-#include "observed_cluster.h"
-
-#include <holdfast/raft.h>
+#include <raft/raft.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Returns true if a node whose log ends at `a` is a better choice for recovery than a node whose
  * log ends at `b`.  `a_key` and `b_key` are the nodes' ids or addresses.  If the logs end at the

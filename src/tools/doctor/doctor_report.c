@@ -1,11 +1,11 @@
 /* doctor_report.c - prints findings as text or JSON lines, and counts them for the summary and the
  * exit status. */
-#include "doctor_report.h"
+#include <tools/doctor/doctor_report.h>
 
-#include <holdfast/command_line.h>
-#include <holdfast/progress.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/progress_report.h>
+#include <base/slice.h>
 
 #include <stdarg.h>
 #include <stdio.h>

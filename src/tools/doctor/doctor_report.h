@@ -5,7 +5,7 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_REPORT_H
 #define TOOLS_DOCTOR_DOCTOR_REPORT_H
 
-#include <holdfast/json.h>
+#include <base/encoding/json.h>
 
 #include <stdio.h>
 

@@ -1,16 +1,16 @@
 /* doctor_space.c - reports how a running node uses its disk space, and warns before a full disk or
  * the quota makes it refuse writes. */
+#include <tools/doctor/doctor_space.h>
+
+#include <base/encoding/text.h>
+#include <base/panic.h>
 #include <holdfast/client.h>
-#include <holdfast/directory_advice.h>
-#include <holdfast/member_report.h>
-#include <holdfast/panic.h>
-#include <holdfast/text.h>
+#include <server/directory_advice.h>
+#include <wire/member_report.h>
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "doctor_space.h"
 
 enum {
     /* A defragmentation is advised only if at least this many bytes of the files are unused. */

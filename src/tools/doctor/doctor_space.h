@@ -2,8 +2,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_SPACE_H
 #define TOOLS_DOCTOR_DOCTOR_SPACE_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Advice for a lack of space.  It is printed both with the early warning and with the alarm that
  * writes are being refused. */

@@ -6,11 +6,11 @@
  * `holdfast restore` make a new cluster from an old cluster's data.  A node of the old cluster
  * becomes fenced if it has reached a node of the new one, and the old cluster has no stable
  * leader. */
-#include "doctor_split.h"
+#include <tools/doctor/doctor_split.h>
 
+#include <base/encoding/text.h>
+#include <base/limits.h>
 #include <holdfast/client.h>
-#include <holdfast/limits.h>
-#include <holdfast/text.h>
 
 #include <stdio.h>
 #include <string.h>

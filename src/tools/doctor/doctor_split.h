@@ -3,8 +3,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_SPLIT_H
 #define TOOLS_DOCTOR_DOCTOR_SPLIT_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Checks for a split: two clusters, A and B, that both serve clients.  If there is one, reports it
  * and returns true.

@@ -1,21 +1,20 @@
 /* doctor_state.c - verifies the whole state for `holdfast doctor --data-dir`.  It runs the same
  * verifier as the node (verify.h), and reports the damaged rows as findings. */
-#include "doctor_state.h"
+#include <tools/doctor/doctor_state.h>
 
-#include "../readonly_walk.h"
-#include "doctor_report.h"
-
-#include <holdfast/data_directory.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/progress.h>
-#include <holdfast/readonly.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine_checks.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/text.h>
-#include <holdfast/verify.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/progress_report.h>
+#include <base/slice.h>
+#include <statemachine/statemachine_checks.h>
+#include <statemachine/statemachine_leases.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/readonly.h>
+#include <storage/snapshot/verify.h>
+#include <storage/state_store.h>
+#include <tools/doctor/doctor_report.h>
+#include <tools/readonly_walk.h>
+#include <wire/kv.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_STATE_H
 #define TOOLS_DOCTOR_DOCTOR_STATE_H
 
-#include "directory_check.h"
+#include <tools/doctor/directory_check.h>
 
 /* Verifies every row and the state's digest, and reports the damage.  Does nothing if the state
  * could not be opened. */

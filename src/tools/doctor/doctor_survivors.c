@@ -7,16 +7,15 @@
  *
  * The nodes of both clusters list the survivors in /status (src/node/membership/survivors.h), so
  * doctor reports the same finding whichever node it asks. */
-#include "doctor_survivors.h"
+#include <tools/doctor/doctor_survivors.h>
 
-#include "doctor_identity.h"
-#include "doctor_recovery.h"
-
-#include <holdfast/directory_advice.h>
-#include <holdfast/limits.h>
-#include <holdfast/node.h>
-#include <holdfast/raft.h>
-#include <holdfast/text.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <node/node.h>
+#include <raft/raft.h>
+#include <server/directory_advice.h>
+#include <tools/doctor/doctor_identity.h>
+#include <tools/doctor/doctor_recovery.h>
 
 #include <inttypes.h>
 #include <stdio.h>

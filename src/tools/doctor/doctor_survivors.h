@@ -4,8 +4,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_SURVIVORS_H
 #define TOOLS_DOCTOR_DOCTOR_SURVIVORS_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 /* Prints a finding if a new cluster has started at the addresses of an earlier one, while some
  * members of the earlier cluster (survivors) still run with their data.  Returns true if the

@@ -6,9 +6,9 @@
  *   - The witness refuses to vote for a node that has missed those writes.
  *   - The number of voters with data is odd.  The witness then does not help: 3 voters survive one
  *     failure, and so do 3 voters plus the witness. */
-#include "doctor_witness.h"
+#include <tools/doctor/doctor_witness.h>
 
-#include "doctor_recovery.h"
+#include <tools/doctor/doctor_recovery.h>
 
 #include <inttypes.h>
 #include <stdio.h>

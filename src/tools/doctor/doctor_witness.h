@@ -2,8 +2,8 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_WITNESS_H
 #define TOOLS_DOCTOR_DOCTOR_WITNESS_H
 
-#include "doctor_report.h"
-#include "observed_cluster.h"
+#include <tools/doctor/doctor_report.h>
+#include <tools/doctor/observed_cluster.h>
 
 bool doctor_is_witness(const struct observed_member *member);
 

@@ -10,13 +10,13 @@
 #ifndef TOOLS_DOCTOR_OBSERVED_CLUSTER_H
 #define TOOLS_DOCTOR_OBSERVED_CLUSTER_H
 
+#include <base/limits.h>
+#include <base/overload.h>
 #include <holdfast/client.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/overload.h>
-#include <holdfast/raft.h>
+#include <node/node.h>
+#include <raft/raft.h>
+#include <wire/member_report.h>
+#include <wire/node_identity.h>
 
 #include <string.h>
 

@@ -1,22 +1,21 @@
 /* accounts.c - reads, checks and copies users, roles and permissions.  etcd and Holdfast both serve
  * etcd's API, so the same code copies in either direction.  That API reveals neither passwords nor
  * their hashes, so passwords cannot be copied. */
-#include "accounts.h"
+#include <tools/etcd_import/accounts.h>
 
-#include "import.h"
-#include "import_survey.h"
+#include <api/etcd/etcd.pb-c.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/random.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <tools/etcd_import/import.h>
+#include <tools/etcd_import/import_survey.h>
 
-#include <holdfast/auth.h>
-#include <holdfast/base64.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_line.h>
-#include <holdfast/grpc.h>
-#include <holdfast/limits.h>
-#include <holdfast/random.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

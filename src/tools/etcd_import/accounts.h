@@ -3,9 +3,8 @@
 #ifndef TOOLS_ETCD_IMPORT_ACCOUNTS_H
 #define TOOLS_ETCD_IMPORT_ACCOUNTS_H
 
-#include "etcd_client.h"
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <tools/etcd_import/etcd_client.h>
 
 /* Holds all users and roles of one server.  A zeroed struct is valid and empty. */
 struct accounts {

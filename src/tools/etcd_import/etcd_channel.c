@@ -3,14 +3,14 @@
  * A call is one HTTP/2 stream.  Each message on it has a prefix of five bytes: a flag for
  * compression, and the size as four big-endian bytes.  The call's status arrives in the trailing
  * headers grpc-status and grpc-message. */
-#include "etcd_channel.h"
+#include <tools/etcd_import/etcd_channel.h>
 
-#include <holdfast/address.h>
-#include <holdfast/blob.h>
-#include <holdfast/grpc.h>
-#include <holdfast/kv.h>
-#include <holdfast/panic.h>
-#include <holdfast/percent.h>
+#include <base/address.h>
+#include <base/blob.h>
+#include <base/encoding/percent.h>
+#include <base/panic.h>
+#include <http/grpc/grpc.h>
+#include <wire/kv.h>
 
 #include <errno.h>
 #include <netdb.h>

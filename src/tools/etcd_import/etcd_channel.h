@@ -9,8 +9,8 @@
 #ifndef TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 #define TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <base/config/values.h>
+#include <base/slice.h>
 
 struct channel_config {
     char host[256], port[6];

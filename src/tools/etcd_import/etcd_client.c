@@ -1,14 +1,14 @@
 /* etcd_client.c - calls etcd's API over the gRPC connections of etcd_channel.c.  It handles logins
  * and retries, and reads all keys in pages of bounded size. */
-#include "etcd_client.h"
+#include <tools/etcd_import/etcd_client.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/connect.h>
-#include <holdfast/grpc.h>
-#include <holdfast/limits.h>
-#include <holdfast/secret_file.h>
-#include <holdfast/slice.h>
-#include <holdfast/values.h>
+#include <base/clock.h>
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <base/secret_file.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <tools/connect.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -6,13 +6,11 @@
 #ifndef TOOLS_ETCD_IMPORT_ETCD_CLIENT_H
 #define TOOLS_ETCD_IMPORT_ETCD_CLIENT_H
 
-#include "etcd_channel.h"
-
-#include <holdfast/blob.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <base/blob.h>
 #include <holdfast/client.h>
-#include <holdfast/kv.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <tools/etcd_import/etcd_channel.h>
+#include <wire/kv.h>
 
 enum { PASSWORD_FILE_MAX = 1024 };
 

@@ -3,8 +3,8 @@
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_H
 #define TOOLS_ETCD_IMPORT_IMPORT_H
 
-#include <holdfast/command_line.h>
-#include <holdfast/limits.h>
+#include <base/config/command_line.h>
+#include <base/limits.h>
 
 /* Functions in this folder that return an int return COMMAND_OK, another exit status of
  * command_line.h, or one of these values.  They print the reason for a failure themselves. */

@@ -8,17 +8,16 @@
  * Users and roles are copied only in the last step of the import (the cut-over).  etcd offers no
  * way to watch them for changes, so an earlier copy could keep rights that have since been
  * revoked. */
-#include "import_access.h"
+#include <tools/etcd_import/import_access.h>
 
-#include "import.h"
-#include "import_survey.h"
+#include <api/etcd/etcd.pb-c.h>
+#include <auth/auth.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <tools/etcd_import/import.h>
+#include <tools/etcd_import/import_survey.h>
 
-#include <holdfast/auth.h>
-#include <holdfast/command_line.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <string.h>
 

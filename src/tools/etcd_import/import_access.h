@@ -4,8 +4,8 @@
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_ACCESS_H
 #define TOOLS_ETCD_IMPORT_IMPORT_ACCESS_H
 
-#include "accounts.h"
-#include "etcd_client.h"
+#include <tools/etcd_import/accounts.h>
+#include <tools/etcd_import/etcd_client.h>
 
 /* Describes one transfer of data, from etcd to the Holdfast cluster or in the opposite
  * direction. */

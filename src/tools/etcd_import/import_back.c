@@ -4,17 +4,16 @@
  * etcd gives the copied keys new revisions.  A client that has seen revision 5000 in Holdfast would
  * ignore a key with revision 12 as old.  So the tool refuses to copy until the operator has raised
  * etcd's revision to at least the Holdfast cluster's.  Clients then see every key as modified. */
-#include "import_back.h"
+#include <tools/etcd_import/import_back.h>
 
-#include "etcd_client.h"
-#include "import.h"
-#include "import_survey.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/text.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <tools/etcd_import/etcd_client.h>
+#include <tools/etcd_import/import.h>
+#include <tools/etcd_import/import_survey.h>
 
 #include <inttypes.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <stdlib.h>
 

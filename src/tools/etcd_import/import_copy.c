@@ -11,21 +11,21 @@
  *     IMPORT_APPEND requests, for which Holdfast keeps the history.
  *  3. Cut-over.  Once etcd's clients have stopped, the import verifies the copy, adds leases and
  *     users, and opens the Holdfast cluster to clients. */
-#include "import_copy.h"
-#include "etcd_client.h"
-#include "import.h"
-#include "import_survey.h"
+#include <tools/etcd_import/import_copy.h>
 
-#include <holdfast/clock.h>
-#include <holdfast/command_import.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_line.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/text.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <tools/etcd_import/etcd_client.h>
+#include <tools/etcd_import/import.h>
+#include <tools/etcd_import/import_survey.h>
+#include <wire/command/command_import.h>
+#include <wire/command/command_lease.h>
+#include <wire/kv.h>
 
 #include <inttypes.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>

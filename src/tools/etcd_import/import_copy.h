@@ -2,8 +2,8 @@
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_COPY_H
 #define TOOLS_ETCD_IMPORT_IMPORT_COPY_H
 
-#include "import_access.h"
-#include "import_target.h"
+#include <tools/etcd_import/import_access.h>
+#include <tools/etcd_import/import_target.h>
 
 /* Copies all keys from etcd, or resumes an earlier copy, and returns the exit status.
  *

@@ -4,26 +4,25 @@
  * Data that would make the import fail is listed on standard error.  Things that the import would
  * merely leave behind, such as passwords, are listed on standard output.  For some things, etcd
  * does not reveal whether they exist, and the list says so. */
-#include "import_dry_run.h"
+#include <tools/etcd_import/import_dry_run.h>
 
-#include "accounts.h"
-#include "etcd_channel.h"
-#include "import.h"
-#include "import_access.h"
-#include "import_survey.h"
-
-#include <holdfast/blob.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/slice.h>
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
-#include <holdfast/grpc.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <http/grpc/grpc.h>
+#include <tools/etcd_import/accounts.h>
+#include <tools/etcd_import/etcd_channel.h>
+#include <tools/etcd_import/import.h>
+#include <tools/etcd_import/import_access.h>
+#include <tools/etcd_import/import_survey.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

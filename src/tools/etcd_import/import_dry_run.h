@@ -2,7 +2,7 @@
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_DRY_RUN_H
 #define TOOLS_ETCD_IMPORT_IMPORT_DRY_RUN_H
 
-#include "etcd_client.h"
+#include <tools/etcd_import/etcd_client.h>
 
 /* Lists what an import would not copy from etcd, and any data that exceeds Holdfast's limits.
  * Returns the exit status, which is IMPORT_REFUSED if any data exceeds the limits. */

@@ -13,24 +13,23 @@
  *
  * In this folder, a function that returns an int prints its own errors, and returns the program's
  * exit status. */
-#include "accounts.h"
-#include "etcd_client.h"
-#include "import.h"
-#include "import_access.h"
-#include "import_back.h"
-#include "import_copy.h"
-#include "import_dry_run.h"
-#include "import_target.h"
-
-#include <holdfast/blob.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/slice.h>
 #include <holdfast/client.h>
-#include <holdfast/command_import.h>
-#include <holdfast/command_line.h>
-#include <holdfast/connect.h>
-#include <holdfast/flags.h>
-#include <holdfast/slice.h>
-#include <holdfast/tools.h>
-#include <holdfast/values.h>
+#include <tools/connect.h>
+#include <tools/etcd_import/accounts.h>
+#include <tools/etcd_import/etcd_client.h>
+#include <tools/etcd_import/import.h>
+#include <tools/etcd_import/import_access.h>
+#include <tools/etcd_import/import_back.h>
+#include <tools/etcd_import/import_copy.h>
+#include <tools/etcd_import/import_dry_run.h>
+#include <tools/etcd_import/import_target.h>
+#include <tools/tools.h>
+#include <wire/command/command_import.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -1,19 +1,18 @@
 /* import_survey.c - reads all of etcd's keys without importing them.  It computes a checksum over
  * the keys, and reports those that exceed Holdfast's limits.  This file also prints the progress
  * and error messages that all modes of etcd-import share. */
-#include "import_survey.h"
+#include <tools/etcd_import/import_survey.h>
 
-#include "import.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/clock.h>
-#include <holdfast/command_import.h>
-#include <holdfast/command_line.h>
-#include <holdfast/limits.h>
-#include <holdfast/text.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <tools/etcd_import/import.h>
+#include <wire/checksum.h>
+#include <wire/command/command_import.h>
 
 #include <inttypes.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <string.h>
 

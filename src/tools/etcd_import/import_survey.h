@@ -4,10 +4,9 @@
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_SURVEY_H
 #define TOOLS_ETCD_IMPORT_IMPORT_SURVEY_H
 
-#include "etcd_client.h"
-
-#include <holdfast/kv.h>
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <tools/etcd_import/etcd_client.h>
+#include <wire/kv.h>
 
 struct survey {
     void (*visit)(const struct kv_item *item); /* If not NULL, this is called for each key. */

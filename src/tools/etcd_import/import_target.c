@@ -1,17 +1,16 @@
 /* import_target.c - sends the steps of an import (struct import_step) to the cluster's POST
  * /import.  The client library finds the leader, and retries a step with the same idempotency key,
  * so an import survives the failure of a node. */
-#include "import_target.h"
+#include <tools/etcd_import/import_target.h>
 
-#include "import.h"
-
-#include <holdfast/base64.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_line.h>
-#include <holdfast/json_tree.h>
-#include <holdfast/limits.h>
-#include <holdfast/random.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/encoding/base64.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/random.h>
+#include <tools/etcd_import/import.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

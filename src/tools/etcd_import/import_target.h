@@ -10,9 +10,9 @@
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_TARGET_H
 #define TOOLS_ETCD_IMPORT_IMPORT_TARGET_H
 
+#include <base/slice.h>
 #include <holdfast/client.h>
-#include <holdfast/command_import.h>
-#include <holdfast/slice.h>
+#include <wire/command/command_import.h>
 
 struct target {
     struct holdfast *db;

@@ -3,9 +3,9 @@
 #ifndef TOOLS_INSPECT_INSPECT_H
 #define TOOLS_INSPECT_INSPECT_H
 
-#include <holdfast/command_program.h>
-#include <holdfast/options.h>
-#include <holdfast/slice.h>
+#include <base/slice.h>
+#include <server/options.h>
+#include <wire/command/command_program.h>
 
 #include <stdio.h>
 

@@ -1,15 +1,14 @@
 /* inspect_auth.c - formats the logged commands that concern roles, tokens, users and leases, for
  * `holdfast inspect`.  Each kind of command has one function for text and one for JSON.  The hashes
  * of secrets are never printed. */
-#include "inspect_auth.h"
+#include <tools/inspect/inspect_auth.h>
 
-#include "inspect.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/text.h>
+#include <auth/auth.h>
+#include <auth/role_edits.h>
+#include <base/encoding/text.h>
+#include <tools/inspect/inspect.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_lease.h>
 
 #include <inttypes.h>
 #include <stdio.h>

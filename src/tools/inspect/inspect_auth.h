@@ -2,8 +2,8 @@
 #ifndef TOOLS_INSPECT_INSPECT_AUTH_H
 #define TOOLS_INSPECT_INSPECT_AUTH_H
 
-#include <holdfast/command.h>
-#include <holdfast/json.h>
+#include <base/encoding/json.h>
+#include <wire/command/command.h>
 
 #include <stdio.h>
 

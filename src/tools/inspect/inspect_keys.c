@@ -2,22 +2,22 @@
  *
  * Only the state machine knows how these are stored, so they are read through it, one batch per
  * read transaction.  If the node is running, later batches may show a later state. */
-#include "inspect_keys.h"
-#include "../readonly_walk.h"
-#include "inspect_auth.h"
-#include "inspect_output.h"
+#include <tools/inspect/inspect_keys.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_import.h>
-#include <holdfast/statemachine_leases.h>
-#include <holdfast/statemachine_reads.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_import.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_reads.h>
+#include <tools/inspect/inspect_auth.h>
+#include <tools/inspect/inspect_output.h>
+#include <tools/readonly_walk.h>
+#include <wire/command/command.h>
+#include <wire/kv.h>
 
 #include <inttypes.h>
 #include <stdio.h>

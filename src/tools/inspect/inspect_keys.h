@@ -3,10 +3,9 @@
 #ifndef TOOLS_INSPECT_INSPECT_KEYS_H
 #define TOOLS_INSPECT_INSPECT_KEYS_H
 
-#include "inspect.h"
-
-#include <holdfast/err.h>
-#include <holdfast/readonly.h>
+#include <base/err.h>
+#include <storage/readonly.h>
+#include <tools/inspect/inspect.h>
 
 /* Prints the keys, their history or the leases, depending on inspect->table.  Reads them from the
  * node's files through the handle `readonly`. */

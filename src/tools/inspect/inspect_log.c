@@ -1,23 +1,22 @@
 /* inspect_log.c - `holdfast inspect log` prints one line of text or JSON for each Raft log entry.
  * It also reports damaged and missing entries, and continues after them. */
-#include "inspect_log.h"
+#include <tools/inspect/inspect_log.h>
 
-#include "../readonly_walk.h"
-#include "inspect_auth.h"
-#include "inspect_output.h"
-#include "inspect_state.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_line.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/log_record.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <base/blob.h>
+#include <base/config/command_line.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <tools/inspect/inspect_auth.h>
+#include <tools/inspect/inspect_output.h>
+#include <tools/inspect/inspect_state.h>
+#include <tools/readonly_walk.h>
+#include <wire/command/command.h>
+#include <wire/configuration.h>
+#include <wire/log_record.h>
 
 #include <inttypes.h>
 #include <stdio.h>

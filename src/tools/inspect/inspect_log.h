@@ -2,10 +2,9 @@
 #ifndef TOOLS_INSPECT_INSPECT_LOG_H
 #define TOOLS_INSPECT_INSPECT_LOG_H
 
-#include "inspect.h"
-
-#include <holdfast/command_program.h>
-#include <holdfast/readonly.h>
+#include <storage/readonly.h>
+#include <tools/inspect/inspect.h>
+#include <wire/command/command_program.h>
 
 #include <stdio.h>
 

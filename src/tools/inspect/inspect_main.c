@@ -1,18 +1,17 @@
 /* inspect_main.c - `holdfast inspect` prints the contents of a node's data directory, whether the
  * node is running or not.  This file parses the flags, and runs the subcommand log, state or
  * meta. */
-#include "../offline.h"
-#include "inspect.h"
-#include "inspect_log.h"
-#include "inspect_meta.h"
-#include "inspect_output.h"
-#include "inspect_state.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/flags.h>
-#include <holdfast/percent.h>
-#include <holdfast/slice.h>
-#include <holdfast/tools.h>
+#include <base/config/command_line.h>
+#include <base/config/flags.h>
+#include <base/encoding/percent.h>
+#include <base/slice.h>
+#include <tools/inspect/inspect.h>
+#include <tools/inspect/inspect_log.h>
+#include <tools/inspect/inspect_meta.h>
+#include <tools/inspect/inspect_output.h>
+#include <tools/inspect/inspect_state.h>
+#include <tools/offline.h>
+#include <tools/tools.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,23 +1,23 @@
 /* inspect_meta.c - implements `holdfast inspect meta`.  The log and the state each have a `meta`
  * table.  The command prints both tables, both file sizes, and the number of log entries, keys and
  * members. */
-#include <holdfast/command_line.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/raft.h>
-#include <holdfast/readonly.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/storage.h>
-#include <holdfast/text.h>
+#include <tools/inspect/inspect_meta.h>
+
+#include <base/config/command_line.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
+#include <storage/state_store.h>
+#include <storage/storage.h>
+#include <tools/inspect/inspect_output.h>
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-
-#include "inspect_meta.h"
-#include "inspect_output.h"
 
 struct meta_print {
     struct inspect *inspect;

@@ -3,7 +3,7 @@
 #ifndef TOOLS_INSPECT_INSPECT_META_H
 #define TOOLS_INSPECT_INSPECT_META_H
 
-#include "inspect.h"
+#include <tools/inspect/inspect.h>
 
 /* Runs `holdfast inspect meta`.  It prints its own errors, and returns the exit status. */
 int inspect_meta(struct inspect *inspect);

@@ -3,13 +3,12 @@
  *
  * Printing can block, and an LMDB read transaction that stays open keeps a running node from
  * reusing freed pages.  So the output is printed only while no read transaction is open. */
-#include "inspect_output.h"
+#include <tools/inspect/inspect_output.h>
 
-#include "../offline.h"
-
-#include <holdfast/command_line.h>
-#include <holdfast/panic.h>
-#include <holdfast/storage.h>
+#include <base/config/command_line.h>
+#include <base/panic.h>
+#include <storage/storage.h>
+#include <tools/offline.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,10 +3,9 @@
 #ifndef TOOLS_INSPECT_INSPECT_OUTPUT_H
 #define TOOLS_INSPECT_INSPECT_OUTPUT_H
 
-#include "inspect.h"
-
-#include <holdfast/err.h>
-#include <holdfast/readonly.h>
+#include <base/err.h>
+#include <storage/readonly.h>
+#include <tools/inspect/inspect.h>
 
 /* The name of each enum inspect_table, in --table and in JSON output.  The list ends with NULL. */
 extern const char *const inspect_table_names[];

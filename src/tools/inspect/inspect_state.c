@@ -1,21 +1,21 @@
 /* inspect_state.c - `holdfast inspect state` prints one line for each item in a table of the
  * state's file.  This file decodes the tables members, auth, idempotency and meta row by row.
  * Keys, history and leases need the state machine, and are printed by inspect_keys.c. */
-#include "inspect_state.h"
-#include "../readonly_walk.h"
-#include "inspect_auth.h"
-#include "inspect_keys.h"
-#include "inspect_output.h"
+#include <tools/inspect/inspect_state.h>
 
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_line.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/meta_table.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/text.h>
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <storage/meta_table.h>
+#include <storage/state_store.h>
+#include <tools/inspect/inspect_auth.h>
+#include <tools/inspect/inspect_keys.h>
+#include <tools/inspect/inspect_output.h>
+#include <tools/readonly_walk.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_result.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,11 +2,10 @@
 #ifndef TOOLS_INSPECT_INSPECT_STATE_H
 #define TOOLS_INSPECT_INSPECT_STATE_H
 
-#include "inspect.h"
-
-#include <holdfast/command.h>
-#include <holdfast/json.h>
-#include <holdfast/readonly.h>
+#include <base/encoding/json.h>
+#include <storage/readonly.h>
+#include <tools/inspect/inspect.h>
+#include <wire/command/command.h>
 
 #include <stdio.h>
 

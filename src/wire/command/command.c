@@ -4,15 +4,14 @@
  * A node refuses to store a log entry that it cannot decode, so all nodes must agree on which
  * commands are valid.  Changing what is valid therefore needs a new cluster version
  * (version_table.c). */
-#include <holdfast/command.h>
+#include <wire/command/command.h>
 
-#include "../cursor.h"
-#include "command_private.h"
-
-#include <holdfast/cluster_version.h>
-#include <holdfast/limits.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command_private.h>
+#include <wire/cursor.h>
+#include <wire/node_identity.h>
 
 enum { ANNOUNCE_HEADER_SIZE = 16, NUMBERS_HEADER_SIZE = 8 };
 

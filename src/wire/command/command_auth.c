@@ -2,15 +2,14 @@
  *
  * The state machine stores a COMMAND_SET_ROLE or COMMAND_SET_TOKEN unchanged as the row of that
  * role or token.  So a change of these two encodings also changes the format of the state file. */
-#include <holdfast/command_auth.h>
+#include <wire/command/command_auth.h>
 
-#include "../cursor.h"
-#include "command_private.h"
-
-#include <holdfast/command.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <wire/command/command.h>
+#include <wire/command/command_private.h>
+#include <wire/cursor.h>
 
 #include <string.h>
 

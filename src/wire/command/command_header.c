@@ -4,12 +4,11 @@
  * idempotency key, and later the node adds the client's identity.  Adding one part must not lose
  * the other.  So the function that adds a part first decodes any existing header, and then writes a
  * new copy of the command with the combined header. */
-#include <holdfast/command_header.h>
+#include <wire/command/command_header.h>
 
-#include "../cursor.h"
-#include "command_private.h"
-
-#include <holdfast/limits.h>
+#include <base/limits.h>
+#include <wire/command/command_private.h>
+#include <wire/cursor.h>
 
 enum {
     START_SIZE = 2,

@@ -1,8 +1,8 @@
 /* command_idempotency.c - validates idempotency keys, and encodes the rows in which the state
  * stores the results of writes for retries. */
-#include <holdfast/command_idempotency.h>
+#include <wire/command/command_idempotency.h>
 
-#include "../cursor.h"
+#include <wire/cursor.h>
 
 #include <string.h>
 

@@ -1,13 +1,12 @@
 /* command_import.c - encodes and validates the steps of an import from etcd.  Also computes the
  * hash by which the importer compares the imported keys with etcd's. */
-#include <holdfast/command_import.h>
+#include <wire/command/command_import.h>
 
-#include "../cursor.h"
-#include "command_private.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/command.h>
-#include <holdfast/limits.h>
+#include <base/limits.h>
+#include <wire/checksum.h>
+#include <wire/command/command.h>
+#include <wire/command/command_private.h>
+#include <wire/cursor.h>
 
 enum { HEADER_SIZE = 32, LEASE_SIZE = 16 };
 

@@ -15,14 +15,13 @@
  * grant.  When the state machine applies a SET_LEASE, it ignores the encoded values of both, and
  * sets them itself.  An END_LEASE takes effect only if its `granted` is 0 or equals the stored
  * lease's. */
-#include <holdfast/command_lease.h>
+#include <wire/command/command_lease.h>
 
-#include "../cursor.h"
-#include "command_private.h"
-
-#include <holdfast/command.h>
-#include <holdfast/err.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <wire/command/command.h>
+#include <wire/command/command_private.h>
+#include <wire/cursor.h>
 
 enum { HEADER_SIZE = 8, ANY_GRANT = 0 };
 

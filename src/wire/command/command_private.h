@@ -5,12 +5,12 @@
 #ifndef WIRE_COMMAND_PRIVATE_H
 #define WIRE_COMMAND_PRIVATE_H
 
-#include <holdfast/command.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/command_program.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <wire/command/command.h>
+#include <wire/command/command_idempotency.h>
+#include <wire/command/command_program.h>
 
 /* ---- The optional header of a command (command_header.c) */
 

@@ -6,17 +6,16 @@
  * An encoded operation stores only its nonzero fields, with a bit mask that says which they are.
  * The decoder rejects a stored field that is zero, so each program has exactly one encoding.
  * Validation compares the mask with the fields that the operation's type may use. */
-#include <holdfast/command_program.h>
+#include <wire/command/command_program.h>
 
-#include "../cursor.h"
-#include "command_private.h"
-
-#include <holdfast/command.h>
-#include <holdfast/command_header.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
-#include <holdfast/pattern.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/pattern.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_private.h>
+#include <wire/cursor.h>
 
 #include <stdlib.h>
 

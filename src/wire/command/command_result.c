@@ -4,13 +4,12 @@
  *
  * Each operation's result is encoded with only the fields that its type uses.  The other fields
  * decode as zero. */
-#include <holdfast/command_result.h>
+#include <wire/command/command_result.h>
 
-#include "../cursor.h"
-#include "../error_codes.h"
-
-#include <holdfast/limits.h>
-#include <holdfast/panic.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <wire/cursor.h>
+#include <wire/error_codes.h>
 
 enum {
     RESULT_HEADER_SIZE = 32,

@@ -3,13 +3,12 @@
  *
  * Never change the row of a released version: nodes of that release would then disagree with this
  * program about which log entries are valid. */
-#include "command_private.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/panic.h>
+#include <base/arithmetic.h>
+#include <base/panic.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command.h>
+#include <wire/command/command_private.h>
+#include <wire/command/command_program.h>
 
 #define BIT(number) (UINT64_C(1) << (number))
 

@@ -1,13 +1,12 @@
 /* envelope.c - encodes and validates the envelope.  The envelope is the start of each HTTP body
  * that one node sends to another, and names the sender and the receiver. */
-#include <holdfast/envelope.h>
+#include <wire/frame/envelope.h>
 
-#include "../cursor.h"
-#include "frame_private.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/formats.h>
-#include <holdfast/limits.h>
+#include <base/limits.h>
+#include <wire/checksum.h>
+#include <wire/cursor.h>
+#include <wire/formats.h>
+#include <wire/frame/frame_private.h>
 
 #include <string.h>
 

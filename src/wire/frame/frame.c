@@ -4,17 +4,16 @@
  * depends on the type.  Each type has a size, a write function and a read function, which must
  * agree with the layouts in docs/internals/PROTOCOL.md.  The bodies of Raft messages are in
  * frame_raft.c. */
-#include <holdfast/frame.h>
+#include <wire/frame/frame.h>
 
-#include "../cursor.h"
-#include "../error_codes.h"
-#include "frame_private.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/configuration.h>
-#include <holdfast/limits.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/panic.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <wire/checksum.h>
+#include <wire/configuration.h>
+#include <wire/cursor.h>
+#include <wire/error_codes.h>
+#include <wire/frame/frame_private.h>
+#include <wire/node_identity.h>
 
 #include <string.h>
 

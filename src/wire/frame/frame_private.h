@@ -3,13 +3,12 @@
 #ifndef WIRE_FRAME_PRIVATE_H
 #define WIRE_FRAME_PRIVATE_H
 
-#include "../cursor.h"
-
-#include <holdfast/envelope.h>
-#include <holdfast/frame.h>
-#include <holdfast/limits.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <wire/cursor.h>
+#include <wire/frame/envelope.h>
+#include <wire/frame/frame.h>
 
 enum {
     FRAME_HEADER_SIZE = 24,

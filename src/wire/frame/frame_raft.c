@@ -3,15 +3,14 @@
  *
  * The decoder rejects a message that contradicts itself, such as one whose last log term is above
  * its current term.  So the Raft core sees only messages that a correct server could have sent. */
-#include "../cursor.h"
-#include "frame_private.h"
-
-#include <holdfast/err.h>
-#include <holdfast/frame.h>
-#include <holdfast/log_record.h>
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <wire/cursor.h>
+#include <wire/frame/frame.h>
+#include <wire/frame/frame_private.h>
+#include <wire/log_record.h>
 
 enum {
     /* Every message begins with its type, flags, sender, receiver and term, in this many bytes. */

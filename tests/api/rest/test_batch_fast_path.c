@@ -1,9 +1,9 @@
 /* test_batch_fast_path.c - the fast path for batches agrees with the general parser. */
-#include "src/api/rest/batch_parser.h"
-#include "src/api/rest/json_reader.h"
 #include "tests/support/test.h"
 
-#include <holdfast/limits.h>
+#include <api/rest/batch_parser.h>
+#include <api/rest/json_reader.h>
+#include <base/limits.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* The limits of a tally.  tests/api/rest/test_usage.py compares its results with a model. */
-#include "src/api/rest/prefix_tally.h"
-
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
+
+#include <api/rest/prefix_tally.h>
 
 TEST(a_tally_ends_at_ten_million_keys)
 {

@@ -5,8 +5,8 @@
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
-#include <holdfast/clock.h>
-#include <holdfast/command.h>
+#include <base/clock.h>
+#include <wire/command/command.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,8 +5,8 @@
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
+#include <base/limits.h>
+#include <http/http.h>
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,12 +1,11 @@
 /* Simulates a diverged node. `lose-key DIRECTORY KEY` deletes the key from the index of a
  * stopped node, and updates the counters and the digest to match. */
-#include "src/statemachine/mvcc/rows.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/data_directory.h>
-#include <holdfast/lmdb_stores.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_compaction.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_compaction.h>
+#include <storage/datadir/data_directory.h>
+#include <storage/lmdb_stores.h>
+#include <wire/checksum.h>
 
 #include <inttypes.h>
 #include <stdio.h>

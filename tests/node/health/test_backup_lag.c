@@ -1,8 +1,9 @@
 /* test_backup_lag.c - the lag of a continuous backup, when the members' clocks differ. */
-#include "src/node/health/backup_lag.h"
-#include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
+
+#include <node/health/backup_lag.h>
+#include <node/node_private.h>
 
 TEST(a_report_counts_unless_its_clock_is_more_than_a_minute_ahead)
 {

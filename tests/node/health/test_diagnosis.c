@@ -1,7 +1,8 @@
 /* test_diagnosis.c - a node is degraded only if it is much worse than a majority, for a long
  * time. */
-#include "src/node/health/diagnosis.h"
 #include "tests/support/test.h"
+
+#include <node/health/diagnosis.h>
 
 static void set_link(struct cluster_sample *all, uint32_t a, uint32_t b, uint32_t us)
 {

@@ -1,12 +1,12 @@
 /* test_digest.c - a diverged node is detected, refuses clients, does not lead, and still
  * votes.  Without a majority for any digest, no node serves. */
-#include "src/node/health/digest_check.h"
-#include "src/statemachine/mvcc/rows.h"
-#include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/statemachine.h>
+#include <node/health/digest_check.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/statemachine.h>
+#include <storage/memory/memory_disk.h>
 
 #include <inttypes.h>
 #include <stdio.h>

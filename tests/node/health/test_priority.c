@@ -1,12 +1,12 @@
 /* test_priority.c - --leader-priority: which node leads, and when it takes over. */
-#include "src/node/health/probation.h"
-#include "src/node/node_private.h"
-#include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/raft/raft_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <node/health/probation.h>
+#include <node/node_private.h>
+#include <storage/memory/memory_disk.h>
 
 static struct cluster *cluster;
 static uint32_t a, b, c; /* a leads at first */

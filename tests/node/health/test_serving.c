@@ -3,9 +3,9 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_header.h>
-#include <holdfast/command_program.h>
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_program.h>
 
 #include <stdio.h>
 #include <stdlib.h>

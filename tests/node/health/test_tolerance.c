@@ -1,10 +1,10 @@
 /* test_tolerance.c - which voters the leader says may fail, and what happens when they do. */
-#include "src/node/membership/configs.h"
 #include "tests/node/cluster.h"
 #include "tests/raft/raft_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <node/membership/configs.h>
 
 enum { SETTLE_MS = 6000 };
 

@@ -1,13 +1,13 @@
 /* test_dead_members.c - --remove-dead-after: first the rules as a table, then whole nodes in
  * virtual time. */
-#include "src/node/membership/dead_members.h"
-#include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/log.h>
-#include <holdfast/options.h>
-#include <holdfast/statemachine_members.h>
+#include <base/log.h>
+#include <node/membership/dead_members.h>
+#include <node/node_private.h>
+#include <server/options.h>
+#include <statemachine/statemachine_members.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,13 +1,13 @@
 /* test_member_changes.c - changes of the members, on several real nodes with memory disks, a
  * network and a clock that the test owns. */
-#include "src/node/membership/member_plan.h"
-#include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <holdfast/frame.h>
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <node/membership/member_plan.h>
+#include <node/node_private.h>
+#include <wire/frame/frame.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,7 @@
 /* test_clock_majority.c - the decision what time it is. */
-#include "src/node/replication/clock_majority.h"
 #include "tests/support/test.h"
+
+#include <node/replication/clock_majority.h>
 
 enum { HOUR_MS = 3600 * 1000 };
 

@@ -1,13 +1,13 @@
 /* test_cluster_clock.c - the times of entries and revisions, while wall clocks are wrong or set. */
-#include "src/node/node_private.h"
-#include "src/node/replication/cluster_clock.h"
-#include "src/node/replication/log_writer.h"
-#include "src/statemachine/mvcc/clock_steps.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_reads.h>
+#include <node/node_private.h>
+#include <node/replication/cluster_clock.h>
+#include <node/replication/log_writer.h>
+#include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_reads.h>
 
 #define START_MS INT64_C(1800000000000)
 #define YEAR_MS INT64_C(31536000000)

@@ -1,10 +1,10 @@
 /* test_flush.c - when applied changes go to the state store, and that work on many keys is done in
  * parts; one node in virtual time. */
-#include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
+#include <node/node_private.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,9 @@
 /* test_pacing.c - which followers get new entries at once, and which after the linger
  * interval; several nodes in one process. */
-#include "src/node/snapshot/transfer_pace.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
+
+#include <node/snapshot/transfer_pace.h>
 
 #include <stdio.h>
 #include <stdlib.h>

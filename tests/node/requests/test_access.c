@@ -3,10 +3,10 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/log.h>
-#include <holdfast/missing_permission.h>
-#include <holdfast/statemachine_auth.h>
+#include <auth/missing_permission.h>
+#include <base/log.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
 
 #include <stdio.h>
 #include <stdlib.h>

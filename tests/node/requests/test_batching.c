@@ -1,11 +1,11 @@
 /* test_batching.c - when the leader proposes writes: batches and expensive writes, in virtual
  * time. */
-#include "src/node/requests/batching.h"
-#include "src/node/requests/write_cost.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_program.h>
+#include <node/requests/batching.h>
+#include <node/requests/write_cost.h>
+#include <wire/command/command_program.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,15 +1,15 @@
 /* test_history.c - how much history the nodes keep, when they sweep, and what a delete of many
  * keys does to reads and to memory; real nodes in virtual time. */
-#include "src/node/node_private.h"
-#include "src/node/replication/flush_policy.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
+#include <node/node_private.h>
+#include <node/replication/flush_policy.h>
+#include <statemachine/statemachine_compaction.h>
+#include <wire/command/command.h>
+
 #include <stdio.h>
 #include <stdlib.h>
-
-#include <holdfast/command.h>
-#include <holdfast/statemachine_compaction.h>
 
 enum {
     NODES = 3,

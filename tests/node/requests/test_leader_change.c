@@ -1,12 +1,12 @@
 /* test_leader_change.c - a change of leader fails no request at a node that stays up, and applies
  * no write twice.  The simulator tries the same at random moments (real_leader_change.c). */
-#include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/statemachine_reads.h>
+#include <node/node_private.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
 
 #include <stdio.h>
 

@@ -1,14 +1,14 @@
 /* test_leases.c - leases across changes of leadership; several nodes in one process. */
-#include "src/node/node_private.h"
-#include "src/node/requests/expiry_backlog.h"
-#include "src/node/timeouts.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
+#include <node/node_private.h>
+#include <node/requests/expiry_backlog.h>
+#include <node/timeouts.h>
+#include <wire/command/command.h>
+
 #include <stdio.h>
 #include <stdlib.h>
-
-#include <holdfast/command.h>
 
 enum { LEASE = 7, TTL_MS = 2000 };
 

@@ -3,9 +3,9 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_program.h>
-#include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
+#include <base/limits.h>
+#include <statemachine/statemachine.h>
+#include <wire/command/command_program.h>
 
 #include <stdio.h>
 

@@ -1,9 +1,9 @@
 /* test_range_index.c - the index of ranges finds just those that hold a key, whatever was put in
  * and taken out. */
-#include "src/node/requests/range_index.h"
 #include "tests/support/test.h"
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
+#include <node/requests/range_index.h>
 
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* test_turns.c - the limits of the lines in which nodes wait for their turns. */
-#include "src/node/requests/turns.h"
 #include "tests/support/test.h"
 
-#include <holdfast/limits.h>
+#include <base/limits.h>
+#include <node/requests/turns.h>
 
 TEST(one_line_too_many_drops_the_one_that_was_joined_longest_ago)
 {

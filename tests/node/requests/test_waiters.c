@@ -3,9 +3,9 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_header.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/statemachine.h>
+#include <statemachine/statemachine.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_lease.h>
 
 #include <stdio.h>
 #include <stdlib.h>

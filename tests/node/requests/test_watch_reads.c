@@ -1,11 +1,11 @@
 /* test_watch_reads.c - the limits on the memory that watches share: the remembered reads of
  * changes, and the encodings that are stored in a page of changes. */
-#include "src/node/node_private.h"
-#include "src/node/requests/watch_reads.h"
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/change_page.h>
+#include <node/change_page.h>
+#include <node/node_private.h>
+#include <node/requests/watch_reads.h>
 
 #include <string.h>
 

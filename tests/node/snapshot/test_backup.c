@@ -3,8 +3,8 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/checksum.h>
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <wire/checksum.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,14 +1,14 @@
 /* test_snapshot.c - log compaction and snapshot transfer, on several real nodes with memory
  * disks and a simulated network and clock. */
-#include "src/node/node_private.h"
-#include "src/node/snapshot/snapshot_send.h"
-#include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <holdfast/frame.h>
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <node/node_private.h>
+#include <node/snapshot/snapshot_send.h>
+#include <storage/memory/memory_disk.h>
+#include <wire/frame/frame.h>
 
 #include <stdio.h>
 #include <stdlib.h>

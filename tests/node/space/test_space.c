@@ -1,11 +1,11 @@
 /* test_space.c - nodes that are out of space; real nodes in virtual time. */
-#include "src/node/membership/configs.h"
-#include "src/node/space/charge_limit.h"
-#include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <holdfast/log.h>
+#include <base/log.h>
+#include <node/membership/configs.h>
+#include <node/space/charge_limit.h>
+#include <storage/memory/memory_disk.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,12 +3,12 @@
  * The first test is the worked example of docs/internals/SPACE.md.  The rows of the tables vary
  * that example, and each row says which margin it depends on.  All sizes are in MiB. */
 #include "mebibytes.h"
-#include "src/node/space/space_budget.h"
-#include "src/node/space/space_quorum.h"
-#include "src/statemachine/mvcc/rows.h"
 #include "tests/support/test.h"
 
-#include <holdfast/space_reserves.h>
+#include <node/space/space_budget.h>
+#include <node/space/space_quorum.h>
+#include <node/space_reserves.h>
+#include <statemachine/mvcc/rows.h>
 
 enum { KEY_SIZE = 16, LARGE_MAP = 65535 };
 

@@ -3,8 +3,9 @@
  * The tables continue the worked example of docs/internals/SPACE.md: 902 MiB are charged, and a
  * step is a quarter of a MiB.  All sizes are in MiB. */
 #include "mebibytes.h"
-#include "src/node/space/space_decide.h"
 #include "tests/support/test.h"
+
+#include <node/space/space_decide.h>
 
 /* Each row names the ways in which it differs from an ordinary write to an ordinary leader. */
 enum {

@@ -1,22 +1,20 @@
 /* test_witness.c - whole nodes with a witness: its roster, its writes, and what the nodes with
  * data do differently. */
-#include "src/node/membership/configs.h"
-#include "src/node/membership/roster.h"
-#include "src/node/replication/log_writer.h"
-#include "src/node/replication/term_history.h"
 #include "tests/node/cluster.h"
 #include "tests/node/hostile_peer.h"
 #include "tests/raft/raft_fixture.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <holdfast/frame.h>
-#include <holdfast/log.h>
-
-#include <holdfast/log.h>
-#include <holdfast/mark_row.h>
-#include <holdfast/snapshot_store.h>
-#include <holdfast/statemachine_members.h>
+#include <base/log.h>
+#include <node/membership/configs.h>
+#include <node/membership/roster.h>
+#include <node/replication/log_writer.h>
+#include <node/replication/term_history.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/mark_row.h>
+#include <storage/snapshot_store.h>
+#include <wire/frame/frame.h>
 
 enum { W = 2, SETTLE_MS = 5000 };
 

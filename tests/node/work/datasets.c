@@ -1,8 +1,8 @@
 /* datasets.c - the table of datasets, and how they are written. */
 #include "datasets.h"
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/command_auth.h>
+#include <base/arithmetic.h>
+#include <wire/command/command_auth.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,12 +1,11 @@
 /* request_kinds.c - builds a hostile request of each kind.  request_kinds.h says how to add one. */
 #include "request_kinds.h"
-
 #include "tests/node/one_node.h"
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/role_edits.h>
+#include <auth/role_edits.h>
+#include <base/arithmetic.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,15 +1,15 @@
 /* test_expensive_requests.c - the most expensive requests of each kind (docs/internals/WORK.md).
  * Their work is counted in the store, so that a read which the node forgets to charge still shows.
  */
-#include "src/node/node_private.h"
-#include "src/node/replication/apply_log.h"
 #include "tests/node/one_node.h"
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/statemachine_auth.h>
+#include <node/node_private.h>
+#include <node/replication/apply_log.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 #include <stdlib.h>
 #include <time.h>

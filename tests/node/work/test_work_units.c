@@ -20,10 +20,10 @@
 #include "request_kinds.h"
 #include "tests/support/test.h"
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/checksum.h>
-#include <holdfast/command.h>
-#include <holdfast/statemachine_auth.h>
+#include <base/arithmetic.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/checksum.h>
+#include <wire/command/command.h>
 
 #include <malloc.h>
 #include <math.h>

@@ -1,16 +1,15 @@
 /* timed_node.c - drives the loop of a single node by hand, and skips the time that it would sleep.
  */
-#include "timed_node.h"
-
 #include "reference_loop.h"
-#include "src/node/node_private.h"
-#include "src/node/replication/apply_log.h"
 #include "tests/node/one_node.h"
 #include "tests/storage/harness.h"
+#include "timed_node.h"
+
+#include <node/node_private.h>
+#include <node/replication/apply_log.h>
+#include <storage/lmdb_stores.h>
 
 #include <unistd.h>
-
-#include <holdfast/lmdb_stores.h>
 
 enum { SKIPPED_MS = 10, FLUSH_POLL_US = 200 };
 

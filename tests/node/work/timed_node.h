@@ -5,8 +5,8 @@
 #ifndef TESTS_WORK_TIMED_NODE_H
 #define TESTS_WORK_TIMED_NODE_H
 
-#include <holdfast/data_directory.h>
-#include <holdfast/node.h>
+#include <node/node.h>
+#include <storage/datadir/data_directory.h>
 
 /* Processor time, and the units of work that stand for that time. */
 struct cost {

@@ -10,7 +10,7 @@
 #include "tests/sim/machine.h"
 #include "tests/sim/sim.h"
 
-#include <holdfast/raft.h>
+#include <raft/raft.h>
 
 enum {
     CORE_NODES_MAX = 9,

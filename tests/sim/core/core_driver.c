@@ -1,7 +1,7 @@
 /* core_driver.c - the driver of tier 1: steps a core and does what its update asks for. */
 #include "tests/sim/core/core.h"
 
-#include <holdfast/blob.h>
+#include <base/blob.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,7 +1,8 @@
 /* core_witness.c - tier 1: which nodes are witnesses, and their rules (I27), numbered as in
  * docs/internals/WITNESS.md.  A breach of rule 1 shows as a leader without a committed entry. */
-#include "src/raft/raft_state.h"
 #include "tests/sim/core/core.h"
+
+#include <raft/raft_state.h>
 
 #include <inttypes.h>
 

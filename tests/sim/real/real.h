@@ -12,16 +12,16 @@
 #ifndef SIM_REAL_REAL_H
 #define SIM_REAL_REAL_H
 
-#include "src/node/membership/configs.h"
-#include "src/node/modes.h"
-#include "src/node/replication/log_writer.h"
-#include "src/node/snapshot/snapshot_fetch.h"
-#include "src/storage/memory/memory_disk.h"
 #include "tests/linear/linear.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/sim.h"
 
-#include <holdfast/snapshot_store.h>
+#include <node/membership/configs.h>
+#include <node/modes.h>
+#include <node/replication/log_writer.h>
+#include <node/snapshot/snapshot_fetch.h>
+#include <storage/memory/memory_disk.h>
+#include <storage/snapshot_store.h>
 
 enum {
     REAL_KEYS_MAX = 8,

@@ -5,8 +5,8 @@
  * machine: an identity may do something with a key, or with all of these keys, or not. */
 #include "tests/sim/real/real.h"
 
-#include <holdfast/command_auth.h>
-#include <holdfast/role_edits.h>
+#include <auth/role_edits.h>
+#include <wire/command/command_auth.h>
 
 #include <inttypes.h>
 #include <stddef.h>

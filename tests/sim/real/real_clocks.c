@@ -5,10 +5,9 @@
  */
 #include "real.h"
 
-#include "src/node/membership/configs.h"
-#include "src/node/replication/cluster_clock.h"
-
-#include <holdfast/log_record.h>
+#include <node/membership/configs.h>
+#include <node/replication/cluster_clock.h>
+#include <wire/log_record.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -4,11 +4,12 @@
  * It uses the nodes and the invariants of tier 2, without random faults.  The seed selects one row
  * of each table; further seeds repeat the cases with other timing.  What must happen is computed
  * from the rows, so a new row needs no list of expected results. */
-#include "src/node/health/member_health.h"
-#include "src/node/peers.h"
-#include "src/node/space/space.h"
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
+
+#include <node/health/member_health.h>
+#include <node/peers.h>
+#include <node/space/space.h>
 
 #include <inttypes.h>
 

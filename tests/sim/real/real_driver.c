@@ -3,10 +3,10 @@
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
+#include <storage/memory_stores.h>
+
 #include <inttypes.h>
 #include <stdlib.h>
-
-#include <holdfast/memory_stores.h>
 
 static struct real_world *the_world;
 

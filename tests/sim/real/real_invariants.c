@@ -1,13 +1,13 @@
 /* real_invariants.c - the invariants of tier 2, after every turn of a node, on every frame that
  * leaves, and on every write that reaches a disk.  Only what can have changed is checked. */
-#include "src/raft/raft_state.h"
 #include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
-#include <inttypes.h>
+#include <raft/raft_state.h>
+#include <statemachine/statemachine_members.h>
 
-#include <holdfast/statemachine_members.h>
+#include <inttypes.h>
 
 enum { VERIFY_ENTRIES = 32 }; /* between two verifications, which read the whole history */
 

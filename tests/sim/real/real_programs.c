@@ -5,7 +5,7 @@
  * node but after a pause.  So flushes, sweeps and snapshots happen in between. */
 #include "tests/sim/real/real_store.h"
 
-#include <holdfast/statemachine_compaction.h>
+#include <statemachine/statemachine_compaction.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

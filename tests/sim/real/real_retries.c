@@ -5,7 +5,7 @@
  * a key with a lease: the times that were promised to its holders must not overlap (I22). */
 #include "tests/sim/real/real.h"
 
-#include <holdfast/command_header.h>
+#include <wire/command/command_header.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

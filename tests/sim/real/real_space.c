@@ -3,15 +3,15 @@
  *
  * A node counts its reserves in pages, so pages of a few bytes scale them down.  The log has its
  * blocks from the start. */
-#include "src/node/membership/configs.h"
-#include "src/node/peers.h"
-#include "src/node/requests/history_retention.h"
-#include "src/node/space/space.h"
 #include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 
-#include <holdfast/command_header.h>
-#include <holdfast/statemachine_charges.h>
+#include <node/membership/configs.h>
+#include <node/peers.h>
+#include <node/requests/history_retention.h>
+#include <node/space/space.h>
+#include <statemachine/statemachine_charges.h>
+#include <wire/command/command_header.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

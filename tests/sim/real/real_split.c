@@ -2,14 +2,14 @@
  * member's disk, and answers in that member's place (I28).
  *
  * The second cluster is one real node, outside the world's oracle, which knows only one history. */
-#include "src/node/peers.h"
-#include "src/node/timeouts.h"
-#include "src/storage/value_checksum.h"
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
-#include <holdfast/cluster_version.h>
-#include <holdfast/memory_stores.h>
+#include <node/peers.h>
+#include <node/timeouts.h>
+#include <storage/memory_stores.h>
+#include <storage/value_checksum.h>
+#include <wire/cluster_version.h>
 
 #include <inttypes.h>
 

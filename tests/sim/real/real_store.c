@@ -6,8 +6,8 @@
  * answers. */
 #include "tests/sim/real/real_store.h"
 
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_compaction.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_compaction.h>
 
 #include <inttypes.h>
 

@@ -1,11 +1,11 @@
 /* real_versions.c - clusters of two releases (I29).  Nodes change between the old program and the
  * next one, an operator finalizes the upgrade, and a client sends the next release's command, all
  * at any time.  The two programs differ only in cluster_version_supported. */
-#include "src/node/requests/writes.h"
 #include "tests/sim/real/real.h"
 
-#include <holdfast/cluster_version.h>
-#include <holdfast/command_header.h>
+#include <node/requests/writes.h>
+#include <wire/cluster_version.h>
+#include <wire/command/command_header.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

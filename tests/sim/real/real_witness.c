@@ -1,7 +1,8 @@
 /* real_witness.c - tier 2: which nodes are witnesses, what they may receive and store, and the
  * failover that they are for (I27). */
-#include "src/node/membership/roster.h"
 #include "tests/sim/real/real.h"
+
+#include <node/membership/roster.h>
 
 #include <inttypes.h>
 

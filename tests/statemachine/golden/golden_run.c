@@ -1,9 +1,8 @@
 /* golden_run.c - see golden_run.h. */
 #include "golden_run.h"
 
-#include <holdfast/command_header.h>
-
-#include "src/statemachine/txn/program.h"
+#include <statemachine/txn/program.h>
+#include <wire/command/command_header.h>
 
 #include <inttypes.h>
 

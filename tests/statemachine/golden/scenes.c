@@ -5,12 +5,12 @@
  * expression draws two random numbers, because compilers evaluate them in different orders. */
 #include "golden_run.h"
 
-#include <holdfast/checksum.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_leases.h>
+#include <auth/role_edits.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_leases.h>
+#include <wire/checksum.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 #define PICK_OF(type, ...) \
     (((const type[]){ __VA_ARGS__ })[below(sizeof((const type[]){ __VA_ARGS__ }) / sizeof(type))])

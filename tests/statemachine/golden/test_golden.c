@@ -9,7 +9,7 @@
 #include "golden_run.h"
 #include "tests/support/test.h"
 
-#include <holdfast/cluster_version.h>
+#include <wire/cluster_version.h>
 
 #include <unistd.h>
 

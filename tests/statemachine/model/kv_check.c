@@ -1,9 +1,9 @@
 /* kv_check.c - the comparisons with the model. */
 #include "kv_check.h"
 
-#include <holdfast/command.h>
-#include <holdfast/statemachine_compaction.h>
-#include <holdfast/statemachine_leases.h>
+#include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_leases.h>
+#include <wire/command/command.h>
 
 #include <inttypes.h>
 #include <stdarg.h>

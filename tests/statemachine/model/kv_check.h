@@ -6,7 +6,7 @@
 
 #include "kv_random.h"
 
-#include <holdfast/statemachine_reads.h>
+#include <statemachine/statemachine_reads.h>
 
 #include <check.h>
 

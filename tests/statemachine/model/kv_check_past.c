@@ -2,7 +2,7 @@
  * is checked by itself: it must add exactly the visible changes that it has passed. */
 #include "kv_check_past.h"
 
-#include <holdfast/statemachine_compaction.h>
+#include <statemachine/statemachine_compaction.h>
 
 #include <sys/param.h>
 

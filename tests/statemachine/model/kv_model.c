@@ -3,13 +3,13 @@
  * the list of changes. */
 #include "kv_model.h"
 #include "kv_model_space.h"
-#include "src/statemachine/mvcc/rows.h"
 
-#include <holdfast/auth.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/panic.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/statemachine_charges.h>
+#include <auth/auth.h>
+#include <auth/permission_checks.h>
+#include <base/encoding/lock_key.h>
+#include <base/panic.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/statemachine_charges.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,9 +7,9 @@
 #ifndef HOLDFAST_TESTS_KV_MODEL_H
 #define HOLDFAST_TESTS_KV_MODEL_H
 
-#include <holdfast/command_lease.h>
-#include <holdfast/statemachine.h>
-#include <holdfast/statemachine_reads.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_lease.h>
 
 enum { MODEL_LEASES_MAX = 256, MODEL_SAVED_MAX = 64 };
 

@@ -4,10 +4,10 @@
 
 #include "kv_model.h"
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/command_idempotency.h>
-#include <holdfast/row_charge.h>
-#include <holdfast/storage.h>
+#include <base/arithmetic.h>
+#include <storage/row_charge.h>
+#include <storage/storage.h>
+#include <wire/command/command_idempotency.h>
 
 /* The model's totals before one operation of a program. */
 struct model_totals {

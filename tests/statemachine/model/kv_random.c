@@ -1,8 +1,8 @@
 /* kv_random.c - random commands and queries. */
 #include "kv_random.h"
 
-#include <holdfast/command.h>
-#include <holdfast/panic.h>
+#include <base/panic.h>
+#include <wire/command/command.h>
 
 #include <sys/param.h>
 

@@ -11,14 +11,14 @@
 #include "tests/storage/harness.h"
 #include "tests/support/test.h"
 
-#include <holdfast/checksum.h>
-#include <holdfast/command_header.h>
-#include <holdfast/log.h>
-#include <holdfast/pattern.h>
-#include <holdfast/permission_checks.h>
-#include <holdfast/statemachine_charges.h>
-#include <holdfast/statemachine_checks.h>
-#include <holdfast/statemachine_leases.h>
+#include <auth/permission_checks.h>
+#include <base/log.h>
+#include <base/pattern.h>
+#include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_checks.h>
+#include <statemachine/statemachine_leases.h>
+#include <wire/checksum.h>
+#include <wire/command/command_header.h>
 
 #include <inttypes.h>
 

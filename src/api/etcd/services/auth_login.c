@@ -9,29 +9,28 @@
  *
  * In place of a password, a client may also send an existing Holdfast token of that user, or a root
  * token.  The login then returns that token unchanged. */
-#include "../../call.h"
-#include "../../client_budgets.h"
-#include "../../http_worker.h"
-#include "../../security/password_hasher.h"
-#include "../../security/request_checks.h"
-#include "../errors.h"
-#include "../rpc.h"
-#include "services.h"
+#include <admission/admission.h>
+#include <admission/new_credentials.h>
+#include <api/call.h>
+#include <api/client_budgets.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/services/services.h>
+#include <api/http_worker.h>
+#include <api/security/password_hasher.h>
+#include <api/security/request_checks.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/config/values.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
 
-#include <holdfast/admission.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/limits.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_auth.h>
-#include <holdfast/values.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")

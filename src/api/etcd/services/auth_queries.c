@@ -3,22 +3,21 @@
  *
  * Any authenticated client may read its own user and its own roles.  Reading others needs the
  * administrative permission `auth`. */
-#include "../../call.h"
-#include "../arena.h"
-#include "../errors.h"
-#include "../message.h"
-#include "../rpc.h"
-#include "services.h"
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/services/services.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <node/op.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
 
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/err.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_auth.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 #include <string.h>
 

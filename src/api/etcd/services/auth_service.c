@@ -4,24 +4,23 @@
  * Each method writes one log entry that describes only the change, such as "grant this role to this
  * user" (struct auth_edit).  The handler never reads a user and writes it back, so concurrent
  * changes do not overwrite each other. */
-#include "../../call.h"
-#include "../../security/password_hasher.h"
-#include "../errors.h"
-#include "../message.h"
-#include "../rpc.h"
-#include "services.h"
+#include <admission/admission.h>
+#include <admission/new_credentials.h>
+#include <api/call.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/services/services.h>
+#include <api/security/password_hasher.h>
+#include <auth/auth.h>
+#include <auth/role_edits.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <wire/command/command_auth.h>
 
-#include <holdfast/admission.h>
-#include <holdfast/auth.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/limits.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>
 
 #define INVALID ETCD_ERROR(INVALID_ARGUMENT, "invalid auth management")

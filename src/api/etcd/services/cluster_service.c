@@ -6,30 +6,29 @@
  *   - With `isLearner`, the member is reported as a learner, and waits for MemberPromote.
  *   - Without it, the member becomes a voter automatically once it has caught up.  Until then it
  *     is reported as etcd reports a voter that has not started: without a name or a client URL. */
-#include "../../call.h"
-#include "../../http_worker.h"
-#include "../../monitoring/node_info.h"
-#include "../../respond.h"
-#include "../arena.h"
-#include "../errors.h"
-#include "../message.h"
-#include "../rpc.h"
-#include "services.h"
+#include <admission/new_credentials.h>
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/services/services.h>
+#include <api/http_worker.h>
+#include <api/monitoring/node_info.h>
+#include <api/respond.h>
+#include <auth/auth.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <wire/configuration.h>
+#include <wire/member_change.h>
+#include <wire/node_identity.h>
 
-#include <holdfast/auth.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_change.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 #include <string.h>
 

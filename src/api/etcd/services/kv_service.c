@@ -3,27 +3,25 @@
  * Range and RangeStream read from the node without a log entry (range_read.c).  Put, DeleteRange
  * and Txn are each compiled to one command for the log (txn_compiler.c).  Compact has a command of
  * its own. */
-#include "../../call.h"
-#include "../encoder.h"
-#include "../errors.h"
-#include "../message.h"
-#include "../range_read.h"
-#include "../response_tree.h"
-#include "../rpc.h"
-#include "../rpc_stream.h"
-#include "../txn_compiler.h"
-#include "services.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/command_program.h>
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/kv.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <api/call.h>
+#include <api/etcd/encoder.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/range_read.h>
+#include <api/etcd/response_tree.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/etcd/services/services.h>
+#include <api/etcd/txn_compiler.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <node/op.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
 
 /* Fills `range` from the call's RangeRequest.  Returns false, and ends the call, if the request has
  * no key. */

@@ -1,24 +1,22 @@
 /* lease_service.c - the handlers of etcd's Lease service.  They use the same leases as the REST
  * API, and convert the units: etcd has TTLs in seconds and signed ids, while the node has
  * milliseconds and unsigned ids. */
-#include "../../call.h"
-#include "../arena.h"
-#include "../errors.h"
-#include "../message.h"
-#include "../rpc.h"
-#include "../rpc_stream.h"
-#include "services.h"
-
-#include <holdfast/command_lease.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_reads.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
+#include <admission/new_credentials.h>
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/etcd/services/services.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <node/op.h>
+#include <statemachine/statemachine_reads.h>
+#include <wire/command/command_lease.h>
+#include <wire/kv.h>
 
 enum {
     /* A shorter TTL is raised to this minimum.  etcd has the same minimum when it runs with its

@@ -6,30 +6,29 @@
  *
  * etcd's client library can also take a lock by writing such a key itself.  Those clients join the
  * same queue as the clients of these two services. */
-#include "../../call.h"
-#include "../../lock_queue.h"
-#include "../../respond.h"
-#include "../arena.h"
-#include "../encoder.h"
-#include "../errors.h"
-#include "../message.h"
-#include "../range_read.h"
-#include "../rpc.h"
-#include "../rpc_stream.h"
-#include "services.h"
+#include <admission/new_credentials.h>
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/encoder.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/range_read.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/etcd/services/services.h>
+#include <api/lock_queue.h>
+#include <api/respond.h>
+#include <base/encoding/lock_key.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <node/op.h>
+#include <wire/command/command_lease.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
 
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/lock_key.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>
 
 enum {

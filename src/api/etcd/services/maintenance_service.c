@@ -1,29 +1,28 @@
 /* maintenance_service.c - most of etcd's Maintenance service, and gRPC's health service.  These
  * methods concern only the node that receives the call: its status, alarms, files, hashes and
  * health. */
-#include "../../call.h"
-#include "../arena.h"
-#include "../errors.h"
-#include "../etcd_api.h"
-#include "../message.h"
-#include "../rpc.h"
-#include "../rpc_stream.h"
-#include "services.h"
-
-#include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/node.h>
-#include <holdfast/obstacle.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
-#include <holdfast/state_store.h>
-#include <holdfast/statemachine_reads.h>
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/etcd_api.h>
+#include <api/etcd/message.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/etcd/services/services.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <node/node.h>
+#include <node/obstacle.h>
+#include <node/op.h>
+#include <statemachine/statemachine_reads.h>
+#include <storage/state_store.h>
+#include <wire/checksum.h>
+#include <wire/kv.h>
 
 #include <inttypes.h>
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>

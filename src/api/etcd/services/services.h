@@ -7,7 +7,7 @@
 #ifndef API_ETCD_SERVICES_SERVICES_H
 #define API_ETCD_SERVICES_SERVICES_H
 
-#include "../../call.h"
+#include <api/call.h>
 
 /* ---- Keys and transactions (kv_service.c) */
 void etcd_range(struct call *call);

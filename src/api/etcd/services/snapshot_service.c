@@ -4,23 +4,22 @@
  * The client's call first asks the node to create the backup (OP_BACKUP_OPEN), and keeps the
  * backup's id and size in call->op.  Whenever the client is ready for more, one chunk is read
  * (OP_BACKUP_READ).  Each read uses a child call, so as not to overwrite call->op. */
-#include "../../call.h"
-#include "../errors.h"
-#include "../etcd_api.h"
-#include "../message.h"
-#include "../rpc.h"
-#include "../rpc_stream.h"
-#include "services.h"
-
-#include <holdfast/backup_checksums.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/log.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/etcd_api.h>
+#include <api/etcd/message.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/etcd/services/services.h>
+#include <backup/backup_checksums.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/op.h>
 
 #include <inttypes.h>
-#include <src/api/etcd/etcd.pb-c.h>
 
 enum { CHUNK_SIZE = 64 * 1024 };
 

@@ -13,29 +13,28 @@
  *
  * A client may ask for a *progress response*.  A progress response with revision R promises that
  * every watcher on the stream has sent all events up to R, and none above R. */
-#include "../../call.h"
-#include "../arena.h"
-#include "../encoder.h"
-#include "../errors.h"
-#include "../message.h"
-#include "../rpc.h"
-#include "../rpc_stream.h"
-#include "services.h"
+#include <api/call.h>
+#include <api/etcd/arena.h>
+#include <api/etcd/encoder.h>
+#include <api/etcd/errors.h>
+#include <api/etcd/etcd.pb-c.h>
+#include <api/etcd/message.h>
+#include <api/etcd/rpc.h>
+#include <api/etcd/rpc_stream.h>
+#include <api/etcd/services/services.h>
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/rb_tree.h>
+#include <base/slice.h>
+#include <http/grpc/grpc.h>
+#include <node/change_page.h>
+#include <node/op.h>
+#include <wire/kv.h>
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/change_page.h>
-#include <holdfast/err.h>
-#include <holdfast/grpc.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/rb_tree.h>
-#include <holdfast/slice.h>
-
-#include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>
 
 enum {

@@ -1,14 +1,13 @@
 /* auth_json.c - parses and validates the JSON bodies that create roles and tokens.  It also formats
  * roles and tokens as JSON, for responses and the audit log. */
-#include "auth_json.h"
+#include <api/rest/admin/auth_json.h>
 
-#include "../json_reader.h"
-
-#include <holdfast/err.h>
-#include <holdfast/job_queue.h>
-#include <holdfast/limits.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/text.h>
+#include <api/rest/json_reader.h>
+#include <auth/role_edits.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/job_queue.h>
+#include <base/limits.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -2,11 +2,10 @@
 #ifndef API_REST_ADMIN_AUTH_JSON_H
 #define API_REST_ADMIN_AUTH_JSON_H
 
-#include "../../problem.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
+#include <api/problem.h>
+#include <auth/auth.h>
+#include <base/encoding/json.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 

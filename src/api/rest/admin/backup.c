@@ -10,23 +10,22 @@
  *
  * GET /snapshot/entries sends the committed log entries, from which a client can bring a backup up
  * to any later moment. */
-#include "backup.h"
+#include <api/rest/admin/backup.h>
 
-#include "../../call.h"
-#include "../../parameters.h"
-#include "../../respond.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/command.h>
-#include <holdfast/entry_block.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/log.h>
-#include <holdfast/op.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/text.h>
+#include <api/call.h>
+#include <api/parameters.h>
+#include <api/respond.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <http/http.h>
+#include <node/op.h>
+#include <wire/command/command.h>
+#include <wire/entry_block.h>
+#include <wire/snapshot_info.h>
 
 #include <inttypes.h>
 #include <stdio.h>

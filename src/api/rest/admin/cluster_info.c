@@ -4,23 +4,22 @@
  * Only the leader knows each member's progress and health, so the first two ask the leader.  If it
  * does not reply within a second, they answer with what this node knows, and "from_leader" is
  * false. */
-#include "cluster_info.h"
+#include <api/rest/admin/cluster_info.h>
 
-#include "../../call.h"
-#include "../../monitoring/node_info.h"
-#include "../../respond.h"
-
-#include <holdfast/arithmetic.h>
-#include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/leader_view.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_report.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/op.h>
-#include <holdfast/raft.h>
+#include <api/call.h>
+#include <api/monitoring/node_info.h>
+#include <api/respond.h>
+#include <base/arithmetic.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <raft/raft.h>
+#include <storage/directory_identity.h>
+#include <wire/leader_view.h>
+#include <wire/member_report.h>
+#include <wire/node_identity.h>
 
 #include <stdio.h>
 

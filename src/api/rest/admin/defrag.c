@@ -4,15 +4,14 @@
  * The handler first waits until this node has applied all committed writes, as a linearizable read
  * does.  This way, the defragmentation also covers space freed by a compaction just before the
  * request. */
-#include "defrag.h"
+#include <api/rest/admin/defrag.h>
 
-#include "../../call.h"
-#include "../../respond.h"
-
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/op.h>
-#include <holdfast/shortage.h>
+#include <api/call.h>
+#include <api/respond.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/shortage.h>
+#include <node/op.h>
 
 static void reply(struct call *call)
 {

@@ -3,24 +3,23 @@
  * That tool copies an etcd cluster into this one in many steps, such as "begin" or "apply these
  * changes".  It sends each step as an encoded command, so the handler only validates the command
  * and explains a refusal. */
-#include "import_step.h"
+#include <api/rest/admin/import_step.h>
 
-#include "../../call.h"
-#include "../../problem.h"
-#include "../../respond.h"
-#include "../json_reader.h"
-#include "../kv.h"
-
-#include <holdfast/api.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_import.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/kv.h>
-#include <holdfast/limits.h>
-#include <holdfast/op.h>
-#include <holdfast/slice.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/json_reader.h>
+#include <api/rest/kv.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <node/op.h>
+#include <wire/command/command_import.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

@@ -6,32 +6,31 @@
  *
  * Each handler takes two steps.  It first reads this node's list of members, to translate names and
  * addresses in the request into ids.  Then it submits the change. */
-#include "member_changes.h"
+#include <api/rest/admin/member_changes.h>
 
-#include "../../call.h"
-#include "../../monitoring/node_info.h"
-#include "../../problem.h"
-#include "../../respond.h"
-#include "../json_reader.h"
-#include "member_lookup.h"
-
-#include <holdfast/address.h>
-#include <holdfast/api.h>
-#include <holdfast/command_result.h>
-#include <holdfast/configuration.h>
-#include <holdfast/err.h>
-#include <holdfast/formats.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/member_change.h>
-#include <holdfast/node.h>
-#include <holdfast/node_identity.h>
-#include <holdfast/op.h>
-#include <holdfast/peer.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
-#include <holdfast/text.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/monitoring/node_info.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/admin/member_lookup.h>
+#include <api/rest/json_reader.h>
+#include <base/address.h>
+#include <base/encoding/json.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <peer/peer.h>
+#include <raft/raft.h>
+#include <wire/command/command_result.h>
+#include <wire/configuration.h>
+#include <wire/formats.h>
+#include <wire/member_change.h>
+#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

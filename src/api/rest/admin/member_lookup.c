@@ -3,13 +3,12 @@
  * Member ids are unique, but names need not be.  A cluster's initial members announce their names
  * only after the cluster has formed, when it is too late to reject a duplicate.  A request that
  * could mean several members is refused, because a guess could remove the wrong member. */
-#include "member_lookup.h"
+#include <api/rest/admin/member_lookup.h>
 
-#include "../../monitoring/node_info.h"
-
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
-#include <holdfast/text.h>
+#include <api/monitoring/node_info.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,11 +2,10 @@
 #ifndef API_REST_ADMIN_MEMBER_LOOKUP_H
 #define API_REST_ADMIN_MEMBER_LOOKUP_H
 
-#include "../../problem.h"
-
-#include <holdfast/node.h>
-#include <holdfast/raft.h>
-#include <holdfast/slice.h>
+#include <api/problem.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <raft/raft.h>
 
 struct member_query {
     struct slice text; /* The member's id, name or raft address, as the request gives it. */

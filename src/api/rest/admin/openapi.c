@@ -12,17 +12,16 @@
  *
  * A JSON body is given by the name of its schema, and any other body by its media type.  A route
  * without an operation is left out of the document. */
-#include "openapi.h"
+#include <api/rest/admin/openapi.h>
 
-#include "../../call.h"
-#include "../../http_worker.h"
-#include "../../parameters.h"
-#include "../../respond.h"
-
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/panic.h>
-#include <holdfast/slice.h>
+#include <api/call.h>
+#include <api/http_worker.h>
+#include <api/parameters.h>
+#include <api/respond.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/panic.h>
+#include <base/slice.h>
 
 #include <cjson/cJSON.h>
 #include <ctype.h>

@@ -1,17 +1,16 @@
 /* reload_options.c - POST /admin/reload makes the node read its options, certificates and keys
  * again.  The reload must run on the node's thread, so the request is handed to that
  * thread, and then back to its HTTP thread for the response. */
-#include "reload_options.h"
+#include <api/rest/admin/reload_options.h>
 
-#include "../../call.h"
-#include "../../monitoring/node_info.h"
-#include "../../respond.h"
-
-#include <holdfast/api.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/json.h>
-#include <holdfast/slice.h>
+#include <api/api.h>
+#include <api/call.h>
+#include <api/monitoring/node_info.h>
+#include <api/respond.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/slice.h>
 
 #include <string.h>
 

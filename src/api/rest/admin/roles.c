@@ -2,23 +2,22 @@
  *
  * The replicated state stores each role in the same encoding as the command that sets it.  So
  * role_decode can decode both a stored role and the command that a PUT has built. */
-#include "roles.h"
+#include <api/rest/admin/roles.h>
 
-#include "../../call.h"
-#include "../../problem.h"
-#include "../../respond.h"
-#include "auth_json.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_auth.h>
+#include <api/call.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/admin/auth_json.h>
+#include <auth/auth.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
 
 #include <cjson/cJSON.h>
 

@@ -3,27 +3,26 @@
  * The node that receives POST /auth/tokens generates the token's secret, and shows it only in that
  * one response.  The Raft log and the state get only the token's id and a digest of the secret, so
  * a lost secret cannot be recovered. */
-#include "tokens.h"
+#include <api/rest/admin/tokens.h>
 
-#include "../../call.h"
-#include "../../problem.h"
-#include "../../respond.h"
-#include "auth_json.h"
-#include "roles.h"
-
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/command_auth.h>
-#include <holdfast/command_header.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
-#include <holdfast/limits.h>
-#include <holdfast/new_credentials.h>
-#include <holdfast/role_edits.h>
-#include <holdfast/slice.h>
-#include <holdfast/statemachine_auth.h>
+#include <admission/new_credentials.h>
+#include <api/call.h>
+#include <api/problem.h>
+#include <api/respond.h>
+#include <api/rest/admin/auth_json.h>
+#include <api/rest/admin/roles.h>
+#include <auth/auth.h>
+#include <auth/role_edits.h>
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <http/http.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/command/command_auth.h>
+#include <wire/command/command_header.h>
+#include <wire/command/command_result.h>
 
 #include <cjson/cJSON.h>
 #include <string.h>

@@ -1,0 +1,25 @@
+/* missing_permission.h - describes which permission a refused request lacks, for the error
+ * message. */
+#ifndef HOLDFAST_MISSING_PERMISSION_H
+#define HOLDFAST_MISSING_PERMISSION_H
+
+#include <auth/auth.h>
+#include <base/slice.h>
+
+/* The auth_describe_* functions name a missing permission, for an error message that begins with
+ * "this needs".  Long keys are truncated, and bytes outside printable ASCII appear as \xNN.
+ * Examples:
+ *
+ *     write on key "app/a"
+ *     read on prefix "app/"
+ *     read on all keys
+ *     read on keys from "a" to "b"
+ *     admin on "members" */
+enum { AUTH_WHY_MAX = 240 };
+void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
+void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);
+void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
+                         char out[AUTH_WHY_MAX + 1]);
+void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1]);
+
+#endif

@@ -1,0 +1,23 @@
+/* lock_key.h - builds and parses the keys of distributed locks.
+ *
+ * As in etcd, each client that holds or waits for the lock NAME creates the key NAME/LEASE, where
+ * LEASE is the id of the client's lease in hexadecimal.  To find out whose key it is, parse LEASE
+ * from the key's name.  Do not rely on the lease that the key is attached to: a put can attach the
+ * key to another lease, or to none. */
+#ifndef HOLDFAST_LOCK_KEY_H
+#define HOLDFAST_LOCK_KEY_H
+
+#include <base/slice.h>
+
+enum { LOCK_KEY_SUFFIX_MAX = sizeof "/-0123456789abcdef" - 1 };
+
+/* Writes "/" and the lease id in hexadecimal to `out`, and returns the length of that text. */
+size_t lock_key_suffix(uint64_t lease, char out[LOCK_KEY_SUFFIX_MAX + 1]);
+/* Returns the lease id at the end of `key`, or 0 if the key does not have the form NAME/LEASE. */
+uint64_t lock_key_lease(struct slice key);
+/* Returns true if `key` is clearly a lock's key: it has the form NAME/LEASE, and LEASE is at least
+ * 2^32, like the lease ids that the server generates.  A key with a small number, such as
+ * "users/1", may just as well be ordinary data. */
+bool lock_key_is_unambiguous(struct slice key);
+
+#endif

@@ -1,0 +1,37 @@
+/* fair_queue.h - a queue of requests that serves clients round-robin, one request each. So a client
+ * with many queued requests delays only itself. op->client identifies the client.
+ *
+ * Example: if client A adds A1, A2 and A3, and then client B adds B1, the requests leave the queue
+ * in the order A1, B1, A2, A3. */
+#ifndef HOLDFAST_FAIR_QUEUE_H
+#define HOLDFAST_FAIR_QUEUE_H
+
+#include <node/op.h>
+#include <node/op_list.h>
+
+#include <bsd/sys/tree.h>
+
+/* An empty queue owns no memory, so it needs no cleanup. */
+struct fair_queue {
+    RB_HEAD(client_tree, client_queue) by_client;
+    TAILQ_HEAD(, client_queue) round_robin;
+};
+
+enum fair_place {
+    FAIR_LAST,   /* The request goes after all other requests of its client. */
+    FAIR_SECOND, /* The request goes directly after the first request of its client. */
+    FAIR_NEXT,   /* The request goes before all other requests of all clients. */
+};
+
+void fair_queue_init(struct fair_queue *queue);
+bool fair_queue_is_empty(const struct fair_queue *queue);
+/* Returns the next request without removing it, or NULL if the queue is empty. */
+const struct op *fair_queue_peek(const struct fair_queue *queue);
+void fair_queue_add(struct fair_queue *queue, struct op *op, enum fair_place place);
+/* Removes and returns the next request, or returns NULL if the queue is empty. */
+struct op *fair_queue_pop(struct fair_queue *queue);
+/* Initialises the list `over`, and moves to it all requests that have passed their deadline or were
+ * cancelled. */
+void fair_queue_expire(struct fair_queue *queue, uint64_t now_ms, struct op_list *over);
+
+#endif

@@ -1,0 +1,206 @@
+/* peer.h - the network between the nodes of a cluster.
+ *
+ * A node sends frames, which are encoded messages (frame.h), through struct network.  It receives
+ * frames through the callbacks in struct network_events.  Frames that are queued for a peer during
+ * one iteration of the event loop leave together and in order, as one body: an envelope that names
+ * sender and receiver (envelope.h), followed by the frames.
+ *
+ * Frames may be lost or repeated without notice, which Raft tolerates.  struct network has two
+ * implementations: the TCP transport declared below, and an in-memory network for tests and the
+ * simulator.  Call all functions on the event loop's thread. */
+#ifndef HOLDFAST_PEER_H
+#define HOLDFAST_PEER_H
+
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <wire/frame/envelope.h>
+#include <wire/node_identity.h>
+
+/* A node has two connections to each peer, called lanes, so that small messages never wait behind
+ * large ones. */
+enum lane {
+    LANE_CONTROL, /* Carries votes, heartbeats, reads and their replies. */
+    LANE_BULK,    /* Carries log entries and forwarded writes. */
+    LANES
+};
+
+struct network;
+
+/* Describes why this node's last attempt to connect to a peer failed. */
+struct link_failure {
+    /* The stage that failed: "resolve", "connect", "tls", "response", "protocol", "refused" (the
+     * peer refused this node) or "rejected" (this node refused the peer).  It is NULL if nothing
+     * has failed. */
+    const char *step;
+    char why[256];
+    /* True if this node's messages reach the peer in spite of the failure, because they travel on a
+     * connection that the peer has opened to this node. */
+    bool calls_back;
+};
+
+struct link_status {
+    /* The number of bytes that are queued for the peer but not yet passed to the kernel.  Only the
+     * connection for log entries and forwarded writes (LANE_BULK) counts. */
+    uint64_t backlog_bytes;
+    /* True if a large message from the peer is still arriving, and some of its bytes were read
+     * within the last second. */
+    bool receiving;
+    /* How long large messages have been failing to reach the peer, or 0 if they do reach it. */
+    uint64_t blocked_ms;
+    /* True if the network drops large packets to the peer, so that this node sends all messages in
+     * small TCP segments. */
+    bool narrow;
+    /* Why this node cannot connect to the peer, or NULL if it can.  The pointer is valid until
+     * control returns to the event loop. */
+    const struct link_failure *failure;
+};
+
+struct network_ops {
+    /* Queues one encoded frame for the peer `to`, and takes over the caller's reference to `frame`.
+     * If the queue is full, its oldest frame is dropped.  An `urgent` frame is never delayed for
+     * batching (see `linger`). */
+    void (*send)(struct network *, raft_id to, enum lane, bool urgent, struct blob *frame);
+    /* Sends the queued frames now, instead of at the end of the event loop's iteration. */
+    void (*flush)(struct network *);
+    /* Allows small amounts of data on the bulk connection to this peer to wait up to `ms`, so that
+     * they are sent in batches.  0 turns the delay off, and sends the waiting frames now. */
+    void (*linger)(struct network *, raft_id to, uint32_t ms);
+    /* Adds a peer, or changes its address.  `address` has the form host:port, and is copied. */
+    void (*set_peer)(struct network *, raft_id id, const char *address);
+    /* Removes a peer, and drops the frames queued for it.  Does nothing if the id is unknown. */
+    void (*forget_peer)(struct network *, raft_id id);
+    /* Describes the connections to a peer in `out`, which the caller must have zeroed.  This
+     * function pointer is NULL in a network implementation that has no connections or queues to
+     * report on. */
+    void (*status)(struct network *, raft_id id, struct link_status *out);
+};
+
+struct network {
+    const struct network_ops *ops;
+};
+
+/* What the node returns from the callback on_body, through which the network delivers a peer's
+ * messages. */
+enum verdict {
+    VERDICT_ACCEPTED,
+    VERDICT_RETRY_LATER, /* The node has ignored the peer's messages for now.  The peer will try
+                            again. */
+    /* The node does not accept this sender.  The reason is passed to the sender's on_refused
+     * callback. */
+    VERDICT_REFUSED,
+};
+
+/* If two processes run on copies of one data directory, one of them must stop.  This struct has the
+ * facts by which they are ranked.  A process that has known a leader since it started wins against
+ * one that has not.  Otherwise the higher Raft term wins, and then the higher commit index.
+ * src/peer/claim.h has the details. */
+struct standing {
+    /* The secret stored in the data directory.  A signature with it proves that the signer has a
+     * copy of the directory. */
+    unsigned char key[DIRECTORY_KEY_SIZE];
+    raft_term term;
+    raft_index commit;
+    /* True if the node has known a leader at any time since this process started. */
+    bool has_had_leader;
+};
+
+/* The callbacks from the network to its node.  All of them run on the event loop's thread. */
+struct network_events {
+    /* Delivers the encoded `frames` that the peer `envelope->from` has sent.  The network has
+     * checked only that the envelope is well-formed, and has not checked the frames.
+     *
+     * `frames` points into `body`.  The callback must take a reference to `body` if it keeps the
+     * frames for later.
+     *
+     * If the callback returns VERDICT_REFUSED, it must write the reason to `why`, a buffer of
+     * REFUSAL_MAX bytes. */
+    enum verdict (*on_body)(void *arg, const struct envelope *envelope, struct blob *body,
+                            struct slice frames, char *why);
+    /* Reports that the connection to `peer` failed, or that its queue overflowed.  Frames sent
+     * earlier may or may not have arrived. */
+    void (*on_unreachable)(void *arg, raft_id peer, enum lane lane);
+    /* Hands back a frame that was queued for `peer` but certainly never sent, so the node may
+     * safely send it elsewhere.  This callback may be NULL. */
+    void (*on_unsent)(void *arg, raft_id peer, struct slice frame);
+    /* Reports that `peer` refused this node's connection, for the reason `why`.  The frames queued
+     * for the peer then go to on_unsent. */
+    void (*on_refused)(void *arg, raft_id peer, const char *why);
+    /* If a second process runs on a copy of this node's data directory, the two are ranked to
+     * decide which must stop.  This callback fills *out with the facts for that ranking, such as
+     * the Raft term, and with the directory's secret key, which signs them.  Returns false if the
+     * key is not on disk yet. */
+    bool (*get_standing)(void *arg, struct standing *out);
+    /* Reports that a second process is running on a copy of this node's data directory, and that
+     * only the second process may continue (src/peer/claim.h).  This node must stop taking part in
+     * the cluster.  `peer` is the member that relayed the second process's message. */
+    void (*on_duplicate_wins)(void *arg, raft_id peer);
+    void *arg;
+};
+
+enum { REFUSAL_MAX = 1024 };
+/* When a peer refuses a node's connection, it sends the reason as text.  The refused node must be
+ * able to recognize two of the reasons, so their texts begin with a fixed word:
+ *   "replaced"    the node's data directory is not the one in the cluster's configuration
+ *   "duplicate"   another process runs on a copy of the node's data directory */
+#define REFUSAL_REPLACED "replaced"
+#define REFUSAL_DUPLICATE "duplicate"
+
+struct network_stats {
+    uint64_t bodies_out, bodies_in, frames_out, frames_in, bytes_out, bytes_in;
+    uint64_t frames_dropped, connection_failures, refused_in, refused_out;
+};
+
+/* ---- The transport, which implements struct network with TCP connections */
+
+/* This HTTP header holds the address at which the sender of the request can be reached. */
+#define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
+/* If node A cannot connect to B, but B can connect to A, then A asks B to open an extra connection,
+ * on which A sends its messages.  A's request includes a random number, the ticket.  B repeats the
+ * ticket in this HTTP header of the new connection, so that A recognizes the connection. */
+#define TICKET_HEADER "Holdfast-Ticket"
+
+struct event_base;
+struct tls;
+struct http_request;
+
+struct transport_config {
+    /* The host:port to listen on.  If it is NULL, the transport listens on its advertised address,
+     * `raft_addr`. */
+    const char *listen;
+    uint64_t cluster;
+    raft_id self;
+    unsigned char incarnation[INCARNATION_SIZE];
+    /* The limit for a TCP connect.  It applies to each IP address of a peer separately. */
+    uint32_t connect_timeout_ms;
+    uint32_t response_timeout_ms; /* A connection that makes no progress for this long is closed. */
+    /* The limit on incoming connections.  0 selects the default of 256. */
+    uint32_t connections_max;
+    /* The TLS settings for all connections, or NULL for plain TCP.  The caller keeps ownership. */
+    struct tls *tls;
+};
+
+struct transport;
+
+/* Creates a transport and binds its listening socket.  `raft_addr` is the host:port at which peers
+ * reach this node.  Returns ERR_IO if the address is malformed or in use, and writes the reason to
+ * `message`, which has HTTP_MESSAGE_MAX bytes (http.h). */
+MUST_CHECK enum err transport_new(struct event_base *base, const struct transport_config *config,
+                                  const char *raft_addr, struct transport **out, char *message);
+struct network *transport_network(struct transport *transport);
+/* Starts accepting connections and sending queued frames.  Incoming messages go to the callbacks in
+ * `events`, which is copied. */
+void transport_start(struct transport *transport, const struct network_events *events);
+/* Sets the handler for HTTP requests on the raft port whose path is not /raft/control or
+ * /raft/bulk.  The handler must answer each request (http.h).  Without a handler, such requests get
+ * status 404.  Set the handler back to NULL only after it has answered all its requests. */
+void transport_set_handler(struct transport *transport,
+                           void (*handler)(void *arg, struct http_request *request), void *arg);
+/* Returns the port that the transport listens on.  If port 0 was requested, this is the port that
+ * the kernel chose. */
+uint16_t transport_port(const struct transport *transport);
+void transport_stats(const struct transport *transport, struct network_stats *out);
+void transport_free(struct transport *transport);
+
+#endif

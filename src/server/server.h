@@ -1,0 +1,23 @@
+/* server.h - the `holdfast server` command.  Also declares the function that computes a new
+ * cluster's initial members, because `holdfast restore` needs it too. */
+#ifndef HOLDFAST_SERVER_H
+#define HOLDFAST_SERVER_H
+
+#include <node/node.h>
+#include <server/options.h>
+
+/* Implements `holdfast server`: runs a node until it is stopped.  Returns the program's exit
+ * status. */
+int server_command(int argc, char **argv);
+
+/* Computes the initial members of a new cluster from --peers and --raft-addr.  Stores them in
+ * `config`, together with the cluster's id and this node's identity.  On failure, returns false
+ * with a message in `why` (WHY_MAX bytes). */
+bool server_first_members(const struct options *options, struct node_config *config, char *why);
+
+/* The message with which a node refuses clients while it looks for its cluster. */
+#define SERVER_NOT_JOINED "this node has not joined a cluster yet"
+/* The message of a node that waits to be stopped after its removal. */
+#define SERVER_REMOVED "this node was removed from the cluster"
+
+#endif

@@ -1,0 +1,66 @@
+/* directory_release.h - lets `holdfast recover --running` and `holdfast restore --running` borrow
+ * the data directory of a running node.
+ *
+ * These tools need the directory for themselves.  But if the node is a container's main process,
+ * stopping the node also kills the tool.  So the tool asks the node to release the directory.  If
+ * the node agrees, it closes its files and its raft port, waits until the tool exits, and starts
+ * again.  src/server/release.h says when it agrees.
+ *
+ * The tool asks by locking one byte of the file LOCK.  The kernel drops that lock when the tool
+ * exits or crashes, so no stale request is left behind.  A restore also needs an answer, which the
+ * node writes into that file. */
+#ifndef HOLDFAST_DIRECTORY_RELEASE_H
+#define HOLDFAST_DIRECTORY_RELEASE_H
+
+#include <base/config/values.h>
+#include <base/err.h>
+#include <base/limits.h>
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct data_directory;
+
+/* Asks the node that runs in the data directory `path` to close its files, and waits up to
+ * `wait_ms` for that.  The request is a file lock, which this process holds until it exits.
+ *
+ * Returns ERR_TIMEOUT, without setting `message`, if the node keeps the directory open.  Any other
+ * error is described in `message`. */
+MUST_CHECK enum err directory_request_release(const char *path, unsigned wait_ms, char *message);
+
+/* Returns true if another process, such as `holdfast recover --running`, is asking this node to
+ * close its data directory. */
+bool directory_release_is_requested(const struct data_directory *directory);
+/* Returns true while another process needs the data directory `path`.  The caller must not have the
+ * directory open. */
+bool directory_release_is_pending(const char *path);
+
+/* ---- Restoring beside a node that waits without data */
+
+struct restore_answer {
+    char refusal[WHY_MAX]; /* Why the node keeps the directory, or "" if it agrees. */
+    /* The node's settings, which the tool cannot know. */
+    char raft_addr[ADDRESS_MAX + 1];
+    uint64_t state_map_bytes;
+    uint64_t protections; /* Bits of enum recorded_protection.  With --insecure, all are set. */
+};
+
+/* Returns OK if a process holds the directory `path`, and the directory has no data. */
+MUST_CHECK enum err directory_check_waiting(const char *path, char *message);
+/* Asks the node that waits in `path` to release the directory for a restore.  Returns OK once the
+ * node has agreed and has unlocked the directory.  Every error is described in `message`. */
+MUST_CHECK enum err directory_request_restore(const char *path, unsigned wait_ms,
+                                              struct restore_answer *out, char *message);
+
+/* Returns true if `holdfast restore --running` waits for this node's answer. */
+bool directory_restore_is_requested(const struct data_directory *directory);
+/* Returns false if the answer cannot be written. */
+bool directory_answer_restore(const struct data_directory *directory,
+                              const struct restore_answer *answer);
+/* Creates and locks the directory `path` for a node that waits without data, and removes what an
+ * interrupted restore has left there.  The caller must have another guard against creating an empty
+ * cluster, because RESTORING_FILE is removed too.  Close *out with data_directory_close. */
+MUST_CHECK enum err data_directory_hold_empty(const char *path, struct data_directory **out,
+                                              char *message);
+
+#endif
