@@ -35,7 +35,7 @@ ASAN_PASS = $(filter-out $(WITHOUT_ASAN),$(ALL_TESTS))
 # The other variants of scripts/check.
 SINGLE_THREADED = tests/linear/% tests/node/%.c tests/raft/% tests/sim/% tests/statemachine/%
 TSAN_RUN = $(filter-out $(SINGLE_THREADED),$(QUICK_AND_MEDIUM_TESTS)) tests/api/test_fair_shares.py \
-    tests/api/test_http_and_rest_over_tls.sh tests/api/test_http_threads.py tests/node/replication/test_compaction.py \
+    tests/api/test_http_and_rest_over_tls.sh tests/api/test_http_threads.py tests/node/snapshot/test_compaction.py \
     tests/statemachine/model/test_model.c tests/storage/test_charged_growth.c tests/storage/test_crash_install.c \
     tests/storage/test_log_compaction.c
 STATIC_RUN = tests/platforms/test_static.py $(filter-out $(SLOW_TESTS) %/test_other_lmdb.py,$(CLUSTER_TESTS))

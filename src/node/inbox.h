@@ -6,7 +6,7 @@
 
 #include <base/blob.h>
 #include <base/slice.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
 #include <wire/frame/envelope.h>

@@ -457,7 +457,7 @@ struct other_cluster {
 /* Suppose that most members of a cluster lose their disks.  When they restart, they may form a new,
  * empty cluster at the same addresses.  A member that still has the old data, and finds the new
  * cluster at the address of one of its former peers, is called a *survivor*.  The new cluster is
- * called the *rival*.  See src/node/membership/survivors.h. */
+ * called the *rival*.  See src/node/identity/survivors.h. */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];

@@ -231,7 +231,7 @@ enum consistency {
 };
 
 /* Some requests wait until this node's state is recent enough.  This enum says what
- * src/node/requests/reads.c does with the request once the wait is over. */
+ * src/node/requests/reads/reads.c does with the request once the wait is over. */
 enum read_stage {
     READ_STATE,
     /* The wait is over, but the read is too large to do at once.  It continues in parts, over
@@ -478,7 +478,7 @@ struct watch_op {
     uint64_t oldest; /* After ERR_COMPACTED, the oldest revision at which a watch can begin. */
     raft_term term;  /* The node's current Raft term, which etcd's watch responses include. */
 
-    /* The remaining fields are private to the node (src/node/requests/watches.c). */
+    /* The remaining fields are private to the node (src/node/requests/watches/watches.c). */
     struct topic *topic;
     /* True until the node has made its first search for changes that match this request. */
     bool is_new;

@@ -3,8 +3,8 @@
 #ifndef NODE_STATUS_H
 #define NODE_STATUS_H
 
-#include <node/node_private.h>
 #include <node/op.h>
+#include <node/shared/node_private.h>
 
 /* Completes the request `op`, whose `err` the caller has set.  Fills in the optional outputs that
  * the request asks for, such as op->stats, and then calls op->done, which may free `op`. */

@@ -48,7 +48,7 @@ struct claim claim_parse(struct slice text)
 /* Computes a claim's signature: the first 8 bytes of a SHA-256 over `key` and all fields of the
  * claim except the signature.
  *
- * src/node/membership/lost_writes.c signs its receipts with the same key.  That is safe because it
+ * src/node/identity/lost_writes.c signs its receipts with the same key.  That is safe because it
  * hashes a different number of bytes.  A receipt and a claim therefore never give SHA-256 the same
  * input, and the signature of one cannot pass for that of the other. */
 static uint64_t signature_of(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE])

@@ -6,7 +6,7 @@
  *   - A *granted* lease is created by a client, and is kept on disk and in memory
  *     (lease/lease_store.c).  Its keepalives are not logged, so only the leader knows when it
  *     expires.  At that time, the leader proposes a log entry that ends the lease
- *     (src/node/requests/leases.c).
+ *     (src/node/requests/leases/leases.c).
  *   - A *single-key* lease is created by a put with a time to live, for that key alone.  It is kept
  *     only on disk (lease/own_leases.c).  Its deadline is replicated, and a COMMAND_EXPIRE deletes
  *     the keys whose deadline has come.

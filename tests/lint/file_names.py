@@ -10,7 +10,7 @@ LAYERED = {
     "clock.c": {"base", "client"},  # the library does not link src/base
     "configuration.c": {"statemachine", "wire"},
     "idempotency.c": {"api", "client", "statemachine"},
-    "leases.c": {"api/rest", "client", "node/requests"},
+    "leases.c": {"api/rest", "client", "node/requests/leases"},
     "members.c": {"raft", "statemachine"},
     "revert.c": {"api/rest", "statemachine/txn"},
     "txn.c": {"api/rest", "statemachine"},

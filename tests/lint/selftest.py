@@ -228,8 +228,8 @@ class FileNames(unittest.TestCase):
         self.assertIn("gate.c is in gate and http", found[0])
 
     def test_a_file_name_may_repeat_only_in_its_listed_layers(self):
-        self.assertEqual(self.complaints("api/rest/leases.c", "node/requests/leases.c"), [])
-        self.assertEqual(len(self.complaints("raft/leases.c", "node/requests/leases.c")), 1)
+        self.assertEqual(self.complaints("api/rest/leases.c", "node/requests/leases/leases.c"), [])
+        self.assertEqual(len(self.complaints("raft/leases.c", "node/requests/leases/leases.c")), 1)
 
 
 class LibcNames(unittest.TestCase):

@@ -10,7 +10,7 @@
 #include "tests/support/test.h"
 
 #include <base/log.h>
-#include <node/peers.h>
+#include <node/shared/peers.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@
 #include <base/log.h>
 #include <node/health/member_health.h>
 #include <node/health/serving.h>
-#include <node/modes.h>
+#include <node/shared/modes.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #include "tests/support/test.h"
 
 #include <base/log.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <storage/memory/memory_disk.h>
 #include <storage/memory_stores.h>
 #include <wire/cluster_version.h>

@@ -2,7 +2,7 @@
  * command in the Raft log, which is applied entirely or not at all.
  *
  * With ?wait=, the node delays the command until it can succeed: until its comparisons hold, or
- * until the queues that it pops from have items (src/node/requests/waiters.h). */
+ * until the queues that it pops from have items (src/node/requests/waiting/waiters.h). */
 #include <api/rest/batch.h>
 
 #include <api/call.h>

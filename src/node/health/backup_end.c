@@ -1,7 +1,7 @@
 /* backup_end.c - keeps the end of the continuous backup, and saves it for `holdfast recover`. */
 #include <node/health/backup_end.h>
 
-#include <node/replication/log_writer.h>
+#include <node/log/log_writer.h>
 #include <storage/meta_table.h>
 
 #include <inttypes.h>

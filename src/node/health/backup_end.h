@@ -6,7 +6,7 @@
 #ifndef NODE_HEALTH_BACKUP_END_H
 #define NODE_HEALTH_BACKUP_END_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 
 /* Records that the backup has the entries up to `end`. */

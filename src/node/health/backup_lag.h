@@ -9,7 +9,7 @@
 #ifndef NODE_HEALTH_BACKUP_LAG_H
 #define NODE_HEALTH_BACKUP_LAG_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 
 #include <stdint.h>
 

@@ -8,8 +8,8 @@
 #include <node/health/blocked_links.h>
 
 #include <base/log.h>
-#include <node/membership/configs.h>
-#include <node/peers.h>
+#include <node/shared/configs.h>
+#include <node/shared/peers.h>
 #include <wire/member_report.h>
 
 #include <inttypes.h>

@@ -10,7 +10,7 @@
 #ifndef NODE_HEALTH_BLOCKED_LINKS_H
 #define NODE_HEALTH_BLOCKED_LINKS_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 
 /* Asks the transport which of this node's links are blocked, meaning that they carry small messages

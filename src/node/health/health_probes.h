@@ -9,7 +9,7 @@
 #define NODE_HEALTH_HEALTH_PROBES_H
 
 #include <node/node.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <wire/frame/frame.h>
 

@@ -18,10 +18,10 @@
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/log.h>
-#include <node/moving_average.h>
-#include <node/peers.h>
-#include <node/replication/log_writer.h>
+#include <node/log/log_writer.h>
 #include <node/replication/raft_core.h>
+#include <node/shared/moving_average.h>
+#include <node/shared/peers.h>
 #include <raft/raft.h>
 #include <wire/member_report.h>
 

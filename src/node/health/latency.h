@@ -3,7 +3,7 @@
 #ifndef NODE_HEALTH_LATENCY_H
 #define NODE_HEALTH_LATENCY_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 
 void latency_start(struct node *node);
 

@@ -14,17 +14,17 @@
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/log.h>
+#include <node/apply/flush_policy.h>
 #include <node/health/blocked_links.h>
 #include <node/health/health_probes.h>
 #include <node/health/member_health.h>
 #include <node/health/probation.h>
-#include <node/membership/configs.h>
-#include <node/modes.h>
-#include <node/peers.h>
-#include <node/replication/flush_policy.h>
 #include <node/replication/raft_core.h>
+#include <node/shared/configs.h>
+#include <node/shared/modes.h>
+#include <node/shared/peers.h>
+#include <node/shared/timeouts.h>
 #include <node/space/space.h>
-#include <node/timeouts.h>
 #include <wire/member_report.h>
 
 #include <inttypes.h>
@@ -322,7 +322,7 @@ void leadership_run(struct node *node)
         /* Hand over the leadership.  A leader with a stalled disk still sends heartbeats, so no
          * follower would start an election by itself.  etcd had this bug (its issue 13527). */
         leadership_yield(node, (struct yield){ .reason = YIELD_DISK });
-    } else if (space_is_stalled(node)) {
+    } else if (node->modes.space_stalled) {
         /* This node is too full even to apply deletes, so another member should lead. */
         leadership_yield(node, (struct yield){ .reason = YIELD_SPACE });
     } else if (node->modes.rewriting && flush_limit_work(node, 1) == 0) {

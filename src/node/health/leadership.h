@@ -3,7 +3,7 @@
 #ifndef NODE_HEALTH_LEADERSHIP_H
 #define NODE_HEALTH_LEADERSHIP_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <wire/configuration.h>
 

@@ -7,12 +7,12 @@
 #include <node/health/member_health.h>
 
 #include <node/health/blocked_links.h>
-#include <node/modes.h>
-#include <node/peers.h>
 #include <node/replication/raft_core.h>
+#include <node/shared/modes.h>
+#include <node/shared/peers.h>
+#include <node/shared/timeouts.h>
 #include <node/space/space.h>
 #include <node/space/space_sample.h>
-#include <node/timeouts.h>
 
 enum health health_own(const struct node *node)
 {

@@ -6,7 +6,7 @@
 #ifndef NODE_HEALTH_MEMBER_HEALTH_H
 #define NODE_HEALTH_MEMBER_HEALTH_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <wire/member_report.h>
 

@@ -16,10 +16,10 @@
 #include <base/blob.h>
 #include <node/health/diagnosis.h>
 #include <node/health/latency.h>
-#include <node/modes.h>
-#include <node/peers.h>
-#include <node/replication/leader_promise.h>
-#include <node/replication/log_writer.h>
+#include <node/log/leader_promise.h>
+#include <node/log/log_writer.h>
+#include <node/shared/modes.h>
+#include <node/shared/peers.h>
 #include <node/space/space.h>
 #include <wire/member_report.h>
 

@@ -7,7 +7,7 @@
 #ifndef NODE_HEALTH_PROBATION_H
 #define NODE_HEALTH_PROBATION_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 
 /* A member with a higher priority than the leader takes over after being healthy for this long. */
 enum { PREFERRED_AFTER_MS = 10 * 1000 };

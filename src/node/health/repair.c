@@ -26,10 +26,10 @@
 #include <base/blob.h>
 #include <base/log.h>
 #include <base/slice.h>
-#include <node/membership/configs.h>
-#include <node/modes.h>
-#include <node/peers.h>
-#include <node/replication/log_writer.h>
+#include <node/log/log_writer.h>
+#include <node/shared/configs.h>
+#include <node/shared/modes.h>
+#include <node/shared/peers.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <storage/meta_table.h>

@@ -12,7 +12,7 @@
 
 #include <base/err.h>
 #include <node/node.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <storage/log_store.h>
 
 /* Loads into `node`, from the log store, whether a repair is in progress and which peers can be

@@ -8,7 +8,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/log.h>
-#include <node/modes.h>
+#include <node/shared/modes.h>
 #include <node/space/space.h>
 #include <node/space/space_sample.h>
 

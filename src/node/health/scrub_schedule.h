@@ -5,7 +5,7 @@
 #define NODE_HEALTH_SCRUB_SCHEDULE_H
 
 #include <node/node.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <storage/snapshot_store.h>
 
 void scrub_start(struct node *node);

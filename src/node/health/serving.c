@@ -8,8 +8,8 @@
 #include <base/arithmetic.h>
 #include <node/health/blocked_links.h>
 #include <node/health/repair.h>
-#include <node/modes.h>
-#include <node/timeouts.h>
+#include <node/shared/modes.h>
+#include <node/shared/timeouts.h>
 #include <raft/raft.h>
 
 enum {

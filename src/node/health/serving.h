@@ -5,8 +5,8 @@
 #define NODE_HEALTH_SERVING_H
 
 #include <base/err.h>
-#include <node/node_private.h>
 #include <node/obstacle.h>
+#include <node/shared/node_private.h>
 
 /* A gate is a point at which the node may refuse a request: a request fails at a closed gate.  For
  * example, a stopping node closes GATE_DATA.  The table RULES in serving.c lists the conditions

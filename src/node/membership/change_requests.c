@@ -15,11 +15,11 @@
 #include <base/slice.h>
 #include <node/health/leadership.h>
 #include <node/health/member_health.h>
-#include <node/membership/configs.h>
 #include <node/membership/member_plan.h>
-#include <node/modes.h>
 #include <node/op_list.h>
-#include <node/peers.h>
+#include <node/shared/configs.h>
+#include <node/shared/modes.h>
+#include <node/shared/peers.h>
 #include <peer/peer.h>
 #include <statemachine/statemachine.h>
 #include <wire/command/command_result.h>

@@ -3,8 +3,8 @@
 #ifndef NODE_MEMBERSHIP_CHANGE_REQUESTS_H
 #define NODE_MEMBERSHIP_CHANGE_REQUESTS_H
 
-#include <node/node_private.h>
 #include <node/op.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <wire/frame/frame.h>
 

@@ -11,13 +11,13 @@
 #include <base/err.h>
 #include <base/log.h>
 #include <node/health/member_health.h>
-#include <node/membership/configs.h>
 #include <node/membership/dead_members.h>
 #include <node/membership/member_plan.h>
-#include <node/modes.h>
 #include <node/node.h>
-#include <node/peers.h>
 #include <node/replication/raft_core.h>
+#include <node/shared/configs.h>
+#include <node/shared/modes.h>
+#include <node/shared/peers.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine_members.h>
 #include <wire/configuration.h>

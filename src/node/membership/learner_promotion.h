@@ -3,7 +3,7 @@
 #ifndef NODE_MEMBERSHIP_LEARNER_PROMOTION_H
 #define NODE_MEMBERSHIP_LEARNER_PROMOTION_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 
 void promotion_start(struct node *node);
 void promotion_run(struct node *node);

@@ -11,10 +11,10 @@
 #include <base/slice.h>
 #include <node/health/leadership.h>
 #include <node/health/member_health.h>
-#include <node/membership/configs.h>
 #include <node/node.h>
-#include <node/peers.h>
 #include <node/replication/raft_core.h>
+#include <node/shared/configs.h>
+#include <node/shared/peers.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_charges.h>
 #include <statemachine/statemachine_members.h>

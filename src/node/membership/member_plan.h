@@ -8,7 +8,7 @@
 
 #include <base/err.h>
 #include <node/membership/dead_members.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <wire/configuration.h>
 #include <wire/member_change.h>

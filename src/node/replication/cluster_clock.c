@@ -5,10 +5,10 @@
 #include <base/blob.h>
 #include <base/log.h>
 #include <base/slice.h>
-#include <node/membership/configs.h>
-#include <node/peers.h>
-#include <node/replication/clock_majority.h>
-#include <node/replication/log_writer.h>
+#include <node/log/log_writer.h>
+#include <node/shared/clock_majority.h>
+#include <node/shared/configs.h>
+#include <node/shared/peers.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
 

@@ -7,7 +7,7 @@
 #ifndef NODE_REPLICATION_CLUSTER_CLOCK_H
 #define NODE_REPLICATION_CLUSTER_CLOCK_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <wire/frame/frame.h>
 #include <wire/log_record.h>

@@ -14,8 +14,8 @@
 
 #include <base/arithmetic.h>
 #include <base/err.h>
-#include <node/membership/configs.h>
-#include <node/moving_average.h>
+#include <node/shared/configs.h>
+#include <node/shared/moving_average.h>
 #include <peer/peer.h>
 #include <wire/command/command_result.h>
 #include <wire/configuration.h>

@@ -3,8 +3,8 @@
 #ifndef NODE_REPLICATION_FOLLOWER_PACING_H
 #define NODE_REPLICATION_FOLLOWER_PACING_H
 
-#include <node/node_private.h>
-#include <node/peers.h>
+#include <node/shared/node_private.h>
+#include <node/shared/peers.h>
 #include <raft/raft.h>
 
 /* Records that the entries up to `last` were sent to the peer, in order to measure how long the

@@ -11,7 +11,7 @@
 #ifndef NODE_REPLICATION_LEASE_CLOCK_H
 #define NODE_REPLICATION_LEASE_CLOCK_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <wire/log_record.h>
 
 void lease_clock_start(struct node *node);

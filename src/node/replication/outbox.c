@@ -9,11 +9,11 @@
 #include <base/blob.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <node/membership/lost_writes.h>
-#include <node/peers.h>
+#include <node/identity/lost_writes.h>
+#include <node/log/leader_promise.h>
+#include <node/log/log_writer.h>
 #include <node/replication/follower_pacing.h>
-#include <node/replication/leader_promise.h>
-#include <node/replication/log_writer.h>
+#include <node/shared/peers.h>
 #include <peer/peer.h>
 #include <wire/frame/frame.h>
 

@@ -6,7 +6,7 @@
 #ifndef NODE_REPLICATION_OUTBOX_H
 #define NODE_REPLICATION_OUTBOX_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 
 /* An append from the Raft core sends at most this many bytes of entries, even if it is split into

@@ -7,8 +7,8 @@
 
 #include <base/blob.h>
 #include <base/slice.h>
-#include <node/node_private.h>
 #include <node/op_list.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <storage/set_aside.h>
 #include <wire/configuration.h>

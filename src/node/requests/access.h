@@ -7,8 +7,8 @@
 #define NODE_REQUESTS_ACCESS_H
 
 #include <base/err.h>
-#include <node/node_private.h>
 #include <node/op.h>
+#include <node/shared/node_private.h>
 
 enum access {
     ACCESS_GRANTED,

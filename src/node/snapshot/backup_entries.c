@@ -10,8 +10,8 @@
 #include <base/slice.h>
 #include <node/health/backup_end.h>
 #include <node/health/backup_lag.h>
+#include <node/log/log_writer.h>
 #include <node/replication/cluster_clock.h>
-#include <node/replication/log_writer.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_members.h>

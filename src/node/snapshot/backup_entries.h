@@ -6,8 +6,8 @@
 #define NODE_SNAPSHOT_BACKUP_ENTRIES_H
 
 #include <base/err.h>
-#include <node/node_private.h>
 #include <node/op.h>
+#include <node/shared/node_private.h>
 
 /* Copies the applied log entries that follow the index op->after into the response, op->block.
  * Returns ERR_COMPACTED if the log no longer has the first requested entry.

@@ -18,10 +18,10 @@
 #include <base/panic.h>
 #include <base/progress_report.h>
 #include <base/shortage.h>
+#include <node/apply/apply_log.h>
+#include <node/log/log_writer.h>
 #include <node/op_list.h>
-#include <node/replication/apply_log.h>
-#include <node/replication/log_compaction.h>
-#include <node/replication/log_writer.h>
+#include <node/snapshot/log_compaction.h>
 #include <node/snapshot/snapshot_fetch.h>
 #include <node/snapshot/snapshot_send.h>
 #include <node/space/space.h>
@@ -286,7 +286,7 @@ static bool abort_if_needed(struct node *node, uint64_t now_ms)
         TAILQ_CONCAT(&defrag->waiting, &defrag->running, link);
     if (node->modes.stopping || TAILQ_EMPTY(&defrag->running))
         finish(node, ERR_SHUTTING_DOWN, NULL);
-    else if (now_ms >= defrag->progress_ms + STALL_MS && space_is_stalled(node))
+    else if (now_ms >= defrag->progress_ms + STALL_MS && node->modes.space_stalled)
         fail_to_flush(node);
     return defrag->phase == IDLE;
 }

@@ -4,8 +4,8 @@
 #define NODE_SNAPSHOT_DEFRAGMENTER_H
 
 #include <node/node.h>
-#include <node/node_private.h>
 #include <node/op.h>
+#include <node/shared/node_private.h>
 #include <storage/log_store.h>
 #include <storage/snapshot_store.h>
 

@@ -34,11 +34,11 @@
 #include <base/shortage.h>
 #include <base/slice.h>
 #include <node/health/member_health.h>
-#include <node/membership/configs.h>
-#include <node/modes.h>
-#include <node/peers.h>
+#include <node/log/term_history.h>
 #include <node/replication/raft_core.h>
-#include <node/replication/term_history.h>
+#include <node/shared/configs.h>
+#include <node/shared/modes.h>
+#include <node/shared/peers.h>
 #include <node/space/space.h>
 #include <peer/peer.h>
 #include <statemachine/statemachine.h>
@@ -220,7 +220,7 @@ static raft_index min_useful_index(const struct node *node)
     /* This node's disk is full, so the node may have to delete its state to make space for the
      * snapshot.  is_state_dispensable allows that only for a snapshot beyond this node's last log
      * index, because such a snapshot covers every entry that this node has acknowledged. */
-    if (space_is_stalled(node))
+    if (node->modes.space_stalled)
         return raft_last_index(node->raft) + 1;
     return statemachine_applied(node->sm) + 1;
 }

@@ -5,7 +5,7 @@
 #define NODE_SNAPSHOT_SNAPSHOT_FETCH_H
 
 #include <node/node.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <storage/snapshot_store.h>
 #include <wire/frame/frame.h>

@@ -6,7 +6,7 @@
 #include <node/snapshot/transfer_pace.h>
 
 #include <base/arithmetic.h>
-#include <node/moving_average.h>
+#include <node/shared/moving_average.h>
 
 enum {
     GROWTH_DIVISOR = 8, /* Raising the rate limit adds 1/GROWTH_DIVISOR of its value. */

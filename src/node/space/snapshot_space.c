@@ -31,7 +31,7 @@ static struct snapshot_facts snapshot_facts(const struct node *node,
         .file_bytes = space->file_bytes,
         .free_bytes = sample->report.free_bytes,
         .is_tight = sample->is_tight,
-        .is_node_stalled = space_is_stalled(node),
+        .is_node_stalled = node->modes.space_stalled,
     };
 }
 

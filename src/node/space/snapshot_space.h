@@ -9,7 +9,7 @@
 #ifndef NODE_SPACE_SNAPSHOT_SPACE_H
 #define NODE_SPACE_SNAPSHOT_SPACE_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <node/space/space_decide.h>
 #include <storage/snapshot_store.h>
 

@@ -9,7 +9,7 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <node/modes.h>
+#include <node/shared/modes.h>
 #include <node/space/space_alarm.h>
 #include <node/space/space_budget.h>
 #include <node/space/space_decide.h>
@@ -64,8 +64,7 @@ struct space {
     /* The value of `node->stats.flushes` when disk space was last measured. */
     uint64_t measured_flushes;
 
-    /* The time at which the node ran out of space for committed entries, or 0 if it has enough
-     * space. */
+    /* While `modes.space_stalled` is set: the time at which the stall began. */
     uint64_t stalled_since_ms;
     /* The time of the last measurement at which no flush was blocked by a lack of disk space. */
     uint64_t unblocked_ms;
@@ -241,11 +240,6 @@ static bool cannot_store(const struct node *node)
     return node->space->log_budget.is_full && lacks_committed_entries;
 }
 
-bool space_is_stalled(const struct node *node)
-{
-    return node->space->stalled_since_ms != 0;
-}
-
 /* A node that has no space to apply the log can catch up from a snapshot instead.  To make space
  * for the snapshot, the node may be able to delete its old state.
  *
@@ -255,7 +249,7 @@ bool space_is_stalled(const struct node *node)
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
-    return space_is_stalled(node) && space->alarm.pinned_by == 0 &&
+    return node->modes.space_stalled && space->alarm.pinned_by == 0 &&
            node_now(node) >= space->stalled_since_ms + STALL_BEFORE_SNAPSHOT_MS;
 }
 
@@ -308,7 +302,7 @@ bool space_accepts_entries(struct node *node, const struct record *records,
      *
      * In the mode `logs_only`, accept the entries anyway.  That mode means that the other voters
      * have no majority without this node. */
-    if (space_is_stalled(node) && !node->modes.logs_only)
+    if (node->modes.space_stalled && !node->modes.logs_only)
         return false;
     return space_reserve_for_log(node, size);
 }
@@ -348,9 +342,10 @@ void space_run(struct node *node)
         space_alarm_tick(&space->alarm, node, &space->sample);
     }
     bool is_stalled = !node->modes.installing && (cannot_apply(node) || cannot_store(node));
-    bool has_stall_changed = is_stalled != space_is_stalled(node);
+    bool has_stall_changed = is_stalled != node->modes.space_stalled;
+    node->modes.space_stalled = is_stalled;
     if (has_stall_changed)
-        space->stalled_since_ms = is_stalled ? now_ms : 0;
+        space->stalled_since_ms = now_ms;
     bool has_charged_a_step = statemachine_account(node->sm).charged >=
                               space->measured_charged + space->sample.step_bytes;
     if (is_tick || has_stall_changed || has_charged_a_step)

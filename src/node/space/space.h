@@ -20,7 +20,7 @@
 
 #include <base/slice.h>
 #include <node/node.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <node/space/space_sample.h>
 #include <wire/command/command_result.h>
 #include <wire/log_record.h>
@@ -70,9 +70,6 @@ void space_note_refusal(struct node *node);
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
 /* Returns true if the write buffer should be flushed now in order to free disk space. */
 bool space_wants_flush(const struct node *node);
-/* Returns true if this node has no disk space to store or to apply committed entries.  That can
- * happen if members with larger disks have committed more than this node can hold. */
-bool space_is_stalled(const struct node *node);
 /* Returns true if this node should ask for a snapshot, because it has lacked the disk space for
  * committed entries for several seconds.  Later entries may delete keys, but the node is stuck
  * before those entries and cannot reach them.  In a snapshot those keys are already deleted, so a

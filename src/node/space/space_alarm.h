@@ -6,7 +6,7 @@
 #define NODE_SPACE_SPACE_ALARM_H
 
 #include <node/node.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <node/space/space_sample.h>
 #include <wire/command/command_result.h>
 

@@ -3,7 +3,7 @@
 #include <node/space/space_measure.h>
 
 #include <base/arithmetic.h>
-#include <node/replication/log_writer.h>
+#include <node/log/log_writer.h>
 #include <node/replication/outbox.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_charges.h>

@@ -3,7 +3,7 @@
 #ifndef NODE_SPACE_SPACE_MEASURE_H
 #define NODE_SPACE_SPACE_MEASURE_H
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <node/space/space_facts.h>
 #include <storage/log_store.h>
 #include <storage/state_store.h>

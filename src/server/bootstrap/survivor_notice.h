@@ -4,7 +4,7 @@
  * bootstrap a new, empty cluster.  D still has the old data, and is called a *survivor*.
  *
  * When D finds the new cluster at A's address, D describes itself to A with POST /raft/survivor.
- * Both nodes can then alert the operator (src/node/membership/survivors.h). */
+ * Both nodes can then alert the operator (src/node/identity/survivors.h). */
 #ifndef SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 #define SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 

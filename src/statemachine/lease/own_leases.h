@@ -11,7 +11,7 @@
  *
  * Orphans arise when many keys expire at once.  Deleting the keys first and the leases afterwards
  * rewrites fewer pages than deleting each key together with its lease
- * (src/node/requests/expiry_backlog.h).
+ * (src/node/requests/leases/expiry_backlog.h).
  *
  * Some functions document an expected error, such as ERR_NOT_FOUND.  Any other error means that the
  * store has failed.  All times are values of the lease clock (statemachine_lease_clock).

@@ -5,7 +5,7 @@
  * old flags, and form a new, empty cluster, called the *rival*.  D and E are the *survivors*: they
  * have the data, but no majority.
  *
- * The nodes of both clusters list the survivors in /status (src/node/membership/survivors.h), so
+ * The nodes of both clusters list the survivors in /status (src/node/identity/survivors.h), so
  * doctor reports the same finding whichever node it asks. */
 #include <tools/doctor/doctor_survivors.h>
 

@@ -3,7 +3,7 @@
 #include "tests/support/test.h"
 
 #include <node/health/backup_lag.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 
 TEST(a_report_counts_unless_its_clock_is_more_than_a_minute_ahead)
 {

@@ -5,7 +5,7 @@
 
 #include <base/log.h>
 #include <node/health/probation.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <storage/memory/memory_disk.h>
 
 static struct cluster *cluster;

@@ -4,7 +4,7 @@
 #include "tests/support/test.h"
 
 #include <base/log.h>
-#include <node/membership/configs.h>
+#include <node/shared/configs.h>
 
 enum { SETTLE_MS = 6000 };
 

@@ -5,7 +5,7 @@
 
 #include <base/log.h>
 #include <node/membership/dead_members.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <server/options.h>
 #include <statemachine/statemachine_members.h>
 

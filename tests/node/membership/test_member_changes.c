@@ -6,7 +6,7 @@
 
 #include <base/log.h>
 #include <node/membership/member_plan.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <wire/frame/frame.h>
 
 #include <stdio.h>

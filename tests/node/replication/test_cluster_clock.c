@@ -2,9 +2,9 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <node/node_private.h>
+#include <node/log/log_writer.h>
 #include <node/replication/cluster_clock.h>
-#include <node/replication/log_writer.h>
+#include <node/shared/node_private.h>
 #include <statemachine/mvcc/clock_steps.h>
 #include <statemachine/statemachine_compaction.h>
 #include <statemachine/statemachine_reads.h>

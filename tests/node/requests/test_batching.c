@@ -3,8 +3,8 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <node/requests/batching.h>
-#include <node/requests/write_cost.h>
+#include <node/requests/writes/batching.h>
+#include <node/requests/writes/write_cost.h>
 #include <wire/command/command_program.h>
 
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <node/node_private.h>
-#include <node/replication/flush_policy.h>
+#include <node/apply/flush_policy.h>
+#include <node/shared/node_private.h>
 #include <statemachine/statemachine_compaction.h>
 #include <wire/command/command.h>
 

@@ -3,7 +3,7 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <statemachine/statemachine_reads.h>
 #include <wire/command/command_lease.h>
 #include <wire/command/command_program.h>

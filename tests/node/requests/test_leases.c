@@ -2,9 +2,9 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <node/node_private.h>
-#include <node/requests/expiry_backlog.h>
-#include <node/timeouts.h>
+#include <node/requests/leases/expiry_backlog.h>
+#include <node/shared/node_private.h>
+#include <node/shared/timeouts.h>
 #include <wire/command/command.h>
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #include "tests/support/test.h"
 
 #include <base/blob.h>
-#include <node/requests/range_index.h>
+#include <node/requests/watches/range_index.h>
 
 #include <stdlib.h>
 

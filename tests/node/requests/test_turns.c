@@ -2,7 +2,7 @@
 #include "tests/support/test.h"
 
 #include <base/limits.h>
-#include <node/requests/turns.h>
+#include <node/requests/waiting/turns.h>
 
 TEST(one_line_too_many_drops_the_one_that_was_joined_longest_ago)
 {

@@ -4,8 +4,8 @@
 #include "tests/support/test.h"
 
 #include <node/change_page.h>
-#include <node/node_private.h>
-#include <node/requests/watch_reads.h>
+#include <node/requests/watches/watch_reads.h>
+#include <node/shared/node_private.h>
 
 #include <string.h>
 

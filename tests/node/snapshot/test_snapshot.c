@@ -5,7 +5,7 @@
 #include "tests/support/test.h"
 
 #include <base/log.h>
-#include <node/node_private.h>
+#include <node/shared/node_private.h>
 #include <node/snapshot/snapshot_send.h>
 #include <storage/memory/memory_disk.h>
 #include <wire/frame/frame.h>

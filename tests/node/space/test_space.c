@@ -3,8 +3,8 @@
 #include "tests/support/test.h"
 
 #include <base/log.h>
-#include <node/membership/configs.h>
-#include <node/space/charge_limit.h>
+#include <node/requests/writes/charge_limit.h>
+#include <node/shared/configs.h>
 #include <storage/memory/memory_disk.h>
 
 #include <stdio.h>

@@ -7,10 +7,10 @@
 #include "tests/support/test.h"
 
 #include <base/log.h>
-#include <node/membership/configs.h>
-#include <node/membership/roster.h>
-#include <node/replication/log_writer.h>
-#include <node/replication/term_history.h>
+#include <node/log/log_writer.h>
+#include <node/log/term_history.h>
+#include <node/shared/configs.h>
+#include <node/shared/roster.h>
 #include <statemachine/statemachine_members.h>
 #include <storage/mark_row.h>
 #include <storage/snapshot_store.h>

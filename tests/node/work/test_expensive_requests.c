@@ -5,8 +5,8 @@
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
 
-#include <node/node_private.h>
-#include <node/replication/apply_log.h>
+#include <node/apply/apply_log.h>
+#include <node/shared/node_private.h>
 #include <statemachine/statemachine_auth.h>
 #include <wire/command/command_auth.h>
 #include <wire/command/command_header.h>

@@ -1,12 +1,12 @@
 /* timed_node.c - drives the loop of a single node by hand, and skips the time that it would sleep.
  */
+#include "timed_node.h"
 #include "reference_loop.h"
 #include "tests/node/one_node.h"
 #include "tests/storage/harness.h"
-#include "timed_node.h"
 
-#include <node/node_private.h>
-#include <node/replication/apply_log.h>
+#include <node/apply/apply_log.h>
+#include <node/shared/node_private.h>
 #include <storage/lmdb_stores.h>
 
 #include <unistd.h>

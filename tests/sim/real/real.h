@@ -16,9 +16,9 @@
 #include "tests/sim/machine.h"
 #include "tests/sim/sim.h"
 
-#include <node/membership/configs.h>
-#include <node/modes.h>
-#include <node/replication/log_writer.h>
+#include <node/log/log_writer.h>
+#include <node/shared/configs.h>
+#include <node/shared/modes.h>
 #include <node/snapshot/snapshot_fetch.h>
 #include <storage/memory/memory_disk.h>
 #include <storage/snapshot_store.h>

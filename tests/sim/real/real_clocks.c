@@ -5,8 +5,8 @@
  */
 #include "real.h"
 
-#include <node/membership/configs.h>
 #include <node/replication/cluster_clock.h>
+#include <node/shared/configs.h>
 #include <wire/log_record.h>
 
 #include <inttypes.h>

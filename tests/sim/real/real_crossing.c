@@ -8,7 +8,7 @@
 #include "tests/storage/memory_faults.h"
 
 #include <node/health/member_health.h>
-#include <node/peers.h>
+#include <node/shared/peers.h>
 #include <node/space/space.h>
 
 #include <inttypes.h>

@@ -6,9 +6,9 @@
 #include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 
-#include <node/membership/configs.h>
-#include <node/peers.h>
-#include <node/requests/history_retention.h>
+#include <node/requests/writes/history_retention.h>
+#include <node/shared/configs.h>
+#include <node/shared/peers.h>
 #include <node/space/space.h>
 #include <statemachine/statemachine_charges.h>
 #include <wire/command/command_header.h>
@@ -87,7 +87,7 @@ struct request {
 static bool was_any_stalled(const struct real_world *w, uint64_t since_us)
 {
     for (uint32_t i = 0; i < w->options.n; i++)
-        if (real_is_up(w, i) && (all.stalled[i] || space_is_stalled(w->node[i].node)))
+        if (real_is_up(w, i) && (all.stalled[i] || w->node[i].node->modes.space_stalled))
             return true;
     return all.stalled_us >= since_us;
 }
@@ -288,7 +288,7 @@ void real_space_turn(struct real_world *w, uint32_t i)
     if (!w->options.small_disks || real_is_witness(w, i))
         return;
     check_history(w, i);
-    if (all.stalled[i] != space_is_stalled(m->node)) {
+    if (all.stalled[i] != m->node->modes.space_stalled) {
         all.stalled[i] = !all.stalled[i];
         all.stalled_us = w->now_us;
         w->coverage[REAL_SPACE_STALLS] += all.stalled[i];

@@ -5,8 +5,8 @@
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
-#include <node/peers.h>
-#include <node/timeouts.h>
+#include <node/shared/peers.h>
+#include <node/shared/timeouts.h>
 #include <storage/memory_stores.h>
 #include <storage/value_checksum.h>
 #include <wire/cluster_version.h>

@@ -3,7 +3,7 @@
  * at any time.  The two programs differ only in cluster_version_supported. */
 #include "tests/sim/real/real.h"
 
-#include <node/requests/writes.h>
+#include <node/requests/writes/writes.h>
 #include <wire/cluster_version.h>
 #include <wire/command/command_header.h>
 

@@ -2,7 +2,7 @@
  * failover that they are for (I27). */
 #include "tests/sim/real/real.h"
 
-#include <node/membership/roster.h>
+#include <node/shared/roster.h>
 
 #include <inttypes.h>
 

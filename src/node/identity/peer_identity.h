@@ -1,0 +1,14 @@
+/* peer_identity.h - checks the cluster, the member id and the data directory of each message's
+ * sender. */
+#ifndef NODE_MEMBERSHIP_PEER_IDENTITY_H
+#define NODE_MEMBERSHIP_PEER_IDENTITY_H
+
+#include <node/shared/node_private.h>
+#include <peer/peer.h>
+#include <wire/frame/envelope.h>
+
+/* Decides whether to accept a message, judging by its header `envelope`. Unless the result is
+ * VERDICT_ACCEPTED, writes the reason to `why`, which must have REFUSAL_MAX bytes. */
+enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
+
+#endif

@@ -1,0 +1,61 @@
+/* refusals.h - decides what a node does when peers refuse its messages.  A refusal says that the
+ * node was removed from the cluster, or that the node's data directory is not the one that the
+ * cluster has on record.
+ *
+ * A peer may be faulty, so a single peer must not be able to stop a node that has data:
+ *
+ *   - A node that has no data yet stops when any peer refuses it.
+ *   - A node that has data stops when a majority of the voters refuses it.  Those are the voters
+ *     that it knows.  But they may have left too, so for a removal a majority of the present voters
+ *     also counts, if they are at least two and the node has found each of them by itself.
+ *   - A node that has data, and is alone in a cluster that it founded, has no other voters to ask.
+ *     When any peer refuses it, the node becomes *disputed*: it runs, but serves no clients.
+ *
+ * An example of the last case: A is the founder of a cluster that B has joined.  A loses its disk
+ * and restarts with its old flags, so it founds a second cluster and accepts a write.  B refuses A.
+ * A must not stop on B's word alone, but must not keep serving a second cluster either.
+ *
+ * A disputed node contacts the refusing peer every second.  It serves again once the refusals end,
+ * for example because the operator has shut down B. */
+#ifndef NODE_MEMBERSHIP_REFUSALS_H
+#define NODE_MEMBERSHIP_REFUSALS_H
+
+#include <node/shared/node_private.h>
+#include <raft/raft.h>
+#include <wire/configuration.h>
+
+/* The first word of a refusal that means: "The refused node now runs in a different cluster, but
+ * the refusing node's cluster still lists it as a member."  That happens, for example, after
+ * `holdfast recover` was run on the refused node. */
+#define REFUSAL_STILL_LISTED "known"
+
+enum refusal_outcome {
+    REFUSAL_IGNORED,
+    REFUSAL_DISPUTES,
+    REFUSAL_PROVES_REMOVAL,
+    REFUSAL_PROVES_REPLACEMENT
+};
+
+/* Call when the peer `by` has rejected this node as a member.  `why` is the peer's explanation.
+ * One peer may be faulty, so the result also takes the recent rejections by other peers into
+ * account (see the list at the top of this file). */
+enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char *why);
+/* Returns the cause of this node's removal.  Call after REFUSAL_PROVES_REMOVAL. */
+enum removal refusals_removal(const struct node *node);
+/* Writes the refusal of a removed member to `why`, which has REFUSAL_MAX bytes. */
+void refusals_write_removal(const struct node *node, enum removal cause, char *why);
+/* Ends `modes.disputed` when its cause has gone.  Call at least once a second.
+ *
+ * A disputed node serves no clients, because a peer has refused it (see the top of this file).
+ * This function keeps sending empty messages to the refusing peers, and clears the mode once no
+ * refusal has arrived for REFUSAL_VALID_MS. */
+void refusals_run(struct node *node);
+
+/* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */
+bool refusals_is_lone_founder(const struct node *node);
+/* Returns true if `cluster` is the id that a cluster gets when it starts empty (*fresh*) with this
+ * node's configured initial members.  That id is computed from the members' ids.  A cluster that
+ * started from a backup, or with other members, has a different id. */
+bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster);
+
+#endif

@@ -1,0 +1,302 @@
+/* split_guard.c - detects that `holdfast recover` or `restore` has created a newer copy of a
+ * cluster while the old cluster still runs.
+ *
+ * A member of the new cluster only reports the conflict.  A member of the old cluster may be
+ * *fenced*: it stops voting and serving clients, so that the two clusters do not both accept
+ * writes.  split_guard.h has the rules. */
+#include <node/identity/split_guard.h>
+
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/slice.h>
+#include <node/log/log_writer.h>
+#include <node/shared/configs.h>
+#include <node/shared/peers.h>
+#include <node/shared/timeouts.h>
+#include <peer/peer.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/directory_identity.h>
+#include <storage/meta_table.h>
+#include <wire/command/command.h>
+#include <wire/configuration.h>
+#include <wire/node_identity.h>
+
+#include <stdio.h>
+#include <string.h>
+
+static const char LINEAGE_WORD[] = "; lineage ", ADDRESS_WORD[] = "; at ";
+
+struct split {
+    /* The time at which this node last resumed serving after being fenced (split_guard.h), or else
+     * the time at which the process started.  When the node measures how long it has had no leader,
+     * it ignores the time before this moment. */
+    uint64_t counting_from_ms;
+    /* The time since which our cluster has had a leader, ignoring gaps that are shorter than
+     * node_election_ms().  0 before the first leader, and during a longer gap. */
+    uint64_t serving_since_ms;
+    /* The related cluster that this node last had contact with.  `other.is_newer` is true if that
+     * cluster was restored or recovered from ours, and false if ours was made from that one. */
+    struct other_cluster other;
+    uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
+    /* The address at which this node has found a newer cluster, one that was restored or recovered
+     * from our cluster's data.  Such a cluster may force this node to stop serving.  The string is
+     * empty if the node has found none, or has since concluded that it may keep serving. */
+    char newer_addr[ADDRESS_MAX + 1];
+    /* True if this node has logged that a newer (restored or recovered) copy of its cluster is
+     * running, and has not yet logged that the copy is gone. */
+    bool is_logged;
+    /* The time at which this node stopped serving because it found a restored or recovered copy of
+     * its cluster running.  If the node has restarted since then, this is the time of the
+     * restart. */
+    uint64_t fenced_ms;
+    /* The last time that any node of a newer cluster (one restored or recovered from our cluster's
+     * data) answered a message from this node.  Until the first answer, this is the time at which
+     * this process started. */
+    uint64_t newer_last_heard_us;
+};
+
+static void note_other(struct node *node, const char *raft_addr, bool is_newer)
+{
+    struct split *split = node->split;
+    split->other.is_newer = is_newer;
+    snprintf(split->other.raft_addr, sizeof split->other.raft_addr, "%s", raft_addr);
+    split->other_ms = node_now(node);
+}
+
+const struct other_cluster *split_other_cluster(const struct node *node)
+{
+    const struct split *split = node->split;
+    if (node->modes.fenced)
+        return &split->other;
+    if (split->other_ms == 0 || node_now(node) >= split->other_ms + REFUSAL_VALID_MS)
+        return NULL;
+    /* The other cluster is gone if one of our own peers has since been heard from at
+     * `other.raft_addr`. */
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (peer->last_contact_ms > split->other_ms &&
+            strcmp(peer->raft_addr, split->other.raft_addr) == 0)
+            return NULL;
+    return &split->other;
+}
+
+/* ---- on a member of the new cluster */
+
+/* Appends "; at ADDRESS; lineage ORIGIN/FOUNDED" to the refusal.
+ *
+ * Nothing is appended while our cluster still waits for its initial members.  Our cluster cannot
+ * serve yet, so the old cluster has no reason to stop. */
+void split_refuse(struct node *node, const struct envelope *envelope, char *why)
+{
+    const struct lineage *lineage = &node->config.identity.lineage;
+    if (lineage->founded_ms == 0 || configs_bootstrapping(node))
+        return;
+    const char *own_addr = node->config.identity.raft_addr;
+    size_t added = sizeof ADDRESS_WORD + strlen(own_addr) + sizeof LINEAGE_WORD + LINEAGE_TEXT_MAX;
+    char *end = why + min_u64(strlen(why), REFUSAL_MAX - added);
+    end = stpcpy(stpcpy(end, ADDRESS_WORD), own_addr);
+    lineage_text(*lineage, stpcpy(end, LINEAGE_WORD));
+    const struct other_cluster *known = split_other_cluster(node);
+    if (envelope->raft_addr != NULL && (known == NULL || !known->is_newer))
+        note_other(node, envelope->raft_addr, false);
+}
+
+/* ---- on a member of the old cluster */
+
+/* Returns true if the peer is a voter, and `peer->raft_addr` is the address that the cluster has on
+ * record for that voter: the one that the voter has announced in a log entry or, failing that, the
+ * one in the Raft configuration.  `peer->raft_addr` alone cannot be trusted: it comes from the
+ * peer's own messages, which could come from a copy of the voter's data directory on another
+ * machine. */
+static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
+{
+    const struct configuration *current = configs_current(node);
+    const struct member_info *announced = statemachine_member(node->sm, peer->id);
+    if (!configs_is_voter(node, peer->id))
+        return false;
+    if (announced != NULL)
+        return slice_equal(announced->raft_addr, slice_text(peer->raft_addr));
+    return strcmp(current->raft_addr[configuration_slot(current, peer->id)], peer->raft_addr) == 0;
+}
+
+static bool read_lineage(const char *why, struct lineage *out)
+{
+    const char *last = strrchr(why, ';');
+    return last != NULL && slice_has_prefix(slice_text(last), slice_text(LINEAGE_WORD)) &&
+           lineage_parse(last + strlen(LINEAGE_WORD), out);
+}
+
+/* Returns true if the sender of the refusal `why`, which has a lineage, names `raft_addr` as its
+ * own address.  Anyone can relay a port to a copy elsewhere, but cannot change what the copy says.
+ */
+static bool is_sender_at(const char *why, const char *raft_addr)
+{
+    char expected[sizeof ADDRESS_WORD + ADDRESS_MAX];
+    size_t size = (size_t)snprintf(expected, sizeof expected, "%s%s", ADDRESS_WORD, raft_addr);
+    const char *end = strrchr(why, ';');
+    return (size_t)(end - why) >= size && memcmp(end - size, expected, size) == 0;
+}
+
+void split_on_refused(struct node *node, raft_id by, const char *why)
+{
+    struct split *split = node->split;
+    const struct peer *peer = peers_find(node, by);
+    struct lineage theirs;
+    if (peer == NULL || configs_bootstrapping(node) ||
+        !is_voter_at_configured_address(node, peer) || !read_lineage(why, &theirs) ||
+        !lineage_supersedes(theirs, identity_lineage(&node->config.identity)))
+        return;
+    const struct other_cluster *known = split_other_cluster(node);
+    if (known == NULL || !known->is_newer)
+        log_error(
+            "a cluster that was recovered or restored from this one runs at a voter's address",
+            "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
+    split->is_logged = true;
+    note_other(node, peer->raft_addr, true);
+    if (!is_sender_at(why, peer->raft_addr))
+        return;
+    split->newer_last_heard_us = node_now_us(node);
+    if (node->modes.fenced)
+        return;
+    memcpy(split->newer_addr, peer->raft_addr, sizeof split->newer_addr);
+    split_run(node);
+}
+
+bool split_has_lasting_leader(const struct node *node)
+{
+    const struct split *split = node->split;
+    return node->leader != 0 && !node->modes.fenced && split->serving_since_ms != 0 &&
+           node_now(node) >= split->serving_since_ms + node_election_ms(node);
+}
+
+/* ---- fencing: the node stops voting and serving, because a newer cluster has replaced its own */
+
+static void begin_fence(struct node *node)
+{
+    struct split *split = node->split;
+    node->modes.fenced = node->modes.abstains = true;
+    split->fenced_ms = node_now(node);
+    note_other(node, split->newer_addr, true);
+    node->host.fenced(node->host.arg, split->newer_addr);
+    node_wake(node);
+}
+
+static void end_fence(struct node *node, const char *reason)
+{
+    node->modes.fenced = false;
+    node->split->counting_from_ms = node_now(node);
+    node->split->serving_since_ms = 0;
+    log_writer_save_row(node, SUPERSEDED_ROW, "");
+    log_info("this node is no longer fenced", "why=\"%s\"", reason);
+}
+
+/* This node stopped serving because a newer cluster (a restored or recovered copy of ours) answered
+ * at `split->newer_addr`, the address of one of our voters.  Returns true if the newer cluster has
+ * gone silent, and our own voter answers at that address again. */
+static bool has_voter_returned(const struct node *node)
+{
+    const struct split *split = node->split;
+    /* The whole newer cluster must be silent, not just its node at `newer_addr`.  So an answer from
+     * that address counts only if it came more than node_election_ms() after the last answer from
+     * any node of the newer cluster. */
+    uint64_t silent_from_us = split->newer_last_heard_us + 1000 * node_election_ms(node);
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (strcmp(peer->raft_addr, split->newer_addr) == 0 &&
+            is_voter_at_configured_address(node, peer)) {
+            /* Require that the peer has answered a message that this node sent to `newer_addr`.  An
+             * incoming connection would not prove that the peer runs there, because its sender can
+             * claim any address. */
+            return peer->probe.answered_us > silent_from_us &&
+                   peers_link_status(node, peer->id).failure == NULL;
+        }
+    return false;
+}
+
+/* Returns true if our cluster is serving without this node: since this node stopped serving
+ * (`fenced_ms`), a majority of our voters has reported a stable leader.
+ *
+ * A heartbeat from a leader would not show that the cluster is serving.  It may come from an old
+ * leader whose machine was only suspended. */
+static bool does_majority_serve(const struct node *node)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    uint32_t serving = 0;
+    for (uint32_t i = 0; i < members->n; i++) {
+        const struct peer *peer = peers_find(node, members->at[i].id);
+        bool is_recent = peer != NULL && peer->report_ms > node->split->fenced_ms &&
+                         node_now(node) < peer->report_valid_until_ms;
+        if (members->at[i].voter && is_recent && peer->report.has_lasting_leader)
+            serving++;
+    }
+    return serving > configs_voters(configs_current(node)) / 2;
+}
+
+static void review_fence(struct node *node)
+{
+    if (has_voter_returned(node)) {
+        end_fence(node, "a member of its own cluster answers at that address again");
+        node->split->newer_addr[0] = '\0';
+        node->modes.abstains = false;
+    } else if (does_majority_serve(node)) {
+        /* Our cluster serves with or without this node, so it does no harm to let the node serve
+         * too.  But leave `modes.abstains` set, so that the node does not vote yet.  If our leader
+         * fails, our cluster might stay down, and this node's vote must not revive it alongside the
+         * newer cluster.  split_run decides when the node may vote again. */
+        end_fence(node, "a majority of the voters serves without it");
+    }
+}
+
+/* Runs periodically.  If this node has found a newer cluster (one recovered or restored from our
+ * cluster's data), decides whether the node may keep serving, or must set `modes.fenced` and
+ * refuse clients.  split_guard.h has the rules. */
+void split_run(struct node *node)
+{
+    struct split *split = node->split;
+    if (split->is_logged && split_other_cluster(node) == NULL) {
+        log_info("the other cluster no longer answers", "raft_addr=%s", split->other.raft_addr);
+        split->is_logged = false;
+    }
+    if (node->modes.fenced) {
+        review_fence(node);
+        return;
+    }
+    if (node->leader != 0 && split->serving_since_ms != 0 && split->newer_addr[0] == '\0')
+        return;
+    uint64_t now_ms = node_now(node), election_ms = node_election_ms(node);
+    uint64_t had_leader_ms =
+        node->leader != 0 ? now_ms : max_u64(node->leader_lost_ms, split->counting_from_ms);
+    bool is_overdue = now_ms >= had_leader_ms + election_ms;
+    if (is_overdue)
+        split->serving_since_ms = 0;
+    else if (node->leader != 0 && split->serving_since_ms == 0)
+        split->serving_since_ms = now_ms;
+    if (split->newer_addr[0] == '\0')
+        return;
+    /* A restored or recovered copy of our cluster is running.  Stop voting, so that our cluster
+     * does not come back into service alongside the copy.  But keep voting if we have had a
+     * leader for at least `election_ms`, because clients may already depend on our cluster.  A more
+     * recent leader may have been elected just before our members noticed the copy. */
+    bool has_lasted =
+        split->serving_since_ms != 0 && had_leader_ms >= split->serving_since_ms + election_ms;
+    node->modes.abstains = !has_lasted;
+    if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
+        log_writer_save_row(node, SUPERSEDED_ROW, split->newer_addr);
+        begin_fence(node);
+    } else if (has_lasted && node->leader != 0) {
+        split->newer_addr[0] = '\0'; /* The copy's next refusal raises the question again. */
+    }
+}
+
+void split_start(struct node *node)
+{
+    struct split *split = node->split = memory_new(sizeof *split);
+    char text[META_TEXT_MAX];
+    split->counting_from_ms = node_now(node);
+    split->newer_last_heard_us = node_now_us(node);
+    if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')
+        return;
+    snprintf(split->newer_addr, sizeof split->newer_addr, "%.*s", ADDRESS_MAX, text);
+    begin_fence(node);
+}

@@ -1,0 +1,201 @@
+/* survivors.c - detects that the other voters have formed a new cluster without this node, for
+ * example after they lost their disks.  This node is then a *survivor*: it still has the earlier
+ * cluster's data, which the new cluster lacks.
+ *
+ * This file has the code for both sides.  A survivor reports itself to the nodes of the new
+ * cluster, and those nodes store the report to show it to the operator.  survivors.h has an
+ * example. */
+#include <node/identity/survivors.h>
+
+#include <base/blob.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <node/shared/configs.h>
+#include <node/shared/peers.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine_members.h>
+#include <storage/directory_identity.h>
+
+#include <stdio.h>
+#include <string.h>
+
+/* The reports that this node has received about survivors.  Suppose that some voters lose their
+ * disks, restart, and form a new, empty cluster.  A member that still has the old cluster's data is
+ * then a *survivor* (survivors.h).
+ *
+ * Most nodes never get such a report, so this struct is allocated when the first report arrives. */
+struct survivors {
+    uint32_t n;
+    struct survivor_report {
+        struct survivor survivor;
+        uint64_t noted_ms;
+    } reports[MEMBERS_MAX];
+    bool has_logged_alarm;
+};
+
+/* ---- has another cluster taken over the address of one of this node's voters? */
+
+/* Returns true if this node currently uses `raft_addr` to reach a voter.
+ *
+ * The address in use may come from an incoming message, and may differ from the one recorded in the
+ * log.  That is safe here: the result only decides whether to warn the operator. */
+static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
+{
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (configs_is_voter(node, peer->id) && strcmp(peer->raft_addr, raft_addr) == 0)
+            return true;
+    return false;
+}
+
+/* Returns true if `occupant`, the node that answers at a voter's address, is not a member of this
+ * cluster.
+ *
+ * A matching cluster id does not prove membership.  That id is computed from the founding members'
+ * addresses, so a new cluster on the same addresses has the same id.  So check two more things: a
+ * real member runs on the data directory (incarnation) that is recorded for its member id, and has
+ * not been removed. */
+static bool is_outsider(const struct node *node, const struct occupant *occupant)
+{
+    raft_incarnation recorded = configs_incarnation(node, occupant->id);
+    return occupant->cluster != node->config.identity.cluster ||
+           (recorded != 0 && recorded != occupant->incarnation) ||
+           statemachine_was_removed(node->sm, occupant->id);
+}
+
+/* `occupant` is the node that answers at the address of one of our voters.  Returns true if it
+ * belongs to a second cluster that should be reported to the operator. */
+static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
+{
+    if (!is_outsider(node, occupant))
+        return false;
+    bool is_restored_or_recovered = occupant->has_lineage;
+    /* A cluster that is still forming is reported only if it was restored or recovered.  Such a
+     * cluster may be waiting for this node to join, and the report shows the operator that this
+     * node's old data must be removed first. */
+    if (occupant->bootstrapping)
+        return is_restored_or_recovered;
+    /* Do not report a node without a leader as a second cluster.  It may be just a single node that
+     * was wiped or removed. */
+    if (!occupant->has_leader)
+        return false;
+    bool has_other_id = occupant->cluster != node->config.identity.cluster;
+    bool is_handled_by_split_guard = has_other_id && is_restored_or_recovered;
+    return !is_handled_by_split_guard;
+}
+
+bool node_is_displaced(const struct node *node, const struct occupant *occupant,
+                       struct survivor *out)
+{
+    const struct identity *identity = &node->config.identity;
+    if (configs_bootstrapping(node) || !is_current_address_of_voter(node, occupant->raft_addr) ||
+        !belongs_to_rival_cluster(node, occupant))
+        return false;
+    *out = (struct survivor){ .last = raft_last_position(node->raft),
+                              .witness = node_is_witness(node),
+                              .has_leader = node->leader != 0,
+                              .rival_has_leader = occupant->has_leader };
+    snprintf(out->name, sizeof out->name, "%s", identity->name);
+    snprintf(out->raft_addr, sizeof out->raft_addr, "%s", identity->raft_addr);
+    snprintf(out->rival_addr, sizeof out->rival_addr, "%s", occupant->raft_addr);
+    return true;
+}
+
+/* ---- the reports */
+
+static bool is_this_node(const struct node *node, const struct survivor *survivor)
+{
+    return strcmp(survivor->raft_addr, node->config.identity.raft_addr) == 0;
+}
+
+static void log_alarm(const struct node *node, const struct survivor *survivor)
+{
+    if (is_this_node(node, survivor))
+        log_error("another cluster serves at a voter's address, without this node's data; keep "
+                  "this node's data directory",
+                  "raft_addr=%s see=\"holdfast doctor\"", survivor->rival_addr);
+    else
+        log_error("a member of an earlier cluster counts this node's address as a voter; this "
+                  "cluster may lack the earlier one's data",
+                  "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
+}
+
+/* Records a report about a survivor: a node that still has an earlier cluster's data, while a new
+ * cluster has formed without it.  The survivor may be this node or another.
+ *
+ * Keeps only the latest report for each survivor, and ignores survivors beyond MEMBERS_MAX. */
+void node_note_survivor(struct node *node, const struct survivor *survivor)
+{
+    if (node->survivors == NULL)
+        node->survivors = memory_new(sizeof *node->survivors);
+    struct survivors *all = node->survivors;
+    uint32_t i = 0;
+    while (i < all->n && strcmp(all->reports[i].survivor.raft_addr, survivor->raft_addr) != 0)
+        i++;
+    if (i == MEMBERS_MAX)
+        return;
+    if (i == all->n)
+        all->n++;
+    all->reports[i] = (struct survivor_report){ *survivor, node_now(node) };
+    if (survivor->rival_has_leader && !all->has_logged_alarm) {
+        all->has_logged_alarm = true;
+        log_alarm(node, survivor);
+    }
+}
+
+static bool has_heard_member_at(const struct node *node, const char *raft_addr, uint64_t after_ms)
+{
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (peer->member && peer->last_contact_ms > after_ms &&
+            strcmp(peer->raft_addr, raft_addr) == 0)
+            return true;
+    return false;
+}
+
+/* Returns true if `report` has expired, or if the other cluster that it describes is gone. */
+static bool is_obsolete(const struct node *node, const struct survivor_report *report)
+{
+    const struct survivor *survivor = &report->survivor;
+    const char *other_cluster_addr =
+        is_this_node(node, survivor) ? survivor->rival_addr : survivor->raft_addr;
+    if (node_now(node) >= report->noted_ms + REFUSAL_VALID_MS)
+        return true;
+    /* The report says that a second cluster runs at `other_cluster_addr`.  That is no longer true
+     * if we have heard from one of our own members at that address after the report arrived. */
+    bool is_member_back = has_heard_member_at(node, other_cluster_addr, report->noted_ms);
+    /* While a new cluster still waits for its first election (bootstrapping), its nodes can mistake
+     * a node of another cluster for one of their founding members.  So do not trust
+     * `is_member_back` during that time. */
+    return is_member_back && !configs_bootstrapping(node);
+}
+
+void survivors_run(struct node *node)
+{
+    struct survivors *all = node->survivors;
+    if (all == NULL)
+        return;
+    for (uint32_t i = all->n; i-- > 0;)
+        if (is_obsolete(node, &all->reports[i])) {
+            all->n--;
+            all->reports[i] = all->reports[all->n];
+        }
+    if (all->has_logged_alarm && !survivors_alarm_is_due(node)) {
+        all->has_logged_alarm = false;
+        log_info("the second cluster is no longer in contact with this node", "");
+    }
+}
+
+bool survivors_alarm_is_due(const struct node *node)
+{
+    for (uint32_t i = 0; node->survivors != NULL && i < node->survivors->n; i++)
+        if (node->survivors->reports[i].survivor.rival_has_leader)
+            return true;
+    return false;
+}
+
+uint32_t survivors_list(const struct node *node, struct survivor *out)
+{
+    uint32_t n = node->survivors != NULL ? node->survivors->n : 0;
+    for (uint32_t i = 0; i < n; i++)
+        out[i] = node->survivors->reports[i].survivor;
+    return n;
+}

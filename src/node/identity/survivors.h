@@ -1,0 +1,39 @@
+/* survivors.h - detects that a new cluster has formed at the addresses of an earlier cluster's
+ * voters.
+ *
+ * Example: a cluster starts with A, B and C, and later adds D and E.  Then A, B and C lose their
+ * disks, and restart before D and E do.  With their old flags they form a new, empty cluster.  D
+ * and E are the *survivors*: they have the data, but no majority.
+ *
+ * A member can also become a survivor if it keeps its old data directory while a backup is restored
+ * on the other members.
+ *
+ * Only a survivor can detect the new cluster, because only its log records which data directories
+ * the voters had before.  When a voter is silent, the survivor asks which node now runs at the
+ * voter's address.  If that node belongs to a new cluster, the survivor sends it a *report*: "I
+ * have the data of an earlier cluster."  Both nodes then list the survivor in /status.  If the new
+ * cluster has a leader, both also raise the alarm `split`.
+ *
+ * The reports only inform the operator.  They never affect a vote, stop a node or change data.
+ * src/server/bootstrap/survivor_notice.c sends and receives them. */
+#ifndef NODE_MEMBERSHIP_SURVIVORS_H
+#define NODE_MEMBERSHIP_SURVIVORS_H
+
+#include <node/node.h>
+#include <node/shared/node_private.h>
+
+/* Call regularly.  A *survivor* is a node that still has an earlier cluster's data after the other
+ * voters have formed a new cluster.  It reports that fact to the new cluster.  This function
+ * forgets each such report once it has expired, or once the other cluster is gone.  It also logs
+ * when the alarm `split` ends. */
+void survivors_run(struct node *node);
+/* Returns true if this node should raise the alarm `split`: some voters have formed a new cluster
+ * and elected a leader, while a member of the old cluster still runs with the old data.  Nodes of
+ * both clusters raise the alarm. */
+bool survivors_alarm_is_due(const struct node *node);
+/* Lists the known survivors: the nodes that still have the old data after the other voters have
+ * formed a new cluster without them.  `out` must have MEMBERS_MAX elements.  Returns the number of
+ * survivors. */
+uint32_t survivors_list(const struct node *node, struct survivor *out);
+
+#endif

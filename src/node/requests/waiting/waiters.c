@@ -1,0 +1,837 @@
+/* waiters.c - queues the writes that wait for a condition, and decides when to submit each of them.
+ *
+ * Writes with the same condition share a *wait queue*.  When the condition holds, the first write
+ * is submitted.  Each submission is called an *attempt*, because the condition may be false again
+ * when the write is applied.  The write then continues to wait.
+ *
+ * While the condition keeps holding, the writes are submitted in *rounds*: first 1 write, then 2,
+ * then 4, and so on.  A round begins when the previous one has ended.  If only one write can
+ * succeed, this wastes few attempts.  If a thousand can succeed, they need only ten rounds.
+ *
+ * Other modules call this file's callbacks while they iterate over their own lists.  So a callback
+ * must not submit a request or free a wait queue.  It leaves that to waiters_run. */
+#include <node/requests/waiting/waiters.h>
+
+#include <auth/auth.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/memory_limit.h>
+#include <base/rb_tree.h>
+#include <base/slice.h>
+#include <node/replication/follower_pacing.h>
+#include <node/requests/access.h>
+#include <node/requests/reads/reads.h>
+#include <node/requests/waiting/turns.h>
+#include <node/requests/waiting/wait_condition.h>
+#include <node/requests/waiting/wait_monitor.h>
+#include <node/requests/watches/watches.h>
+#include <node/requests/writes/writes.h>
+#include <raft/raft.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <wire/checksum.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+
+#include <bsd/sys/tree.h>
+#include <stdlib.h>
+
+enum {
+    /* The interval between scans of all waiting writes.  A scan finds the writes that need not wait
+     * any longer, for example because they were cancelled or have lost their permissions. */
+    SCAN_MS = 200,
+    /* The interval between scans is SCAN_MS, plus 1 ms for every SCANNED_PER_MS waiting writes.
+     * That limits the scans' share of the processor time. */
+    SCANNED_PER_MS = 64,
+    /* A follower that applies several entries at once may never see that a condition was true.  So
+     * after a change, it asks the leader for a turn, but at most this often. */
+    ASK_FOR_TURN_MS = 1000,
+    /* When a condition comes true, the writes that waited for it wake up and are executed.  There
+     * may be far more of them than the node's write queues can hold.  So limit the number and total
+     * size of those that execute at the same time. */
+    IN_FLIGHT_MAX = PROPOSALS_MAX / 16,
+    IN_FLIGHT_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
+
+    /* The following are estimates of processor time, in the units of node->work (about 50 ns). */
+    WORK_SCAN = 16,   /* The cost of checking one waiter, without decoding its command. */
+    WORK_STEP = 256,  /* The cost of submitting or completing one request. */
+    WORK_PER_OP = 32, /* The cost of decoding and examining one operation of a command. */
+    /* Copying n bytes costs n / BYTES_COPIED_PER_WORK units of processor time. */
+    BYTES_COPIED_PER_WORK = 64,
+    /* Comparing n bytes of keys costs n / BYTES_COMPARED_PER_WORK units of processor time. */
+    BYTES_COMPARED_PER_WORK = 1024,
+};
+
+enum waiter_state {
+    /* The write has not been sorted into a wait queue yet.  It is in the list `arrived`. */
+    WAITER_ARRIVED,
+    /* The write waits for its condition or its timeout.  It is in the wait queue for that
+     * condition, and in the tree `by_time`. */
+    WAITER_WAITING,
+    /* The write is being executed.  If it was in a wait queue, it stays there, so that it keeps its
+     * position if it has to wait again. */
+    WAITER_ATTEMPTING,
+};
+
+struct waiter {
+    struct node *node;
+    struct op *op;
+    /* The submitter's original op->done and op->user, which are restored when the request ends.
+     * Until then, on_attempt_done intercepts the write's completion.  If the write failed because
+     * the condition that it waits for was false, on_attempt_done makes it wait again, and the
+     * submitter sees no failure. */
+    void (*done)(struct op *op);
+    void *user;
+    enum waiter_state state;
+    struct wait_queue *queue;
+    TAILQ_ENTRY(waiter) arrived_link;
+    RB_ENTRY(waiter) by_place;
+    TAILQ_ENTRY(waiter) scan_link;
+    RB_ENTRY(waiter) by_time;
+    uint64_t sequence; /* Numbers the waiters in the order of their arrival. */
+    uint64_t until_ms, since_us;
+    int64_t began_ms; /* When the client began to wait, perhaps in a poll at another node. */
+    /* The bytes that this write counts against IN_FLIGHT_BYTES_MAX. */
+    uint64_t charged_bytes;
+
+    /* The token and the idempotency key of the command.  The key points into the command. */
+    uint64_t token;
+    struct slice idempotency_key;
+    uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
+    bool has_attempted;
+};
+TAILQ_HEAD(waiter_list, waiter);
+
+/* The writes that wait for the same condition, with the longest wait first. */
+struct wait_queue {
+    /* This field must come first, because on_monitor_change casts a monitor to its queue. */
+    struct wait_monitor monitor;
+    RB_ENTRY(wait_queue) by_condition;
+    TAILQ_ENTRY(wait_queue) due_link;
+    bool is_due;
+    RB_HEAD(place_tree, waiter) waiters;
+    /* How many of `waiters` are writes that followers have forwarded to this leader. */
+    uint32_t n_forwarded;
+    uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
+    /* How many writes of the current round have completed.  While this queue's condition holds, its
+     * writes are submitted in rounds of 1, 2, 4, ... writes.  Starting small saves log entries if
+     * the first write makes the condition false, for example by taking the only job.  Doubling
+     * drains a long queue quickly. */
+    uint32_t n_completed;
+    /* The highest revision in the results of this wait queue's completed writes.  This node must
+     * reach that revision before it evaluates `monitor.condition` again.  Otherwise it could still
+     * see a job that one of those writes has taken, and submit the next write in vain. */
+    uint64_t min_revision;
+
+    uint64_t checksum; /* Names the condition in `turns`. */
+    /* On a follower, the time from which it asks for a turn even if the condition seems false. */
+    uint64_t ask_ms;
+    /* On the leader, the time until which it waits for the follower whose turn it is, or 0.  The
+     * queue is in the list `holding` meanwhile. */
+    uint64_t hold_until_ms;
+    TAILQ_ENTRY(wait_queue) holding_link;
+};
+
+struct waiters {
+    struct waiter_list arrived;
+    RB_HEAD(queue_tree, wait_queue) queues;
+    /* The wait queues that waiters_run must look at, because something about them has changed. */
+    TAILQ_HEAD(, wait_queue) due;
+    TAILQ_HEAD(, wait_queue) holding; /* In the order in which they began to hold a turn. */
+    struct turns *turns;
+    RB_HEAD(waiter_tree, waiter) by_time;
+    /* Every waiter, in the order in which the periodic scan() visits them. */
+    struct waiter_list all;
+    uint32_t n, n_forwarded;
+    uint64_t next_sequence;
+    /* The sum of `charged_bytes` over the waiters in the state WAITER_ATTEMPTING. */
+    uint64_t in_flight_bytes;
+    /* The sum of `charged_bytes` over the writes that followers have forwarded to this node. */
+    uint64_t forwarded_bytes;
+    uint64_t scan_ms;     /* The time at which the next check of all waiters begins. */
+    uint32_t n_unscanned; /* How many waiters the current check has still to visit. */
+    /* Incremented whenever roles or tokens may have changed, so that each waiter's permissions are
+     * checked again. */
+    uint64_t auth_epoch;
+    uint64_t auth_version; /* The last value seen of statemachine_auth_version. */
+};
+
+static int compare_queues(const struct wait_queue *a, const struct wait_queue *b)
+{
+    return wait_condition_compare(&a->monitor.condition, &b->monitor.condition);
+}
+
+static int compare_times(const struct waiter *a, const struct waiter *b)
+{
+    if (a->until_ms != b->until_ms)
+        return a->until_ms < b->until_ms ? -1 : 1;
+    return (a->sequence > b->sequence) - (a->sequence < b->sequence);
+}
+
+static int compare_places(const struct waiter *a, const struct waiter *b)
+{
+    if (a->began_ms != b->began_ms)
+        return a->began_ms < b->began_ms ? -1 : 1;
+    return (a->sequence > b->sequence) - (a->sequence < b->sequence);
+}
+
+RB_GENERATE_PRIVATE(place_tree, waiter, by_place, compare_places)
+RB_GENERATE_PRIVATE(queue_tree, wait_queue, by_condition, compare_queues)
+RB_GENERATE_PRIVATE(waiter_tree, waiter, by_time, compare_times)
+
+void waiters_start(struct node *node)
+{
+    struct waiters *all = node->waiters = memory_new(sizeof *node->waiters);
+    TAILQ_INIT(&all->arrived);
+    TAILQ_INIT(&all->due);
+    TAILQ_INIT(&all->holding);
+    TAILQ_INIT(&all->all);
+    all->turns = turns_new();
+}
+
+uint32_t waiters_count(const struct node *node)
+{
+    return node->waiters->n - node->waiters->n_forwarded;
+}
+
+/* Returns the follower that has forwarded the waiter's write, or 0. */
+static raft_id follower_of(const struct waiter *waiter)
+{
+    return waiter->op->write.origin.follower;
+}
+
+static bool is_forwarded(const struct waiter *waiter)
+{
+    return follower_of(waiter) != 0;
+}
+
+static bool is_cancelled(const struct waiter *waiter)
+{
+    return atomic_load_explicit(&waiter->op->cancelled, memory_order_relaxed);
+}
+
+/* ---- joining and leaving a wait queue */
+
+/* Schedules `queue` to be handled by the next waiters_run.  This function neither submits nor frees
+ * anything, so it is safe to call from any callback. */
+static void make_due(struct wait_queue *queue)
+{
+    struct node *node = queue->monitor.node;
+    if (queue->is_due)
+        return;
+    queue->is_due = true;
+    TAILQ_INSERT_TAIL(&node->waiters->due, queue, due_link);
+    node_wake(node);
+}
+
+static void on_monitor_change(struct wait_monitor *monitor)
+{
+    make_due((struct wait_queue *)(void *)monitor);
+}
+
+/* Returns the wait queue for `condition`, and creates it if needed.  Takes ownership of
+ * `condition`. */
+static struct wait_queue *queue_for(struct node *node, struct wait_condition condition)
+{
+    struct wait_queue *queue = memory_new(sizeof *queue);
+    queue->monitor.node = node;
+    queue->monitor.condition = condition;
+    queue->monitor.on_change = on_monitor_change;
+    queue->checksum = checksum(condition.write_checksum, blob_slice(condition.query));
+    queue->ask_ms = node_now(node) + ASK_FOR_TURN_MS;
+    struct wait_queue *existing = RB_INSERT(queue_tree, &node->waiters->queues, queue);
+    if (existing == NULL)
+        return queue;
+    wait_monitor_fini(&queue->monitor);
+    free(queue);
+    return existing;
+}
+
+static void stop_holding(struct waiters *all, struct wait_queue *queue)
+{
+    if (queue->hold_until_ms != 0)
+        TAILQ_REMOVE(&all->holding, queue, holding_link);
+    queue->hold_until_ms = 0;
+}
+
+static void queue_free(struct waiters *all, struct wait_queue *queue)
+{
+    stop_holding(all, queue);
+    RB_REMOVE(queue_tree, &all->queues, queue);
+    wait_monitor_fini(&queue->monitor);
+    free(queue);
+}
+
+/* Takes the waiter out of the list or tree that belongs to its state. */
+static void leave_state(struct waiter *waiter)
+{
+    struct waiters *all = waiter->node->waiters;
+    if (waiter->state == WAITER_ARRIVED)
+        TAILQ_REMOVE(&all->arrived, waiter, arrived_link);
+    else if (waiter->state == WAITER_WAITING)
+        RB_REMOVE(waiter_tree, &all->by_time, waiter);
+}
+
+static void set_state(struct waiter *waiter, enum waiter_state state)
+{
+    struct waiters *all = waiter->node->waiters;
+    leave_state(waiter);
+    waiter->state = state;
+    if (state == WAITER_ARRIVED)
+        TAILQ_INSERT_TAIL(&all->arrived, waiter, arrived_link);
+    else if (state == WAITER_WAITING)
+        RB_INSERT(waiter_tree, &all->by_time, waiter);
+}
+
+static void join_queue(struct waiter *waiter, struct wait_queue *queue)
+{
+    set_state(waiter, WAITER_WAITING);
+    waiter->queue = queue;
+    RB_INSERT(place_tree, &queue->waiters, waiter);
+    queue->n_forwarded += is_forwarded(waiter);
+    make_due(queue);
+}
+
+static void leave_queue(struct waiter *waiter)
+{
+    struct wait_queue *queue = waiter->queue;
+    if (queue == NULL)
+        return;
+    waiter->queue = NULL;
+    RB_REMOVE(place_tree, &queue->waiters, waiter);
+    queue->n_forwarded -= is_forwarded(waiter);
+    make_due(queue);
+}
+
+/* ---- ending a request */
+
+/* Frees the waiter, and completes its op with the status `err`.  The caller has already set or
+ * cleared op->write.result. */
+static void finish(struct waiter *waiter, enum err err)
+{
+    struct node *node = waiter->node;
+    struct waiters *all = node->waiters;
+    struct op *op = waiter->op;
+    if (waiter->state != WAITER_ATTEMPTING)
+        op->write.waited_us = node_now_us(node) - waiter->since_us;
+    leave_state(waiter);
+    leave_queue(waiter);
+    TAILQ_REMOVE(&all->all, waiter, scan_link);
+    all->n--;
+    if (is_forwarded(waiter)) {
+        all->n_forwarded--;
+        all->forwarded_bytes -= waiter->charged_bytes;
+    }
+    op->done = waiter->done;
+    op->user = waiter->user;
+    free(waiter);
+    node_complete(node, op, err);
+}
+
+/* Fails the waiter's write with `err`.  The write must not be in progress in writes.c or
+ * reads.c. */
+static void fail(struct waiter *waiter, enum err err)
+{
+    node_spend(waiter->node, WORK_STEP);
+    op_clear_result(waiter->op);
+    waiter->op->outcome = OUTCOME_NOT_APPLIED;
+    finish(waiter, err);
+}
+
+/* ---- attempts */
+
+/* Returns how many bytes a write counts against IN_FLIGHT_BYTES_MAX.  A small write counts more
+ * than its size, so that the limit on bytes also limits the number of writes to IN_FLIGHT_MAX. */
+static uint64_t charged_bytes_of(const struct op *op)
+{
+    return max_u64(op->write.command->size, memory_budget(IN_FLIGHT_BYTES_MAX) / IN_FLIGHT_MAX);
+}
+
+static bool may_attempt(const struct waiters *all)
+{
+    return all->in_flight_bytes < memory_budget(IN_FLIGHT_BYTES_MAX);
+}
+
+/* Updates `queue` when an attempt to execute one of its writes, `op`, has ended.  A write is
+ * attempted once the condition that it waits for, such as "jobs/ has a key", is true.  `lost_race`
+ * means that the condition was false again when the write ran, for example because another client
+ * took the key first. */
+static void queue_on_attempt_done(struct wait_queue *queue, const struct op *op, bool lost_race)
+{
+    queue->n_attempting--;
+    if (op->write.result != NULL)
+        queue->min_revision = max_u64(queue->min_revision, op->write.result->revision);
+    if (lost_race)
+        wait_monitor_set_not_ready(&queue->monitor, op->write.result);
+    else
+        queue->n_completed++;
+    /* A node that has been served has left the leader's line. */
+    queue->ask_ms = lost_race ? node_now(queue->monitor.node) + ASK_FOR_TURN_MS : 0;
+    make_due(queue);
+}
+
+static void on_attempt_done(struct op *op)
+{
+    struct waiter *waiter = op->user;
+    struct node *node = waiter->node;
+    bool lost_race = op->err == ERR_NOT_READY && op->write.result != NULL &&
+                     command_must_be_ready(blob_slice(op->write.command));
+    node->waiters->in_flight_bytes -= waiter->charged_bytes;
+    node_wake(node);
+    if (waiter->queue != NULL)
+        queue_on_attempt_done(waiter->queue, op, lost_race);
+    if (!lost_race || is_forwarded(waiter)) {
+        finish(waiter, op->err);
+        return;
+    }
+    node->stats.wait_attempts_lost++;
+    set_state(waiter, waiter->queue != NULL ? WAITER_WAITING : WAITER_ARRIVED);
+}
+
+/* Submits the waiter's command.  The waiter may be freed before this function returns. */
+static void attempt(struct waiter *waiter)
+{
+    struct node *node = waiter->node;
+    struct op *op = waiter->op;
+    if (is_cancelled(waiter)) {
+        fail(waiter, ERR_OVERLOADED);
+        return;
+    }
+    node_spend(node, WORK_STEP + op->write.command->size / BYTES_COPIED_PER_WORK);
+    set_state(waiter, WAITER_ATTEMPTING);
+    waiter->has_attempted = true;
+    node->waiters->in_flight_bytes += waiter->charged_bytes;
+    if (waiter->queue != NULL)
+        waiter->queue->n_attempting++;
+    op_clear_result(op);
+    op->outcome = OUTCOME_NOT_APPLIED;
+    op->write.waited_us = node_now_us(node) - waiter->since_us;
+    if (!is_forwarded(waiter))
+        op->deadline_ms = node_now(node) + op->write.attempt_ms;
+    if (!is_forwarded(waiter) && command_is_readonly(blob_slice(op->write.command)))
+        reads_submit(node, op);
+    else
+        writes_submit(node, op);
+}
+
+/* ---- the steps of a wait queue */
+
+/* Returns the first waiter in `queue` that has come from the node `id`, or NULL. */
+static struct waiter *first_from(struct wait_queue *queue, raft_id id)
+{
+    struct waiter *waiter, *first = NULL;
+    if (id == queue->monitor.node->config.identity.id) {
+        RB_FOREACH (waiter, place_tree, &queue->waiters)
+            if (!is_forwarded(waiter))
+                return waiter;
+        return NULL;
+    }
+    /* Search from the tail: forwarded writes never stay long, so they are among the newest. */
+    waiter = RB_MAX(place_tree, &queue->waiters);
+    for (uint32_t left = queue->n_forwarded; left > 0;) {
+        left -= is_forwarded(waiter);
+        if (follower_of(waiter) == id)
+            first = waiter;
+        waiter = RB_PREV(place_tree, &queue->waiters, waiter);
+    }
+    return first;
+}
+
+/* Keeps the turn open for a moment, so that the follower `id` can forward a write.  Returns false
+ * when that moment is over. */
+static bool hold_turn(struct node *node, struct wait_queue *queue, raft_id id)
+{
+    if (queue->hold_until_ms == 0) {
+        queue->hold_until_ms = node_now(node) + pacing_share_commit(node, id);
+        TAILQ_INSERT_TAIL(&node->waiters->holding, queue, holding_link);
+    }
+    return node_now(node) < queue->hold_until_ms;
+}
+
+/* Returns the waiter with which the next round begins, or NULL if the round must wait for the
+ * follower whose turn it is. */
+static struct waiter *take_turn(struct node *node, struct wait_queue *queue)
+{
+    struct waiters *all = node->waiters;
+    for (raft_id id;
+         node->role == RAFT_LEADER && (id = turns_first(all->turns, queue->checksum)) != 0;) {
+        struct waiter *waiter = first_from(queue, id);
+        if (waiter == NULL && id != node->config.identity.id && hold_turn(node, queue, id))
+            return NULL;
+        stop_holding(all, queue);
+        turns_advance(all->turns, queue->checksum);
+        if (waiter != NULL) {
+            queue->n_completed = 0; /* One write, so that the next node's turn is not used up. */
+            return waiter;
+        }
+    }
+    return RB_MIN(place_tree, &queue->waiters);
+}
+
+static void begin_round(struct node *node, struct wait_queue *queue)
+{
+    struct waiter *waiter = take_turn(node, queue), *next;
+    uint32_t n_to_submit = queue->n_completed > 0 ? 2 * queue->n_completed : 1;
+    queue->n_completed = 0;
+    wait_monitor_forget(&queue->monitor);
+    for (; waiter != NULL; waiter = next) {
+        next = RB_NEXT(place_tree, &queue->waiters, waiter);
+        /* Count consecutive writes from the same follower as one write.  The follower runs this
+         * function too, so its own `n_to_submit` has already limited how many writes it
+         * forwarded. */
+        bool is_next_from_same_follower =
+            next != NULL && is_forwarded(waiter) && follower_of(next) == follower_of(waiter);
+        if (!is_next_from_same_follower)
+            n_to_submit--;
+        attempt(waiter);
+        if (n_to_submit == 0 || node->work == 0 || !may_attempt(node->waiters))
+            return;
+    }
+}
+
+/* Call on the leader, when the ?wait= condition that the writes in `queue` share was found false.
+ *
+ * Replies ERR_NOT_READY to the writes that followers have forwarded, instead of proposing them.
+ * Each follower then waits for the condition locally, and retries.  The leader's own writes stay
+ * queued.  All these nodes join the line for the next turns. */
+static void refuse_forwarded(struct node *node, struct wait_queue *queue)
+{
+    const struct command_result result = { .err = ERR_NOT_READY,
+                                           .revision = queue->monitor.revision,
+                                           .failed_op = queue->monitor.failed_op };
+    struct turns *turns = node->waiters->turns;
+    struct waiter *waiter = RB_MAX(place_tree, &queue->waiters);
+    while (queue->n_forwarded > 0) {
+        struct waiter *previous = RB_PREV(place_tree, &queue->waiters, waiter);
+        if (is_forwarded(waiter)) {
+            node_spend(node, WORK_STEP);
+            turns_join(turns, queue->checksum, follower_of(waiter));
+            op_set_write_result(waiter->op, &result);
+            waiter->op->outcome = OUTCOME_NOT_APPLIED;
+            finish(waiter, ERR_NOT_READY);
+        }
+        waiter = previous;
+    }
+    if (!RB_EMPTY(&queue->waiters) && turns_first(turns, queue->checksum) != 0)
+        turns_join(turns, queue->checksum, node->config.identity.id);
+}
+
+/* Returns true if this node is a follower, and should forward a write of `queue` although the
+ * condition seems false.  The leader refuses the write, and gives this node a later turn. */
+static bool should_ask_for_turn(struct node *node, struct wait_queue *queue)
+{
+    const struct blob *command = RB_MIN(place_tree, &queue->waiters)->op->write.command;
+    return node->role != RAFT_LEADER && node->leader != 0 && node_now(node) >= queue->ask_ms &&
+           queue->n_forwarded == 0 && !command_is_readonly(blob_slice(command));
+}
+
+static void step_queue(struct node *node, struct wait_queue *queue)
+{
+    struct wait_monitor *monitor = &queue->monitor;
+    struct waiter *first = RB_MIN(place_tree, &queue->waiters);
+    /* No write waits in this queue any more, so cancel the read that is still testing the queue's
+     * condition.  Such reads count against no client's limits, so they could otherwise pile up. */
+    if (monitor->state == MONITOR_TESTING && first == NULL)
+        wait_monitor_cancel_test(monitor);
+    if (monitor->state == MONITOR_TESTING || queue->n_attempting > 0)
+        return;
+    /* On the leader, a write that a follower has forwarded needs a prompt reply, so it cannot wait
+     * for the watch to see a change.  The last test of the condition may be out of date, so test
+     * again now.  If the condition is false, the follower gets ERR_NOT_READY, and does the waiting
+     * itself. */
+    bool follower_awaits_reply = queue->n_forwarded > 0;
+    bool needs_test = monitor->state == MONITOR_UNKNOWN ||
+                      (monitor->state == MONITOR_WATCHING && follower_awaits_reply);
+    if (first != NULL && !needs_test && monitor->state == MONITOR_WATCHING)
+        return;
+    node_spend(node, WORK_STEP + monitor->condition.query->size / BYTES_COPIED_PER_WORK);
+    if (first == NULL) {
+        queue_free(node->waiters, queue);
+    } else if (needs_test) {
+        wait_monitor_test(monitor, queue->min_revision, first->op->client);
+    } else if (monitor->state == MONITOR_READY) {
+        begin_round(node, queue);
+    } else if (monitor->state == MONITOR_NOT_READY) {
+        queue->n_completed = 0;
+        stop_holding(node->waiters, queue);
+        refuse_forwarded(node, queue);
+        if (!RB_EMPTY(&queue->waiters) && should_ask_for_turn(node, queue))
+            begin_round(node, queue);
+        else if (!RB_EMPTY(&queue->waiters))
+            wait_monitor_watch(monitor);
+    } else {
+        fail(first, monitor->err);
+    }
+}
+
+/* ---- arriving */
+
+static struct waiter *waiter_new(struct node *node, struct op *op, uint64_t until_ms)
+{
+    struct waiters *all = node->waiters;
+    struct waiter *waiter = memory_new(sizeof *waiter);
+    *waiter = (struct waiter){ .node = node,
+                               .op = op,
+                               .done = op->done,
+                               .user = op->user,
+                               .state = WAITER_ARRIVED,
+                               .sequence = all->next_sequence++,
+                               .until_ms = until_ms,
+                               .since_us = node_now_us(node),
+                               .charged_bytes = charged_bytes_of(op) };
+    uint64_t waited_ms = min_u64(op->write.waited_before_ms, INT64_MAX);
+    waiter->began_ms = (int64_t)node_now(node) - (int64_t)waited_ms;
+    op->done = on_attempt_done;
+    op->user = waiter;
+    TAILQ_INSERT_TAIL(&all->arrived, waiter, arrived_link);
+    TAILQ_INSERT_TAIL(&all->all, waiter, scan_link);
+    all->n++;
+    node_wake(node);
+    return waiter;
+}
+
+void waiters_submit(struct node *node, struct op *op)
+{
+    if (waiters_count(node) + watches_count(node) >= WATCHES_MAX)
+        node_complete(node, op, ERR_OVERLOADED);
+    else
+        waiter_new(node, op, op->write.wait_until_ms);
+}
+
+void waiters_submit_forwarded(struct node *node, struct op *op)
+{
+    struct waiters *all = node->waiters;
+    /* `op` is a write that waits for a condition, such as "jobs/ has a key".  Normally the leader
+     * holds it as a waiter and tests the condition first, to save a log entry.  Skip that if
+     * forwarded waiters already use too much memory.  Applying the write tests the condition too,
+     * and the follower does the waiting if it is false. */
+    if (all->forwarded_bytes >= memory_budget(IN_FLIGHT_BYTES_MAX)) {
+        writes_submit(node, op);
+        return;
+    }
+    struct waiter *waiter = waiter_new(node, op, op->deadline_ms);
+    all->n_forwarded++;
+    all->forwarded_bytes += waiter->charged_bytes;
+}
+
+/* Decodes the waiter's command.  Returns false if the command is invalid, or has more operations
+ * than a waiting command may have. */
+static bool decode(struct waiter *waiter, struct command *command)
+{
+    static struct kv_op ops[PROGRAM_OPS_MAX];
+    struct slice bytes = blob_slice(waiter->op->write.command);
+    bool is_valid = command_decode(bytes, ops, command) == OK;
+    uint64_t n_ops = is_valid ? command->n : 0;
+    node_spend(waiter->node, WORK_STEP + n_ops * WORK_PER_OP + bytes.size / BYTES_COPIED_PER_WORK);
+    return is_valid && n_ops <= CONDITION_OPS_MAX;
+}
+
+static bool has_stored_result(const struct waiter *waiter)
+{
+    return statemachine_has_result(waiter->node->sm, waiter->token, waiter->idempotency_key);
+}
+
+/* Puts a newly arrived write into the queue of the writes that wait for the same condition, such as
+ * "jobs/ has a key".  If waiting cannot change the answer, for example because the client lacks
+ * permission, executes the write at once instead. */
+static void admit(struct node *node, struct waiter *waiter)
+{
+    struct command command;
+    if (!decode(waiter, &command)) {
+        attempt(waiter);
+        return;
+    }
+    waiter->token = command.as;
+    waiter->idempotency_key = command.idempotency.key;
+    waiter->auth_epoch = node->waiters->auth_epoch;
+    /* Waiting is pointless if the client lacks permission, or if the write is a retry whose result
+     * is already stored.  Submit such a write at once, so that the client gets its answer. */
+    if (!waiter->has_attempted &&
+        (!statemachine_permits(node->sm, &command) || has_stored_result(waiter))) {
+        attempt(waiter);
+        return;
+    }
+    struct slice bytes = blob_slice(waiter->op->write.command);
+    /* If the write waits to pop keys, wait_condition_of below takes quadratic time: it checks each
+     * pop against every earlier operation, which might touch the same keys.  Subtract the worst
+     * case, `command.n` pops, from the remaining time budget `node->work`. */
+    uint64_t work_per_pop = command.n + bytes.size / BYTES_COMPARED_PER_WORK;
+    if (program_awaited_type(command.ops, command.n) == KV_POP)
+        node_spend(node, command.n * work_per_pop);
+    join_queue(waiter, queue_for(node, wait_condition_of(&command, bytes)));
+}
+
+/* ---- the end of the wait, and the periodic check */
+
+/* Ends the wait of a write whose time is up. */
+static void time_out(struct node *node, struct waiter *waiter)
+{
+    struct write_op *write = &waiter->op->write;
+    /* For a forwarded write, the follower keeps track of the client's waiting time.  What has
+     * expired here on the leader is the deadline for answering the follower.  The leader did not
+     * get to the write in time, so report overload. */
+    if (is_forwarded(waiter)) {
+        fail(waiter, ERR_OVERLOADED);
+        return;
+    }
+    if (write->is_poll) {
+        fail(waiter, ERR_NOT_READY);
+        return;
+    }
+    /* The wait has timed out, so clear the command's flag `must_be_ready` and submit it anyway.  If
+     * the awaited condition is still false, a transaction takes its "else" branch. */
+    struct blob *flagged = write->command;
+    write->command = command_encode_must_be_ready(blob_slice(flagged), false);
+    waiter->idempotency_key = slice_of(NULL, 0);
+    blob_unref(flagged);
+    node->stats.waits_timed_out++;
+    leave_queue(waiter);
+    attempt(waiter);
+}
+
+static bool has_lost_permission(struct node *node, struct waiter *waiter)
+{
+    struct command command;
+    if (waiter->auth_epoch == node->waiters->auth_epoch)
+        return false;
+    waiter->auth_epoch = node->waiters->auth_epoch;
+    return !decode(waiter, &command) || !statemachine_permits(node->sm, &command);
+}
+
+static void check_waiter(struct node *node, struct waiter *waiter)
+{
+    struct op *op = waiter->op;
+    if (waiter->state != WAITER_WAITING || is_forwarded(waiter))
+        return;
+    /* The root token can become invalid without any change to the replicated state, so check that
+     * token every time. */
+    enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
+    /* At shutdown, fail every waiting write.  This is a fallback.  Most wait queues are watching
+     * their keys, and fail their writes when the shutdown ends that watch.  But a queue stops
+     * watching while it tests its condition. */
+    if (node->modes.stopping)
+        err = ERR_SHUTTING_DOWN;
+    if (err != OK || is_cancelled(waiter)) {
+        fail(waiter, err != OK ? err : ERR_OVERLOADED);
+    } else if (may_attempt(node->waiters) &&
+               (has_stored_result(waiter) || has_lost_permission(node, waiter))) {
+        /* The request need not wait any longer, because its answer is already decided.  Either the
+         * client has lost its permission, or the client also sent the request to another node, and
+         * the result is now stored under the idempotency key.  Attempting the write gets the client
+         * that refusal or that result. */
+        leave_queue(waiter);
+        attempt(waiter);
+    }
+}
+
+static void scan(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    if (all->n_unscanned == 0 && node->now_ms >= all->scan_ms) {
+        all->n_unscanned = all->n;
+        all->scan_ms = node->now_ms + SCAN_MS + all->n / SCANNED_PER_MS;
+    }
+    for (; all->n_unscanned > 0 && node_spend(node, WORK_SCAN); all->n_unscanned--) {
+        struct waiter *waiter = TAILQ_FIRST(&all->all);
+        if (waiter == NULL)
+            continue;
+        TAILQ_REMOVE(&all->all, waiter, scan_link);
+        TAILQ_INSERT_TAIL(&all->all, waiter, scan_link);
+        check_waiter(node, waiter);
+    }
+}
+
+/* ---- the task */
+
+static struct waiter *first_timed_out(struct node *node)
+{
+    struct waiter *waiter = RB_MIN(waiter_tree, &node->waiters->by_time);
+    return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
+}
+
+/* Continues the wait queues that have held a turn for long enough. */
+static void end_holds(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    struct wait_queue *queue;
+    while ((queue = TAILQ_FIRST(&all->holding)) != NULL && queue->hold_until_ms <= node->now_ms) {
+        stop_holding(all, queue);
+        turns_advance(all->turns, queue->checksum);
+        make_due(queue);
+    }
+}
+
+/* Admits one newly arrived write, ends the wait of one write that has timed out, and advances one
+ * wait queue in which something has changed.  Taking only one of each keeps any of the three from
+ * starving the others.  Returns false if there was nothing to do. */
+static bool take_steps(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    struct waiter *arrived = TAILQ_FIRST(&all->arrived);
+    if (arrived != NULL)
+        admit(node, arrived);
+    struct waiter *timed_out = first_timed_out(node);
+    if (timed_out != NULL)
+        time_out(node, timed_out);
+    struct wait_queue *queue = TAILQ_FIRST(&all->due);
+    if (queue != NULL) {
+        TAILQ_REMOVE(&all->due, queue, due_link);
+        queue->is_due = false;
+        step_queue(node, queue);
+    }
+    return arrived != NULL || timed_out != NULL || queue != NULL;
+}
+
+void waiters_run(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    if (all->n == 0 && TAILQ_EMPTY(&all->due))
+        return;
+    if (all->auth_version != statemachine_auth_version(node->sm)) {
+        all->auth_version = statemachine_auth_version(node->sm);
+        all->auth_epoch++;
+    }
+    /* `node->work` is the remaining budget of processor time.  Let scan() use only half of it, so
+     * that a long scan leaves time for the loop below. */
+    uint64_t half = node->work / 2;
+    node->work -= half;
+    scan(node);
+    node->work += half;
+    end_holds(node);
+    while (may_attempt(all) && node_spend(node, 1) && take_steps(node))
+        continue;
+}
+
+void waiters_on_snapshot(struct node *node)
+{
+    node->waiters->auth_epoch++;
+}
+
+uint64_t waiters_deadline(const struct node *node)
+{
+    struct waiters *all = node->waiters;
+    if (all->n == 0)
+        return UINT64_MAX;
+    /* Ignore the writes' timeouts (`until_ms`) while the limit on writes in flight is reached.  A
+     * write whose wait times out must still be submitted, to get its result, and there is no space
+     * for that now.  The next write that completes wakes the node. */
+    if (!may_attempt(all))
+        return all->scan_ms;
+    const struct waiter *first = RB_MIN(waiter_tree, &all->by_time);
+    const struct wait_queue *holding = TAILQ_FIRST(&all->holding);
+    uint64_t due_ms = min_u64(all->scan_ms, first != NULL ? first->until_ms : UINT64_MAX);
+    return holding != NULL ? min_u64(due_ms, holding->hold_until_ms) : due_ms;
+}
+
+void waiters_fini(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    while (!TAILQ_EMPTY(&all->all))
+        fail(TAILQ_FIRST(&all->all), ERR_SHUTTING_DOWN);
+    while (!RB_EMPTY(&all->queues))
+        queue_free(all, RB_ROOT(&all->queues));
+    turns_free(all->turns);
+}
