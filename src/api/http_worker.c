@@ -15,7 +15,7 @@
 #include <base/slice.h>
 #include <base/tcp.h>
 #include <base/thread.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/op.h>
 
 #include <event2/event.h>

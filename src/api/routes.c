@@ -39,7 +39,7 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <http/http.h>
 #include <node/node.h>
 

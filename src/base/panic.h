@@ -26,7 +26,7 @@ enum exit_status {
 
 /* Every message about damaged files ends with this text.  The text suggests no repair command,
  * because the right repair depends on which other copies of the data exist.  The server and
- * `holdfast doctor` add suitable commands themselves (src/server/directory_advice.c). */
+ * `holdfast doctor` add suitable commands themselves (src/server/directory/directory_advice.c). */
 #define DAMAGE_ADVICE "keep these files, and see DAMAGED DATA in holdfast-server(8)"
 
 /* Logs the location and the condition of a failed ASSERT, and exits with EXIT_STATUS_BUG.  A build

@@ -4,9 +4,9 @@
 #include <cli/commands.h>
 
 #include <base/limits.h>
-#include <cli/client_flags.h>
-#include <cli/session.h>
-#include <cli/split_words.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/session.h>
+#include <cli/session/split_words.h>
 
 const struct client_command client_commands[] = {
     { "get", "KEY", "print the value of a key", FLAG_READ | FLAG_AT | FLAG_RAW | FLAG_PERCENT, 1, 1,

@@ -3,7 +3,7 @@
 #ifndef CLI_COMMANDS_H
 #define CLI_COMMANDS_H
 
-#include <cli/session.h>
+#include <cli/session/session.h>
 
 extern const struct client_command client_commands[]; /* An entry without a name ends this table. */
 

@@ -8,12 +8,12 @@
 #include <base/descriptors.h>
 #include <base/log.h>
 #include <base/mapped_files.h>
-#include <cli/client_flags.h>
 #include <cli/commands.h>
 #include <cli/demo/demo.h>
-#include <cli/session.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/session.h>
 #include <holdfast/client.h>
-#include <server/etcd_settings.h>
+#include <server/options/etcd_settings.h>
 #include <server/server.h>
 #include <storage/lmdb_stores.h>
 #include <tools/tools.h>

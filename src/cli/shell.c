@@ -5,9 +5,9 @@
 #include <base/config/values.h>
 #include <base/secret_file.h>
 #include <cli/commands.h>
-#include <cli/output.h>
-#include <cli/session.h>
-#include <cli/split_words.h>
+#include <cli/session/output.h>
+#include <cli/session/session.h>
+#include <cli/session/split_words.h>
 #include <holdfast/client.h>
 
 #include <editline/readline.h>

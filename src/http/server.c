@@ -13,8 +13,8 @@
 #include <http/evhttp_internals.h>
 #include <http/evict.h>
 #include <http/first_byte.h>
-#include <http/grpc/h2.h>
 #include <http/http.h>
+#include <http/http2/h2.h>
 #include <http/listen.h>
 #include <http/request/guard.h>
 #include <http/request/request.h>

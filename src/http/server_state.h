@@ -44,7 +44,7 @@ enum phase {
     /* The handler has replied.  The socket is not read until the whole response is sent. */
     PHASE_WRITING,
     PHASE_TUNNEL,  /* The connection has switched to another protocol (tunnel.c). */
-    PHASE_H2,      /* The connection has switched to HTTP/2 (grpc/h2.c). */
+    PHASE_H2,      /* The connection has switched to HTTP/2 (http2/h2.c). */
     PHASE_CLOSING, /* The server sends its last bytes, and then waits for the client to close. */
 };
 

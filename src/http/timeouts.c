@@ -12,8 +12,8 @@
 #include <base/tcp.h>
 #include <http/connection.h>
 #include <http/evict.h>
-#include <http/grpc/h2.h>
 #include <http/http.h>
+#include <http/http2/h2.h>
 #include <http/request/guard.h>
 #include <http/response/response.h>
 #include <tls/tls.h>

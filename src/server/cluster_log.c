@@ -17,10 +17,10 @@
 #include <node/node.h>
 #include <node/obstacle.h>
 #include <raft/raft.h>
+#include <server/bootstrap/rejoin_advice.h>
 #include <server/loop.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <server/process.h>
-#include <server/rejoin_advice.h>
 #include <server/supervisor.h>
 #include <wire/frame/envelope.h>
 

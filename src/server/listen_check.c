@@ -11,7 +11,7 @@
 #include <base/config/values.h>
 #include <base/log.h>
 #include <http/http.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <server/process.h>
 #include <server/supervisor.h>
 

@@ -14,9 +14,9 @@
 #include <node/op.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
-#include <server/directory_advice.h>
+#include <server/directory/directory_advice.h>
 #include <server/loop.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <server/tls_files.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/log_store.h>

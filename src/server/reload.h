@@ -4,7 +4,7 @@
 
 #include <admission/admission.h>
 #include <api/api.h>
-#include <server/options.h>
+#include <server/options/options.h>
 
 #include <stdbool.h>
 

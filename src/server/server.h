@@ -4,7 +4,7 @@
 #define HOLDFAST_SERVER_H
 
 #include <node/node.h>
-#include <server/options.h>
+#include <server/options/options.h>
 
 /* Implements `holdfast server`: runs a node until it is stopped.  Returns the program's exit
  * status. */

@@ -9,7 +9,7 @@
 #ifndef SERVER_STAND_IN_H
 #define SERVER_STAND_IN_H
 
-#include <server/options.h>
+#include <server/options/options.h>
 #include <tls/tls.h>
 
 /* Starts a thread that answers on the client port while the process has no running node.  `why` is

@@ -14,7 +14,7 @@
 #include <base/limits.h>
 #include <base/log.h>
 #include <server/loop.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <server/process.h>
 #include <tls/tls.h>
 

@@ -194,8 +194,8 @@ uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
 
 /* These bits record the security settings of the node that last flushed this state.  Backups
  * include the bits, so that a restored node can notice if it is started with weaker settings
- * (src/server/protections.c).  The bits are not replicated, and are not part of the state's
- * digest. */
+ * (src/server/directory/protections.c).  The bits are not replicated, and are not part of the
+ * state's digest. */
 enum recorded_protection { PROTECTED_BY_AUTH = 1, PROTECTED_BY_PEER_TLS = 2 };
 uint64_t statemachine_protections(const struct statemachine *sm);
 /* Sets the recorded security settings, as bits of enum recorded_protection.  The bits are saved

@@ -3,7 +3,7 @@
 #ifndef TOOLS_OFFLINE_H
 #define TOOLS_OFFLINE_H
 
-#include <server/options.h>
+#include <server/options/options.h>
 
 /* Finds the directory of the node named `id` in `data_dir`, and writes its path to `out`.  If `id`
  * is NULL, `data_dir` must either be a node's directory itself, or contain exactly one.  Prints an

@@ -6,7 +6,7 @@
 #include <backup/backup_retention.h>
 #include <backup/run_reader.h>
 #include <backup/run_writer.h>
-#include <cli/backup_follow.h>
+#include <cli/backup/backup_follow.h>
 #include <storage/datadir/directory_remove.h>
 #include <wire/checksum.h>
 

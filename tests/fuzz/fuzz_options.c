@@ -4,7 +4,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include <base/log.h>
-#include <server/options.h>
+#include <server/options/options.h>
 
 #include <sys/mman.h>
 #include <unistd.h>

@@ -6,7 +6,7 @@
 #include <base/clock.h>
 #include <base/log.h>
 #include <http/connection.h>
-#include <http/grpc/h2.h>
+#include <http/http2/h2.h>
 #include <http/server_state.h>
 
 #include <errno.h>

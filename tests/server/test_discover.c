@@ -3,8 +3,8 @@
 #include "tests/support/test.h"
 
 #include <raft/raft.h>
-#include <server/bootstrap/discover_rules.h>
 #include <server/bootstrap/join.h>
+#include <server/discovery/discover_rules.h>
 #include <wire/node_identity.h>
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * messages. */
 #include "tests/support/test.h"
 
-#include <server/options.h>
+#include <server/options/options.h>
 
 #include <stdarg.h>
 #include <stdio.h>

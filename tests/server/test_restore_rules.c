@@ -1,7 +1,7 @@
 /* test_restore_rules.c - which replies let a waiting node agree to `holdfast restore --running`. */
 #include "tests/support/test.h"
 
-#include <server/bootstrap/discover_rules.h>
+#include <server/discovery/discover_rules.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #include "tests/support/test.h"
 
 #include <base/encoding/text.h>
-#include <server/directory_advice.h>
+#include <server/directory/directory_advice.h>
 
 #include <stdio.h>
 

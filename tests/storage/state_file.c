@@ -3,8 +3,8 @@
 #include "state_file.h"
 
 #include <storage/lmdb/lmdb_txn.h>
-#include <storage/lmdb/state_env.h>
-#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb/state/state_env.h>
+#include <storage/lmdb/state/state_lmdb.h>
 #include <storage/lmdb_internals/page_format.h>
 #include <storage/lmdb_internals/reader_table.h>
 

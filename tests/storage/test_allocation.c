@@ -5,8 +5,8 @@
 
 #include <storage/datadir/directory_recover.h>
 #include <storage/lmdb/committer.h>
-#include <storage/lmdb/in_place.h>
 #include <storage/lmdb/loop_reader.h>
+#include <storage/lmdb/space/in_place.h>
 #include <storage/lmdb_internals/lmdb_private.h>
 #include <storage/lmdb_internals/reader_table.h>
 #include <storage/readonly.h>

@@ -4,7 +4,7 @@
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
-#include <storage/lmdb/log_row.h>
+#include <storage/lmdb/log/log_row.h>
 #include <storage/lmdb_stores.h>
 #include <wire/log_record.h>
 

@@ -3,7 +3,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
-#include <storage/lmdb/log_row.h>
+#include <storage/lmdb/log/log_row.h>
 #include <storage/lmdb_stores.h>
 #include <storage/value_checksum.h>
 

@@ -3,7 +3,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
-#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/state/long_keys.h>
 #include <storage/readonly.h>
 #include <storage/snapshot/verify.h>
 

@@ -4,9 +4,9 @@
 #include "tests/support/test.h"
 
 #include <statemachine/mvcc/tables.h>
-#include <storage/lmdb/long_keys.h>
-#include <storage/lmdb/state_env.h>
-#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb/state/long_keys.h>
+#include <storage/lmdb/state/state_env.h>
+#include <storage/lmdb/state/state_lmdb.h>
 #include <storage/readonly.h>
 #include <storage/snapshot/verify.h>
 

@@ -3,7 +3,7 @@
 #include "state_file.h"
 #include "tests/support/test.h"
 
-#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/state/long_keys.h>
 #include <storage/lmdb_internals/page_format.h>
 #include <storage/row_charge.h>
 #include <storage/value_checksum.h>

@@ -1,7 +1,7 @@
 /* test_warm_rows.c - which rows the store assumes to be in memory without asking the kernel. */
 #include "tests/support/test.h"
 
-#include <storage/lmdb/warm_rows.h>
+#include <storage/lmdb/state/warm_rows.h>
 
 static struct warm_rows rows;
 

@@ -3,11 +3,11 @@
 #include "tests/support/test.h"
 
 #include <base/config/command_line.h>
-#include <tools/doctor/doctor_cluster.h>
-#include <tools/doctor/doctor_diagnose.h>
+#include <tools/doctor/cluster/doctor_cluster.h>
+#include <tools/doctor/cluster/doctor_diagnose.h>
+#include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>
-#include <tools/doctor/observed_cluster.h>
-#include <tools/old_members.h>
+#include <tools/recovery/old_members.h>
 
 #include <stdlib.h>
 

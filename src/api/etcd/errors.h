@@ -6,7 +6,7 @@
 #include <api/etcd/etcd_api.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 
 struct rpc_error {
     enum grpc_code code;

@@ -10,7 +10,7 @@
 #include <api/http_worker.h>
 #include <api/rest/leases.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <http/http.h>
 
 #include <string.h>

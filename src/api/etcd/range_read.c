@@ -13,7 +13,7 @@
 #include <api/etcd/etcd.pb-c.h>
 #include <api/etcd/rpc.h>
 #include <base/err.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/op.h>
 #include <statemachine/statemachine_reads.h>
 

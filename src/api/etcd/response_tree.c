@@ -17,7 +17,7 @@
 #include <api/security/audit_line.h>
 #include <base/err.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/op.h>
 #include <wire/kv.h>
 

@@ -18,7 +18,7 @@
 #include <api/task_queue.h>
 #include <base/err.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <http/http.h>
 #include <node/node.h>
 

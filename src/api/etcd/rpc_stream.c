@@ -24,7 +24,7 @@
 #include <base/limits.h>
 #include <base/overload.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <http/http.h>
 #include <node/node.h>
 

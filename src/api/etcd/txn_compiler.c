@@ -24,7 +24,7 @@
 #include <base/blob.h>
 #include <base/limits.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
 

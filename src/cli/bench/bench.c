@@ -16,11 +16,11 @@
 #include <base/slice.h>
 #include <cli/bench/bench_load.h>
 #include <cli/bench/bench_report.h>
-#include <cli/client_flags.h>
 #include <cli/commands.h>
-#include <cli/interrupt.h>
-#include <cli/output.h>
-#include <cli/session.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/interrupt.h>
+#include <cli/session/output.h>
+#include <cli/session/session.h>
 #include <holdfast/client.h>
 
 #include <inttypes.h>

@@ -3,7 +3,7 @@
 #ifndef CLI_BENCH_BENCH_H
 #define CLI_BENCH_BENCH_H
 
-#include <cli/client_flags.h>
+#include <cli/session/client_flags.h>
 #include <holdfast/client.h>
 
 #include <stdatomic.h>

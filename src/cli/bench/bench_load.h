@@ -7,8 +7,8 @@
 
 #include <base/histogram.h>
 #include <cli/bench/bench.h>
-#include <cli/client_flags.h>
-#include <cli/session.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/session.h>
 #include <holdfast/client.h>
 
 bool bench_is_read(const struct bench_plan *plan, uint64_t request);

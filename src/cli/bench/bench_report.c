@@ -5,8 +5,8 @@
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/slice.h>
-#include <cli/client_flags.h>
-#include <cli/output.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/output.h>
 #include <holdfast/client.h>
 
 #include <ctype.h>

@@ -10,7 +10,7 @@
 #include <cli/demo/demo_cluster.h>
 #include <cli/demo/demo_tour.h>
 #include <cli/demo/playground.h>
-#include <cli/interrupt.h>
+#include <cli/session/interrupt.h>
 
 #include <event2/event.h>
 #include <stdio.h>

@@ -14,12 +14,12 @@
 #include <base/pattern.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
-#include <cli/client_flags.h>
 #include <cli/commands.h>
 #include <cli/export/export_format.h>
-#include <cli/kv_commands.h>
-#include <cli/output.h>
-#include <cli/session.h>
+#include <cli/keys/kv_commands.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/output.h>
+#include <cli/session/session.h>
 #include <holdfast/client.h>
 #include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>

@@ -9,12 +9,12 @@
 #include <base/progress_report.h>
 #include <base/shortage.h>
 #include <base/slice.h>
-#include <cli/client_flags.h>
 #include <cli/commands.h>
 #include <cli/export/export_format.h>
 #include <cli/export/import_batches.h>
-#include <cli/output.h>
-#include <cli/session.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/output.h>
+#include <cli/session/session.h>
 #include <holdfast/client.h>
 
 #include <errno.h>

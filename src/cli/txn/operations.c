@@ -14,7 +14,7 @@
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/slice.h>
-#include <cli/output.h>
+#include <cli/session/output.h>
 
 #include <string.h>
 

@@ -5,11 +5,11 @@
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/limits.h>
-#include <cli/client_flags.h>
 #include <cli/commands.h>
-#include <cli/output.h>
-#include <cli/session.h>
-#include <cli/split_words.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/output.h>
+#include <cli/session/session.h>
+#include <cli/session/split_words.h>
 #include <cli/txn/operations.h>
 #include <holdfast/client.h>
 

@@ -14,8 +14,8 @@
 #include <base/slice.h>
 #include <http/connection.h>
 #include <http/evict.h>
-#include <http/grpc/h2.h>
 #include <http/http.h>
+#include <http/http2/h2.h>
 #include <http/request/chunked_body.h>
 #include <http/request/guard.h>
 #include <http/response/response.h>

@@ -10,8 +10,8 @@
 #include <base/panic.h>
 #include <http/connection.h>
 #include <http/evict.h>
-#include <http/grpc/h2_http.h>
 #include <http/http.h>
+#include <http/http2/h2_http.h>
 #include <http/request/input_filter.h>
 
 #include <stdlib.h>

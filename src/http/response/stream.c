@@ -11,11 +11,11 @@
 #include <base/slice.h>
 #include <http/connection.h>
 #include <http/evict.h>
-#include <http/grpc/grpc.h>
-#include <http/grpc/h2_http.h>
-#include <http/grpc/h2_state.h>
-#include <http/grpc/h2_stream.h>
+#include <http/grpc.h>
 #include <http/http.h>
+#include <http/http2/h2_http.h>
+#include <http/http2/h2_state.h>
+#include <http/http2/h2_stream.h>
 #include <http/response/reply.h>
 #include <http/response/response.h>
 #include <http/server_state.h>

@@ -15,7 +15,7 @@
  * cluster has a leader, both also raise the alarm `split`.
  *
  * The reports only inform the operator.  They never affect a vote, stop a node or change data.
- * src/server/bootstrap/survivor_notice.c sends and receives them. */
+ * src/server/discovery/survivor_notice.c sends and receives them. */
 #ifndef NODE_MEMBERSHIP_SURVIVORS_H
 #define NODE_MEMBERSHIP_SURVIVORS_H
 

@@ -19,11 +19,11 @@
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <server/bootstrap/join.h>
-#include <server/mount_check.h>
+#include <server/bootstrap/rejoin.h>
+#include <server/bootstrap/rejoin_advice.h>
+#include <server/directory/mount_check.h>
+#include <server/directory/protections.h>
 #include <server/process.h>
-#include <server/protections.h>
-#include <server/rejoin.h>
-#include <server/rejoin_advice.h>
 #include <server/server.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>

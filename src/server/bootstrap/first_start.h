@@ -5,7 +5,7 @@
 
 #include <base/err.h>
 #include <node/node.h>
-#include <server/options.h>
+#include <server/options/options.h>
 
 #include <stdbool.h>
 

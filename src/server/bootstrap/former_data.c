@@ -22,7 +22,7 @@
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <server/directory_advice.h>
+#include <server/directory/directory_advice.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/readonly.h>

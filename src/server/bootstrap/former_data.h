@@ -17,7 +17,7 @@
 
 #include <base/err.h>
 #include <node/node.h>
-#include <server/options.h>
+#include <server/options/options.h>
 
 /* Call before this node creates a new cluster with the members in `config`.  Searches the disk for
  * existing data that the operator may have meant the node to use instead of starting empty.

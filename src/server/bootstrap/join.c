@@ -24,7 +24,7 @@
 #include <dial/http_client.h>
 #include <node/node.h>
 #include <server/bootstrap/question.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <server/process.h>
 #include <server/supervisor.h>
 #include <storage/meta_table.h>

@@ -19,7 +19,7 @@
 #include <base/slice.h>
 #include <dial/http_client.h>
 #include <http/http.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <server/process.h>
 
 #include <cjson/cJSON.h>

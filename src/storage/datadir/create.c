@@ -21,8 +21,8 @@
 #include <storage/lmdb/bulk_load.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/lmdb_txn.h>
-#include <storage/lmdb/long_keys.h>
-#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state/long_keys.h>
+#include <storage/lmdb/state/state_env.h>
 #include <storage/lmdb_internals/reader_table.h>
 #include <storage/lmdb_stores.h>
 #include <storage/mark_row.h>

@@ -18,9 +18,9 @@
 #include <storage/datadir/markers.h>
 #include <storage/datadir/startup_check.h>
 #include <storage/files.h>
-#include <storage/lmdb/copy_on_write.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/meta_read.h>
+#include <storage/lmdb/space/copy_on_write.h>
 #include <storage/lmdb_version_check.h>
 #include <storage/meta_table.h>
 #include <storage/snapshot/snapshot_file.h>

@@ -31,7 +31,7 @@
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/lmdb_txn.h>
-#include <storage/lmdb/log_row.h>
+#include <storage/lmdb/log/log_row.h>
 #include <storage/lmdb/meta_read.h>
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/lmdb_internals/reader_table.h>

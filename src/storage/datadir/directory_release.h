@@ -4,7 +4,7 @@
  * These tools need the directory for themselves.  But if the node is a container's main process,
  * stopping the node also kills the tool.  So the tool asks the node to release the directory.  If
  * the node agrees, it closes its files and its raft port, waits until the tool exits, and starts
- * again.  src/server/release.h says when it agrees.
+ * again.  src/server/directory/release.h says when it agrees.
  *
  * The tool asks by locking one byte of the file LOCK.  The kernel drops that lock when the tool
  * exits or crashes, so no stale request is left behind.  A restore also needs an answer, which the

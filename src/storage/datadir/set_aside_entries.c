@@ -15,7 +15,7 @@
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/lmdb_txn.h>
-#include <storage/lmdb/log_row.h>
+#include <storage/lmdb/log/log_row.h>
 #include <storage/log_store.h>
 #include <storage/meta_rows.h>
 #include <storage/meta_table.h>

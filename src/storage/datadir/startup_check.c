@@ -12,7 +12,7 @@
 #include <raft/raft.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/lmdb/log_row.h>
+#include <storage/lmdb/log/log_row.h>
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/snapshot/snapshot_swap.h>
 #include <storage/snapshot/verify.h>

@@ -8,8 +8,8 @@
 
 #include <storage/crash_point.h>
 #include <storage/files.h>
-#include <storage/lmdb/in_place.h>
-#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/space/in_place.h>
+#include <storage/lmdb/state/long_keys.h>
 #include <storage/lmdb_internals/paced_flush.h>
 #include <storage/lmdb_internals/reader_table.h>
 #include <storage/state_store.h>

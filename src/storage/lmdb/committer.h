@@ -5,8 +5,8 @@
 #define STORAGE_LMDB_COMMITTER_H
 
 #include <base/err.h>
-#include <storage/lmdb/allocation.h>
 #include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb/space/allocation.h>
 
 #include <lmdb.h>
 #include <stdatomic.h>

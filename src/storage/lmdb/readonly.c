@@ -5,11 +5,11 @@
 #include <base/encoding/text.h>
 #include <storage/format_version.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/lmdb/log_row.h>
-#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/log/log_row.h>
 #include <storage/lmdb/meta_read.h>
-#include <storage/lmdb/state_env.h>
-#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb/state/long_keys.h>
+#include <storage/lmdb/state/state_env.h>
+#include <storage/lmdb/state/state_lmdb.h>
 #include <storage/lmdb_internals/page_access.h>
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/lmdb_internals/parts.h>

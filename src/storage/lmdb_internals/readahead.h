@@ -9,7 +9,7 @@
 #define STORAGE_LMDB_INTERNALS_READAHEAD_H
 
 #include <base/slice.h>
-#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state/state_env.h>
 #include <storage/state_store.h>
 
 #include <lmdb.h>

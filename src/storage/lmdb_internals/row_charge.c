@@ -10,7 +10,7 @@
  * share. */
 #include <base/arithmetic.h>
 #include <base/limits.h>
-#include <storage/lmdb/long_keys.h>
+#include <storage/lmdb/state/long_keys.h>
 #include <storage/lmdb_internals/page_format.h>
 #include <storage/lmdb_internals/parts.h>
 #include <storage/row_charge.h>

@@ -5,7 +5,7 @@
 #include <base/progress_report.h>
 #include <base/slice.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb/state/state_lmdb.h>
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/snapshot/state_stream.h>
 #include <storage/snapshot/stream_view.h>

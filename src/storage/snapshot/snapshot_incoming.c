@@ -15,12 +15,12 @@
 #include <base/panic.h>
 #include <storage/crash_point.h>
 #include <storage/files.h>
-#include <storage/lmdb/allocation.h>
-#include <storage/lmdb/ballast.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/loop_reader.h>
-#include <storage/lmdb/state_env.h>
-#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb/space/allocation.h>
+#include <storage/lmdb/space/ballast.h>
+#include <storage/lmdb/state/state_env.h>
+#include <storage/lmdb/state/state_lmdb.h>
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/set_aside.h>
 #include <storage/snapshot/snapshot_swap.h>

@@ -15,8 +15,8 @@
 #include <base/slice.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/lmdb/state_env.h>
-#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb/state/state_env.h>
+#include <storage/lmdb/state/state_lmdb.h>
 #include <storage/lmdb_stores.h>
 #include <storage/snapshot/snapshot_incoming.h>
 #include <storage/snapshot/snapshot_outgoing.h>

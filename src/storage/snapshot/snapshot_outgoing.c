@@ -16,8 +16,8 @@
 #include <storage/disk_size.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/lmdb/state_env.h>
-#include <storage/lmdb/state_lmdb.h>
+#include <storage/lmdb/state/state_env.h>
+#include <storage/lmdb/state/state_lmdb.h>
 #include <storage/lmdb_internals/page_access.h>
 #include <storage/snapshot/snapshot_swap.h>
 #include <storage/snapshot/state_stream.h>

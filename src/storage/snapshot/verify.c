@@ -12,8 +12,8 @@
 #include <base/encoding/text.h>
 #include <storage/format_version.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/lmdb/long_keys.h>
-#include <storage/lmdb/state_env.h>
+#include <storage/lmdb/state/long_keys.h>
+#include <storage/lmdb/state/state_env.h>
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/meta_rows.h>
 #include <storage/snapshot/snapshot_progress.h>

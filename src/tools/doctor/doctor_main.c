@@ -2,12 +2,12 @@
  * directory, a backup and a cluster. */
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <tools/connect.h>
+#include <tools/doctor/cluster/doctor_bundle.h>
+#include <tools/doctor/cluster/doctor_cluster.h>
+#include <tools/doctor/directory/doctor_directory.h>
 #include <tools/doctor/doctor_backup.h>
-#include <tools/doctor/doctor_bundle.h>
-#include <tools/doctor/doctor_cluster.h>
-#include <tools/doctor/doctor_directory.h>
 #include <tools/doctor/doctor_report.h>
 #include <tools/offline.h>
 #include <tools/tools.h>

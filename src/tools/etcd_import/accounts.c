@@ -12,7 +12,7 @@
 #include <base/limits.h>
 #include <base/random.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <tools/etcd_import/import.h>
 #include <tools/etcd_import/import_survey.h>
 

@@ -9,7 +9,7 @@
 #include <base/blob.h>
 #include <base/encoding/percent.h>
 #include <base/panic.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <wire/kv.h>
 
 #include <errno.h>

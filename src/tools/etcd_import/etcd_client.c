@@ -7,7 +7,7 @@
 #include <base/limits.h>
 #include <base/secret_file.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <tools/connect.h>
 
 #include <stdio.h>

@@ -13,7 +13,7 @@
 #include <base/limits.h>
 #include <base/slice.h>
 #include <holdfast/client.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <tools/etcd_import/accounts.h>
 #include <tools/etcd_import/etcd_channel.h>
 #include <tools/etcd_import/import.h>

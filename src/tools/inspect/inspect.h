@@ -4,7 +4,7 @@
 #define TOOLS_INSPECT_INSPECT_H
 
 #include <base/slice.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <wire/command/command_program.h>
 
 #include <stdio.h>

@@ -40,7 +40,7 @@ class Server(unittest.TestCase):
         section = read("docs/reference/etcd-settings.md").replace("`", "")
         guide = {name[2:]: advice for names, advice in re.findall(r"(?m)^\| (--.*) \| (.*) \|$", section)
                  for name in names.split(", ")}
-        names = " ".join(re.findall(r'(?m)^    \{ "(.*?)",', read("src/server/etcd_settings.c"))).split()
+        names = " ".join(re.findall(r'(?m)^    \{ "(.*?)",', read("src/server/options/etcd_settings.c"))).split()
         self.assertEqual(self.advice(names), guide)
         own = set(re.findall(r"(?m)^  (--[a-z-]+)", run("server", "--help-all").stdout))
         self.assertEqual(set(re.findall(r"--[a-z-]+", " ".join(guide.values()))) - own, set())

@@ -6,7 +6,7 @@
 #include <base/log.h>
 #include <node/membership/dead_members.h>
 #include <node/shared/node_private.h>
-#include <server/options.h>
+#include <server/options/options.h>
 #include <statemachine/statemachine_members.h>
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* real_repair.c - tier 2: a node that meets damage in its state restarts with a check, as in
- * src/server/damage.c, and repairs itself. */
+ * src/server/directory/damage.c, and repairs itself. */
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 

@@ -18,7 +18,7 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <wire/command/command_auth.h>
 
 #include <string.h>

@@ -21,7 +21,7 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/node.h>
 #include <node/op.h>
 #include <raft/raft.h>

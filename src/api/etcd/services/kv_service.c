@@ -17,7 +17,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/op.h>
 #include <wire/command/command.h>
 #include <wire/command/command_program.h>

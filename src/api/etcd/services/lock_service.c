@@ -23,7 +23,7 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/op.h>
 #include <wire/command/command_lease.h>
 #include <wire/command/command_program.h>

@@ -13,7 +13,7 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/node.h>
 #include <node/obstacle.h>
 #include <node/op.h>

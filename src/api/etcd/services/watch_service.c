@@ -30,7 +30,7 @@
 #include <base/limits.h>
 #include <base/rb_tree.h>
 #include <base/slice.h>
-#include <http/grpc/grpc.h>
+#include <http/grpc.h>
 #include <node/change_page.h>
 #include <node/op.h>
 #include <wire/kv.h>

@@ -1,0 +1,250 @@
+/* defrag_command.c - holdfast defrag: makes the nodes shrink their files, one node after the other.
+ *
+ * The leader goes last, because it may hand over its leadership while it is defragmenting.  Its
+ * successor has then been defragmented already, and need not hand over again. */
+#include <base/config/command_line.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/progress_report.h>
+#include <base/thread.h>
+#include <cli/admin/status_commands.h>
+#include <cli/commands.h>
+#include <cli/session/output.h>
+#include <cli/session/session.h>
+#include <holdfast/client.h>
+
+#include <cjson/cJSON.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { STATUS_TIMEOUT_MS = 1500 };
+
+struct target {
+    char url[HOLDFAST_URL_MAX], id[20];
+    bool leads;
+};
+
+struct run {
+    struct session *session;
+    bool json;
+    struct target targets[HOLDFAST_NODES_MAX];
+    size_t n;
+    struct json report;
+    int status; /* The exit status of the last failure, or COMMAND_OK if no node has failed. */
+};
+
+/* Adds a node's failure to the JSON report, which is printed at the end as one document for all
+ * nodes. */
+static void record_failure(struct run *run, const char *url, const char *message)
+{
+    json_open(&run->report, NULL, '{');
+    json_text(&run->report, "node", url);
+    json_text(&run->report, "error", message);
+    json_close(&run->report, '}');
+}
+
+static void fail(struct run *run, const char *url, struct holdfast_result *result)
+{
+    record_failure(run, url, result->message);
+    fprintf(stderr, "%s: failed\n", url);
+    run->status = client_fail(run->session, result);
+}
+
+static void skip(struct run *run, const char *url, const char *why)
+{
+    record_failure(run, url, why);
+    fprintf(stderr, "%s: skipped, because %s; see: holdfast doctor\n", url, why);
+    run->status = COMMAND_NO_CLUSTER;
+}
+
+static bool is_hung(const struct holdfast_result *info, const char *id)
+{
+    cJSON *json = cJSON_ParseWithLength(info->json.data, info->json.size), *member;
+    bool hung = false;
+    cJSON_ArrayForEach(member, tree_get(json, "members"))
+    {
+        hung |= strcmp(CELL(member, "id"), id) == 0 && strcmp(CELL(member, "health"), "hung") == 0;
+    }
+    cJSON_Delete(json);
+    return hung;
+}
+
+/* Adds the node at `url` to the nodes to defragment, unless it does not respond.  The function
+ * tests that with a status request, which fails within the usual timeout.  A defrag request to an
+ * unresponsive node would wait for an hour. */
+static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
+{
+    struct holdfast_call call = run->session->call;
+    call.node = url;
+    struct holdfast_result *result = holdfast_status(run->session->db, &call);
+    if (result->error == HOLDFAST_UNREACHABLE || result->error == HOLDFAST_TIMEOUT) {
+        char why[HOLDFAST_MESSAGE_MAX + 32];
+        snprintf(why, sizeof why, "it does not answer (%s)", result->message);
+        skip(run, url, why);
+        holdfast_result_free(result);
+        return;
+    }
+    if (result->error != HOLDFAST_OK) {
+        fail(run, url, result);
+        return;
+    }
+    bool is_new = true; /* Two URLs can lead to the same node, so compare the ids. */
+    for (size_t i = 0; i < run->n; i++)
+        is_new = is_new && strcmp(run->targets[i].id, result->status->id) != 0;
+    if (is_hung(info, result->status->id)) {
+        skip(run, url, "its disk does not answer");
+    } else if (is_new) {
+        struct target *target = &run->targets[run->n++];
+        snprintf(target->url, sizeof target->url, "%.*s", HOLDFAST_URL_MAX - 1, url);
+        snprintf(target->id, sizeof target->id, "%s", result->status->id);
+        target->leads = strcmp(result->status->state, "leader") == 0;
+    }
+    holdfast_result_free(result);
+}
+
+static void report(struct run *run, const char *url, const cJSON *response)
+{
+    const char *name = CELL(response, "name");
+    uint64_t before = tree_number(response, "bytes_before", 0);
+    uint64_t after = tree_number(response, "bytes_after", 0);
+    json_open(&run->report, NULL, '{');
+    json_text(&run->report, "node", url);
+    json_text(&run->report, "name", name);
+    json_u64(&run->report, "bytes_before", before);
+    json_u64(&run->report, "bytes_after", after);
+    json_close(&run->report, '}');
+    if (!run->json)
+        printf("%s: from %s to %s\n", name, SIZE_TEXT(before), SIZE_TEXT(after));
+    fflush(stdout);
+}
+
+struct monitor {
+    struct holdfast *db;
+    struct holdfast_call call;
+    atomic_bool stop;
+};
+
+/* This thread polls the node's status and prints the progress.  The defrag request itself returns
+ * nothing until it has finished. */
+static void *show_progress(void *arg)
+{
+    struct monitor *monitor = arg;
+    while (!monitor->stop) {
+        char text[PROGRESS_TEXT_MAX];
+        struct holdfast_result *result = holdfast_status(monitor->db, &monitor->call);
+        cJSON *status = cJSON_ParseWithLength(result->json.data, result->json.size);
+        const cJSON *tasks = tree_get(status, "progress"), *task;
+        cJSON_ArrayForEach(task, tasks)
+        {
+            client_progress_text(status, task, text);
+            if (strcmp(CELL(task, "kind"), "defrag") == 0)
+                progress_line_print(text);
+        }
+        cJSON_Delete(status);
+        holdfast_result_free(result);
+        usleep(1000 * PROGRESS_LINE_EVERY_MS);
+    }
+    progress_line_clear();
+    return NULL;
+}
+
+/* Defragments one node, and reports the result.  Returns false if the node may still be
+ * defragmenting, in which case the next node must not begin. */
+static bool defragment(struct run *run, const char *url)
+{
+    struct holdfast_call call = run->session->call;
+    call.node = url;
+    struct monitor monitor = { .db = run->session->db, .call = call };
+    monitor.call.timeout_ms = STATUS_TIMEOUT_MS;
+    pthread_t thread;
+    bool shows =
+        isatty(STDERR_FILENO) && thread_start(&thread, "progress", show_progress, &monitor);
+    struct holdfast_result *result = holdfast_defrag(run->session->db, &call);
+    monitor.stop = true;
+    if (shows)
+        pthread_join(thread, NULL);
+    if (result->error != HOLDFAST_OK) {
+        bool refused = result->http_status != 0 && result->error != HOLDFAST_OVERLOADED;
+        fail(run, url, result);
+        return refused;
+    }
+    cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);
+    report(run, url, response);
+    cJSON_Delete(response);
+    holdfast_result_free(result);
+    return true;
+}
+
+/* Defragments the leader if `leader` is true, and otherwise all other nodes, one at a time.
+ * Returns false if a node may still be defragmenting after an error, in which case no other node
+ * may start. */
+static bool defragment_group(struct run *run, bool leader)
+{
+    for (size_t i = 0; i < run->n; i++)
+        if (run->targets[i].leads == leader && !defragment(run, run->targets[i].url))
+            return false;
+    return true;
+}
+
+static void defragment_all(struct run *run)
+{
+    if (defragment_group(run, false))
+        defragment_group(run, true);
+}
+
+/* Chooses the nodes to defragment.  Normally these are the members that the cluster lists in
+ * `info`, except witnesses, which have no data.  The client's own list of endpoints would be a poor
+ * default, because it may include addresses where no node runs.  --only-endpoints selects that list
+ * anyway. */
+static void find_targets(struct run *run, const struct holdfast_result *info)
+{
+    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
+    size_t n = 0;
+    if (run->session->connect.only_endpoints) {
+        n = holdfast_nodes(run->session->db, urls, HOLDFAST_NODES_MAX);
+    } else {
+        int scheme_size = (int)strcspn(info->node, ":");
+        for (size_t i = 0; i < info->n_members && n < HOLDFAST_NODES_MAX; i++) {
+            const struct holdfast_member *member = &info->members[i];
+            if (strcmp(member->role, "witness") == 0)
+                continue;
+            /* A new member announces its client address only when it has started and joined. */
+            if (member->http_addr[0] == '\0') {
+                skip(run, member->raft_addr, "it has not joined the cluster yet");
+                continue;
+            }
+            snprintf(urls[n], sizeof urls[0], "%.*s://%s", scheme_size, info->node,
+                     member->http_addr);
+            n++;
+        }
+    }
+    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
+        add_target(run, info, urls[i]);
+}
+
+int client_defrag(struct session *session, int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    struct holdfast_result *info = holdfast_info(session->db, &session->call);
+    if (info->error != HOLDFAST_OK)
+        return client_fail(session, info);
+    struct run run = { .session = session, .json = session->flags.json, .status = COMMAND_OK };
+    /* With --output=json, client_fail would print a separate JSON document for each failed node.
+     * Prevent that, because the failures go into the single document `run.report`. */
+    session->flags.json = false;
+    json_init_object(&run.report);
+    json_open(&run.report, "nodes", '[');
+    find_targets(&run, info);
+    holdfast_result_free(info);
+    defragment_all(&run);
+    json_close(&run.report, ']');
+    if (run.json)
+        json_print_object(&run.report, stdout);
+    else
+        json_fini(&run.report);
+    return run.status;
+}

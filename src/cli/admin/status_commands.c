@@ -1,0 +1,323 @@
+/* status_commands.c - the commands that report on a cluster: status (one line per node), info (the
+ * leader and the members), stats and health. */
+#include <cli/admin/status_commands.h>
+
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <base/limits.h>
+#include <cli/admin/member_commands.h>
+#include <cli/commands.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/output.h>
+#include <cli/session/session.h>
+#include <holdfast/client.h>
+#include <tools/connect.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
+
+/* `status` waits at most this long for each node, so that a dead node delays the table only
+ * briefly. */
+enum { NODE_TIMEOUT_MS = 1500 };
+
+/* ---- status: one line for each node */
+
+struct status_table {
+    bool json;
+    /* The cluster's list of members.  NULL if the list is not known, or if --only-endpoints is
+     * set. */
+    const struct holdfast_result *info;
+    /* The rows of the text table, collected until the table is printed.  Unused with --output=json,
+     * which prints each node at once. */
+    cJSON *rows;
+    char seen[HOLDFAST_NODES_MAX][32]; /* The ids of the nodes that are already in the output. */
+    size_t n_seen;
+    /* The Raft addresses of the initial members that a new cluster is still waiting for, as
+     * reported by one node.  NULL if the cluster has already started. */
+    cJSON *waiting_for;
+    /* True if a witness (a member that votes but stores no data) refused our status request,
+     * because it cannot check our token.  The table then shows its state as "witness" instead of
+     * "unreachable". */
+    bool witness_refused;
+    bool knows_leader;
+    unsigned answered, written;
+};
+
+/* Records that the node with this id is in the output.  Returns false if it was there already,
+ * which happens when two URLs such as localhost and 127.0.0.1 lead to the same node. */
+static bool mark_listed(struct status_table *status_table, const char *id)
+{
+    for (size_t i = 0; i < status_table->n_seen; i++) {
+        if (strcmp(status_table->seen[i], id) == 0)
+            return false;
+    }
+    if (status_table->n_seen < HOLDFAST_NODES_MAX) {
+        snprintf(status_table->seen[status_table->n_seen], sizeof status_table->seen[0], "%s", id);
+        status_table->n_seen++;
+    }
+    return true;
+}
+
+/* Prints one node's status as the next element of the "nodes" array in the JSON output. */
+static void write_json(struct status_table *status_table, struct holdfast_bytes json)
+{
+    const char *text = json.data;
+    while (json.size > 0 && text[json.size - 1] == '\n')
+        json.size--;
+    fputs(status_table->written == 0 ? "{\"nodes\":[" : ",", stdout);
+    status_table->written++;
+    fwrite(json.data, 1, json.size, stdout);
+}
+
+static void add_status(struct status_table *status_table, const char *address,
+                       const struct holdfast_result *result)
+{
+    const struct holdfast_status *status = result->status;
+    cJSON *row = cJSON_ParseWithLength(result->json.data, result->json.size);
+    const cJSON *fetch = tree_get(row, "snapshot_fetch");
+    const cJSON *percent = tree_get(fetch, "percent");
+    char state[24];
+    /* If the node is downloading a snapshot from the leader, show the progress as its state. */
+    if (cJSON_IsNumber(percent)) {
+        snprintf(state, sizeof state, "fetching %.0f%%", percent->valuedouble);
+        tree_set_text(row, "state", state);
+    }
+    if (tree_is_true(row, "witness")) {
+        tree_set_text(row, "state", "witness");
+        cJSON_DeleteItemFromObjectCaseSensitive(row, "commit_index");
+        cJSON_DeleteItemFromObjectCaseSensitive(row, "applied_index");
+    }
+    if (status->leader_name[0] == '\0')
+        tree_set_text(row, "leader_name", status->leader);
+    cJSON_AddStringToObject(row, "endpoint", address);
+    cJSON_AddItemToArray(status_table->rows, row);
+}
+
+/* Returns true if `member` is running, but its new cluster has not started yet.  We cannot ask
+ * `member` itself, because its HTTP address is unknown until the cluster starts.  But a node that
+ * answered us has listed the members that the start is waiting for (`table->waiting_for`).  A
+ * member that is not on that list must be running. */
+static bool is_waiting(const struct status_table *table, const struct holdfast_member *member)
+{
+    const cJSON *item;
+    if (member == NULL || !cJSON_IsArray(table->waiting_for))
+        return false;
+    cJSON_ArrayForEach(item, table->waiting_for)
+    {
+        if (cJSON_IsString(item) && strcmp(item->valuestring, member->raft_addr) == 0)
+            return false;
+    }
+    return true;
+}
+
+/* Adds a line for a node that did not answer.  `member` is NULL if only the node's address is
+ * known.  A member that was never started has no name yet, so the table shows its Raft address
+ * instead. */
+static void add_unreachable(struct status_table *status_table, const struct holdfast_member *member,
+                            const char *address)
+{
+    cJSON *row = cJSON_CreateObject();
+    if (member != NULL && status_table->json)
+        cJSON_AddStringToObject(row, "id", member->id);
+    if (member != NULL) {
+        bool shows_address = member->name[0] == '\0' && !status_table->json;
+        cJSON_AddStringToObject(row, "name", shows_address ? member->raft_addr : member->name);
+        cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
+    }
+    cJSON_AddStringToObject(row, status_table->json ? "http_addr" : "endpoint", address);
+    bool is_witness =
+        status_table->witness_refused && member != NULL && strcmp(member->role, "witness") == 0;
+    const char *state = "unreachable";
+    if (is_witness)
+        state = "witness";
+    else if (is_waiting(status_table, member))
+        state = "waiting";
+    cJSON_AddStringToObject(row, "state", state);
+    if (!status_table->json) {
+        cJSON_AddItemToArray(status_table->rows, row);
+        return;
+    }
+    char *text = cJSON_PrintUnformatted(row);
+    write_json(status_table, holdfast_text(text == NULL ? "{}" : text));
+    cJSON_free(text);
+    cJSON_Delete(row);
+}
+
+static void query_node(struct session *session, const char *url, struct status_table *status_table)
+{
+    struct holdfast_call call = session->call;
+    const char *address = strstr(url, "://") + 3;
+    call.node = url;
+    struct holdfast_result *result = holdfast_status(session->db, &call);
+    if (result->error != HOLDFAST_OK) {
+        status_table->witness_refused |= strcmp(result->code, "witness") == 0;
+        /* If the member list is known, do nothing here: client_status later adds a row for each
+         * unreachable member, and an endpoint that is not a member needs no row.  Without the list,
+         * add a row for this unreachable endpoint now. */
+        if (status_table->info == NULL)
+            add_unreachable(status_table, NULL, address);
+    } else if (mark_listed(status_table, result->status->id)) {
+        cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+        if (status_table->waiting_for == NULL)
+            status_table->waiting_for = cJSON_DetachItemFromObject(json, "waiting_for");
+        cJSON_Delete(json);
+        status_table->answered++;
+        status_table->knows_leader |= result->status->leader[0] != '\0';
+        client_update_prompt(session, result);
+        if (status_table->json)
+            write_json(status_table, result->json);
+        else
+            add_status(status_table, address, result);
+    }
+    holdfast_result_free(result);
+}
+
+void client_progress_text(const cJSON *status, const cJSON *task, char out[PROGRESS_TEXT_MAX])
+{
+    snprintf(out, PROGRESS_TEXT_MAX, "%.*s: %.300s", NODE_NAME_MAX, CELL(status, "name"),
+             CELL(task, "text"));
+}
+
+static void print_progress(const cJSON *rows)
+{
+    char text[PROGRESS_TEXT_MAX];
+    const cJSON *row, *task;
+    cJSON_ArrayForEach(row, rows)
+    {
+        const cJSON *tasks = tree_get(row, "progress");
+        cJSON_ArrayForEach(task, tasks)
+        {
+            client_progress_text(row, task, text);
+            puts(text);
+        }
+    }
+}
+
+int client_status(struct session *session, int argc, char **argv)
+{
+    const struct client_flags *flags = &session->flags;
+    static const char *const headings[] = { "NODE",   "ENDPOINT", "STATE",    "LEADER", "TERM",
+                                            "COMMIT", "APPLIED",  "REVISION", "KEYS",   "DIGEST",
+                                            "UP",     "VERSION",  "ALARMS" };
+    static const char *const names[] = { "name",  "endpoint",     "state",         "leader_name",
+                                         "term",  "commit_index", "applied_index", "revision",
+                                         "keys",  "digest",       "uptime_ms",     "version",
+                                         "alarms" };
+    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
+    struct status_table status_table = { .json = flags->json };
+    (void)argc, (void)argv;
+    if (session->call.timeout_ms == 0 || session->call.timeout_ms > NODE_TIMEOUT_MS)
+        session->call.timeout_ms = NODE_TIMEOUT_MS;
+    /* holdfast_info also makes the library learn of members that are not among the endpoints. */
+    struct holdfast_result *info = holdfast_info(session->db, &session->call);
+    if (connect_is_refusal(info) || connect_is_foreign(info))
+        return client_fail(session, info);
+    /* With --only-endpoints, ignore the member list.  Otherwise the members that we never ask would
+     * be shown as unreachable. */
+    if (info->error == HOLDFAST_OK && info->n_members > 0 && !session->connect.only_endpoints)
+        status_table.info = info;
+    status_table.rows = cJSON_CreateArray();
+    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
+    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
+        query_node(session, urls[i], &status_table);
+    for (size_t i = 0; status_table.info != NULL && i < info->n_members; i++) {
+        if (mark_listed(&status_table, info->members[i].id))
+            add_unreachable(&status_table, &info->members[i], info->members[i].http_addr);
+    }
+    if (flags->json)
+        puts(status_table.written == 0 ? "{\"nodes\":[]}" : "]}");
+    else
+        client_print_rows(status_table.rows, sizeof names / sizeof names[0], headings, names);
+    print_progress(status_table.rows);
+    cJSON_Delete(status_table.rows);
+    cJSON_Delete(status_table.waiting_for);
+    holdfast_result_free(info);
+    fflush(stdout);
+    if (status_table.answered == 0)
+        return command_fail(COMMAND_NO_CLUSTER, "no node answered; start the nodes, or name others "
+                                                "with --endpoints or HOLDFAST_ENDPOINTS");
+    if (!status_table.knows_leader && !flags->json)
+        fputs("holdfast: these nodes have no leader, so they cannot take writes; see: holdfast "
+              "doctor\n",
+              stderr);
+    return COMMAND_OK;
+}
+
+/* ---- info: the cluster, and one line for each member */
+
+static void print_info(cJSON *json)
+{
+    static const char *const headings[] = { "NAME",  "ID",  "ROLE",   "HTTP",        "RAFT",
+                                            "MATCH", "LAG", "HEALTH", "LAST CONTACT" };
+    static const char *const names[] = { "name",      "id",        "role",
+                                         "http_addr", "raft_addr", "match_index",
+                                         "lag",       "health",    "last_contact_ms" };
+    static const char *const shown[][2] = {
+        { "cluster", "cluster_id" }, { "leader", "leader_name" },  { "leader at", "leader_url" },
+        { "term", "term" },          { "commit", "commit_index" }, { "revision", "revision" }
+    };
+    for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
+        const char *cell = CELL(json, shown[i][1]);
+        if (cell[0] != '\0')
+            printf("%-10s %s\n", shown[i][0], cell);
+    }
+    putchar('\n');
+    client_print_rows(tree_get(json, "members"), sizeof names / sizeof names[0], headings, names);
+}
+
+int client_info(struct session *session, int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    struct holdfast_result *result = holdfast_info(session->db, &session->call);
+    return client_show_members(session, result, print_info);
+}
+
+/* ---- stats and health */
+
+static void print_indented(cJSON *json)
+{
+    char *text = cJSON_Print(json);
+    if (text != NULL)
+        puts(text);
+    cJSON_free(text);
+}
+
+int client_stats(struct session *session, int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    return client_get_and_show(session, "/stats", print_indented);
+}
+
+static void print_health(const char *node, const cJSON *json)
+{
+    const char *why = CELL(json, "why"), *alarms = CELL(json, "alarms");
+    printf("%s is %s%s", node, why[0] == '\0' ? "healthy" : "unhealthy: ", why);
+    if (alarms[0] != '\0')
+        printf("; alarms: %s", alarms);
+    puts(why[0] != '\0' || alarms[0] != '\0' ? "; see: holdfast doctor" : "");
+}
+
+int client_health(struct session *session, int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    struct holdfast_result *result = holdfast_document(session->db, "/health", &session->call);
+    if (result->http_status == 0 || result->code[0] != '\0')
+        return client_fail(session, result);
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    const cJSON *healthy = tree_get(json, "healthy");
+    int status = cJSON_IsTrue(healthy) ? COMMAND_OK : COMMAND_NO_CLUSTER;
+    /* A response without the member "healthy" does not come from Holdfast.  For example, etcd also
+     * serves /health. */
+    if (healthy == NULL)
+        fprintf(stderr, "holdfast: %s answered %d with something that is not Holdfast's; %s\n",
+                result->node, result->http_status, CONNECT_FOREIGN_HINT);
+    else if (session->flags.json)
+        client_print_json(result);
+    else
+        print_health(result->node, json);
+    client_update_prompt(session, result);
+    cJSON_Delete(json);
+    holdfast_result_free(result);
+    return status;
+}

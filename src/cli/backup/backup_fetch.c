@@ -1,0 +1,139 @@
+/* backup_fetch.c - asks one node after another for GET /snapshot/entries.
+ *
+ * libholdfast moves to another node only if a node is unreachable.  That is not enough here: the
+ * nodes keep different lengths of their logs, so one may have the entries that another has dropped.
+ * So after any failure, this file asks each node that the library knows. */
+#include <cli/backup/backup_fetch.h>
+
+#include <base/arithmetic.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <tools/connect.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* The timeout for fetching entries adapts between these limits.  A long timeout lets a hung node
+ * hold up the backup, but a short one never succeeds on a slow cluster.  So the timeout doubles
+ * after a fetch fails by timing out, and shrinks by 1/16 after each successful fetch. */
+enum { TIMEOUT_MIN_MS = 500, TIMEOUT_MAX_MS = 30 * 1000, TIMEOUT_DECAY_DIVISOR = 16 };
+
+/* The library may know a member by two URLs: as an endpoint, and as the member announced it. */
+enum { URLS_MAX = 2 * MEMBERS_MAX };
+
+struct nodes {
+    char urls[URLS_MAX][HOLDFAST_URL_MAX];
+    size_t n, preferred;
+};
+
+static void list_nodes(const struct fetcher *fetcher, struct nodes *out)
+{
+    out->n = min_u64(holdfast_nodes(fetcher->db, out->urls, URLS_MAX), URLS_MAX);
+    out->preferred = 0;
+    for (size_t i = 0; i < out->n; i++)
+        if (strcmp(out->urls[i], fetcher->node) == 0)
+            out->preferred = i;
+}
+
+void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db)
+{
+    *fetcher = (struct fetcher){ db, .n_endpoints = holdfast_nodes(db, NULL, 0) };
+}
+
+void backup_fetch_change_node(struct fetcher *fetcher)
+{
+    struct nodes nodes;
+    list_nodes(fetcher, &nodes);
+    size_t next = nodes.preferred + 1 < nodes.n ? nodes.preferred + 1 : 0;
+    memcpy(fetcher->node, nodes.urls[next], sizeof fetcher->node);
+}
+
+/* Returns FETCH_OK for any valid block, and otherwise FETCH_FAILED. */
+static struct fetched request(const struct fetcher *fetcher, const char *node,
+                              const struct log_place *place, bool is_stored)
+{
+    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    struct fetched out = { .outcome = FETCH_FAILED };
+    char path[128];
+    call.node = node;
+    call.timeout_ms = fetcher->timeout_ms;
+    int size =
+        snprintf(path, sizeof path, "/snapshot/entries?timeout=%" PRIu32 "ms", fetcher->timeout_ms);
+    if (place != NULL)
+        snprintf(path + size, sizeof path - (size_t)size, "&after=%" PRIu64 "&stored=%d",
+                 place->index, is_stored);
+    out.result = holdfast_document(fetcher->db, path, &call);
+    struct slice bytes = slice_of(out.result->json.data, out.result->json.size);
+    if (out.result->error == HOLDFAST_OK && entry_block_decode(&bytes, &out.block) == OK &&
+        bytes.size == 0)
+        out.outcome = FETCH_OK;
+    return out;
+}
+
+static struct fetched ask(const struct fetcher *fetcher, const char *node,
+                          const struct log_place *place, bool is_stored)
+{
+    bool is_compacted = false;
+    if (place != NULL) {
+        struct fetched next = request(fetcher, node, place, is_stored);
+        is_compacted = next.result->error == HOLDFAST_COMPACTED;
+        if (next.outcome == FETCH_OK ? entry_block_continues(&next.block, *place) : !is_compacted)
+            return next;
+        holdfast_result_free(next.result);
+    }
+    struct fetched end = request(fetcher, node, NULL, false);
+    bool is_dropped = is_compacted && end.block.end.cluster == place->cluster &&
+                      end.block.end.timeline == place->timeline;
+    if (end.outcome == FETCH_OK)
+        end.outcome = is_dropped ? FETCH_DROPPED : FETCH_OTHER_LOG;
+    return end;
+}
+
+/* Of two failures, a refusal says more than a node that is down. */
+static bool is_better(const struct fetched *next, const struct fetched *best)
+{
+    if (best->result == NULL || next->outcome != best->outcome)
+        return best->result == NULL || next->outcome > best->outcome;
+    return connect_is_refusal(next->result);
+}
+
+struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored)
+{
+    struct fetched best = { .outcome = FETCH_FAILED };
+    struct nodes nodes;
+    bool has_timed_out = false;
+    list_nodes(fetcher, &nodes);
+    fetcher->timeout_ms = (uint32_t)max_u64(fetcher->timeout_ms, TIMEOUT_MIN_MS);
+    const enum fetch_outcome wanted = place != NULL ? FETCH_OK : FETCH_OTHER_LOG;
+    for (size_t i = 0; i < nodes.n && best.outcome != wanted; i++) {
+        const size_t at = (nodes.preferred + i) % nodes.n;
+        /* Report only to the node that has just continued the log, not to another cluster. */
+        bool reports = is_stored && i == 0 && fetcher->has_continued;
+        struct fetched next = ask(fetcher, nodes.urls[at], place, reports);
+        has_timed_out = has_timed_out || next.result->error == HOLDFAST_TIMEOUT;
+        bool counts = at < fetcher->n_endpoints || next.outcome >= FETCH_DROPPED;
+        if (counts && is_better(&next, &best)) {
+            holdfast_result_free(best.result);
+            best = next;
+            memcpy(fetcher->node, nodes.urls[at], sizeof fetcher->node);
+        } else {
+            holdfast_result_free(next.result);
+        }
+    }
+    fetcher->has_continued = best.outcome == FETCH_OK;
+    if (best.outcome == FETCH_OK)
+        fetcher->timeout_ms -= fetcher->timeout_ms / TIMEOUT_DECAY_DIVISOR;
+    else if (has_timed_out)
+        fetcher->timeout_ms = (uint32_t)min_u64(2 * (uint64_t)fetcher->timeout_ms, TIMEOUT_MAX_MS);
+    return best;
+}
+
+void backup_fetch_learn_members(struct fetcher *fetcher)
+{
+    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    call.node = fetcher->node;
+    call.timeout_ms = TIMEOUT_MIN_MS;
+    holdfast_result_free(holdfast_info(fetcher->db, &call));
+}

@@ -1,0 +1,195 @@
+/* past_commands.c - `holdfast history`, which lists old versions of keys, and `holdfast compact`,
+ * which discards them.  This file also prints the "to undo: ..." line that follows a delete or a
+ * revert. */
+#include <cli/keys/past_commands.h>
+
+#include <base/config/command_line.h>
+#include <base/config/when.h>
+#include <base/encoding/text.h>
+#include <base/slice.h>
+#include <cli/commands.h>
+#include <cli/session/client_flags.h>
+#include <cli/session/confirm.h>
+#include <cli/session/output.h>
+#include <tools/connect.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+/* Formats the result's `oldest_revision` as "57 (2026-12-25T09:30:00Z)", or without the time if
+ * that is not known. */
+static void describe_oldest(const struct holdfast_result *result, char out[MOMENT_TEXT_MAX])
+{
+    if (result->oldest_time[0] == '\0')
+        snprintf(out, MOMENT_TEXT_MAX, "%" PRIu64, result->oldest_revision);
+    else
+        snprintf(out, MOMENT_TEXT_MAX, "%" PRIu64 " (%.40s)", result->oldest_revision,
+                 result->oldest_time);
+}
+
+/* ---- history */
+
+static void print_changes(const struct client_flags *flags, const struct holdfast_result *page)
+{
+    for (const struct holdfast_past_change *change = page->changes;
+         change < page->changes + page->count; change++) {
+        printf("%" PRIu64 "\t%s\t%s\t", change->kv.revision,
+               change->time[0] != '\0' ? change->time : "-", change->deleted ? "delete" : "put");
+        client_print_bytes(change->kv.key, flags->percent);
+        if (change->expired && !flags->keys_only)
+            fputs("\t(expired)", stdout);
+        if (!change->deleted && !flags->keys_only) {
+            putchar('\t');
+            client_print_bytes(change->kv.value, false);
+        }
+        putchar('\n');
+    }
+}
+
+static void print_history_end(const struct pager *pager)
+{
+    const struct holdfast_result *last = pager->page;
+    char oldest[MOMENT_TEXT_MAX];
+    if (pager->json_started) {
+        pager_print_end(pager);
+        printf(",\"oldest_revision\":%" PRIu64, last->oldest_revision);
+        if (last->oldest_time[0] != '\0')
+            printf(",\"oldest_time\":\"%s\"", last->oldest_time);
+        puts("}");
+    } else if (!last->more && last->oldest_revision > 1 && isatty(STDOUT_FILENO)) {
+        describe_oldest(last, oldest);
+        fprintf(stderr, "what was replaced or deleted up to revision %s is compacted\n", oldest);
+    }
+}
+
+int client_no_history(void)
+{
+    fflush(stdout);
+    return command_fail(COMMAND_NOT_FOUND,
+                        "the history has no such key; for a prefix, use --prefix");
+}
+
+int client_history(struct session *session, int argc, char **argv)
+{
+    const struct client_flags *flags = &session->flags;
+    struct holdfast_history history = HOLDFAST_HISTORY_INIT;
+    struct pager pager = { .history = &history };
+    bool has_key = argc == 1;
+    bool has_prefix = flags->prefix != NULL;
+    bool has_match = flags->match != NULL;
+    if (has_key == (has_prefix || has_match) || (has_key && argv[0][0] == '\0'))
+        return usage_error("history takes a key, or --prefix=PREFIX for all keys with that prefix, "
+                           "or --match=PATTERN");
+    if ((has_key && !client_key(argv[0], flags->percent, &history.key)) ||
+        (has_prefix && !client_key(flags->prefix, flags->percent, &history.prefix)) ||
+        (has_match && !client_key(flags->match, flags->percent, &history.match)))
+        return COMMAND_USAGE;
+    history.keys_only = flags->keys_only;
+    while (pager_next(session, &pager))
+        if (!flags->json)
+            print_changes(flags, pager.page);
+    if (pager.page != NULL)
+        print_history_end(&pager);
+    holdfast_result_free(pager.page);
+    if (pager.status == COMMAND_OK && has_key && pager.count == 0)
+        return client_no_history();
+    return pager.status;
+}
+
+/* ---- compact */
+
+static void print_compacted(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    char oldest[MOMENT_TEXT_MAX];
+    (void)flags;
+    describe_oldest(result, oldest);
+    printf("%s; the oldest revision is %s\n",
+           result->count > 0 ? "compacted" : "nothing to compact", oldest);
+}
+
+int client_compact(struct session *session, int argc, char **argv)
+{
+    const struct client_flags *flags = &session->flags;
+    char oldest[MOMENT_TEXT_MAX], text[256], to[24];
+    (void)argc, (void)argv;
+    if (flags->to == NULL)
+        return usage_error("compact needs --to=WHEN, such as --to=2h or --to=now");
+    struct holdfast_result *preview =
+        holdfast_compact(session->db, flags->to, true, &session->call);
+    if (preview->error != HOLDFAST_OK || preview->count == 0)
+        return client_show(session, preview, print_compacted);
+    describe_oldest(preview, oldest);
+    snprintf(text, sizeof text, "%s %s before revision %s; this cannot be undone",
+             client_is_confirmed(flags) ? "forgetting" : "would forget",
+             COUNTED(preview->count, "revision"), oldest);
+    /* Compact to the revision that the preview showed, instead of resolving --to a second time.  If
+     * --to is an age such as 15m, it would name a later revision by the time the user has
+     * confirmed. */
+    snprintf(to, sizeof to, "%" PRIu64, preview->oldest_revision);
+    int status = client_confirm(session, preview, text);
+    holdfast_result_free(preview);
+    if (status != COMMAND_CONTINUE)
+        return status;
+    return client_show(session, holdfast_compact(session->db, to, false, &session->call),
+                       print_compacted);
+}
+
+/* ---- undoing a delete */
+
+static bool is_printable(struct holdfast_bytes bytes)
+{
+    const unsigned char *p = bytes.data;
+    for (size_t i = 0; i < bytes.size;) {
+        size_t character_size = text_printable(p + i, bytes.size - i);
+        if (character_size == 0)
+            return false;
+        i += character_size;
+    }
+    return true;
+}
+
+/* Prints the current command's connection flags, as part of the `holdfast revert` command line that
+ * client_print_undo suggests to the user.  Settings from the environment or from a saved profile
+ * are left out, because `holdfast revert` finds those by itself. */
+static void print_connection(const struct connect *connect)
+{
+    const char *const texts[][2] = {
+        { " --endpoints=", connect->endpoints },
+        { " --token-file=", connect->token_file },
+        { " --cacert=", connect->cacert },
+        { " --cert=", connect->cert },
+        { " --key=", connect->key },
+    };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        if (texts[i][1] != NULL)
+            text_shell_word(stderr, texts[i][0], slice_text(texts[i][1]), false);
+    fputs(connect->insecure ? " --insecure" : "", stderr);
+    fputs(connect->only_endpoints ? " --only-endpoints" : "", stderr);
+}
+
+void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,
+                       uint64_t revision)
+{
+    const struct client_flags *flags = &session->flags;
+    bool percent = flags->percent || !is_printable(key_or_prefix);
+    bool looks_like_flag = key_or_prefix.size > 0 && *(const char *)key_or_prefix.data == '-';
+    if (flags->json || !isatty(STDOUT_FILENO))
+        return;
+    fflush(stdout);
+    fprintf(stderr, "to undo: %srevert", session->in_shell ? "" : "holdfast ");
+    if (!session->in_shell)
+        print_connection(&flags->connect);
+    fprintf(stderr, " --to=%" PRIu64 "%s", revision - 1, percent ? " --percent" : "");
+    if (flags->all) {
+        fputs(" --all\n", stderr);
+        return;
+    }
+    const char *before = " ";
+    if (flags->prefix != NULL)
+        before = " --prefix=";
+    else if (looks_like_flag)
+        before = " -- ";
+    text_shell_word(stderr, before, slice_of(key_or_prefix.data, key_or_prefix.size), percent);
+    fputc('\n', stderr);
+}

@@ -1,0 +1,15 @@
+/* past_commands.h - messages about the history of keys, which several commands print. */
+#ifndef CLI_PAST_COMMANDS_H
+#define CLI_PAST_COMMANDS_H
+
+#include <cli/session/session.h>
+#include <holdfast/client.h>
+
+/* Prints the `holdfast revert` command that undoes the write which created `revision`.  Prints
+ * nothing unless the output is text on a terminal. */
+void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,
+                       uint64_t revision);
+/* Prints an error that says the key does not appear in the history, and returns the exit status. */
+int client_no_history(void);
+
+#endif

@@ -1,0 +1,50 @@
+/* closed_pipe.c - ends the process when the reader of its standard output closes the pipe.  A
+ * separate thread waits for that, because the main thread is blocked in a call of the client
+ * library. */
+#include <cli/session/closed_pipe.h>
+
+#include <base/config/command_line.h>
+#include <base/thread.h>
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static void *await_close(void *arg)
+{
+    const struct closed_pipe_guard *guard = arg;
+    /* poll reports POLLERR and POLLHUP even if no event is requested. */
+    struct pollfd fds[] = { { .fd = STDOUT_FILENO }, { .fd = guard->stop_fd, .events = POLLIN } };
+    while (poll(fds, 2, -1) < 0 && errno == EINTR)
+        ;
+    if (fds[0].revents & (POLLERR | POLLHUP))
+        _exit(COMMAND_NOT_FOUND);
+    return NULL;
+}
+
+void closed_pipe_guard_begin(struct closed_pipe_guard *guard)
+{
+    struct stat output;
+    guard->stop_fd = -1;
+    if (fstat(STDOUT_FILENO, &output) != 0 ||
+        !(S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode)))
+        return;
+    /* A failure to create the eventfd or the thread is ignored.  The command then notices a closed
+     * pipe only later, when its next write to standard output fails. */
+    guard->stop_fd = eventfd(0, EFD_CLOEXEC);
+    if (guard->stop_fd >= 0 && !thread_start(&guard->thread, "closed-pipe", await_close, guard)) {
+        close(guard->stop_fd);
+        guard->stop_fd = -1;
+    }
+}
+
+void closed_pipe_guard_end(struct closed_pipe_guard *guard)
+{
+    if (guard->stop_fd < 0)
+        return;
+    eventfd_write(guard->stop_fd, 1);
+    pthread_join(guard->thread, NULL);
+    close(guard->stop_fd);
+}

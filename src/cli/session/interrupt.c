@@ -1,0 +1,51 @@
+/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT.  After
+ * an interrupted command has cleaned up, this module terminates the process with the signal that
+ * was caught. */
+#include <cli/session/interrupt.h>
+
+#include <stdbool.h>
+#include <unistd.h>
+
+enum { SIGNALS = 4 };
+
+static const int numbers[SIGNALS] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT };
+static struct sigaction before[SIGNALS];
+
+static bool interrupts(int number)
+{
+    struct sigaction now;
+    return number != SIGHUP || sigaction(number, NULL, &now) != 0 || now.sa_handler != SIG_IGN;
+}
+
+void interrupt_add_signals(sigset_t *set)
+{
+    for (int i = 0; i < SIGNALS; i++)
+        if (interrupts(numbers[i]))
+            sigaddset(set, numbers[i]);
+}
+
+void interrupt_catch(void (*handler)(int number))
+{
+    const struct sigaction action = { .sa_handler = handler };
+    for (int i = 0; i < SIGNALS; i++)
+        sigaction(numbers[i], interrupts(numbers[i]) ? &action : NULL, &before[i]);
+}
+
+void interrupt_restore(void)
+{
+    for (int i = 0; i < SIGNALS; i++)
+        sigaction(numbers[i], &before[i], NULL);
+}
+
+void interrupt_exit(int number)
+{
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, number);
+    signal(number, SIG_DFL);
+    sigprocmask(SIG_UNBLOCK, &set, NULL);
+    raise(number);
+    /* Process 1 of a container survives the raise, because the kernel does not apply default signal
+     * actions to it.  Exit with the status that a shell shows for this signal. */
+    _exit(128 + number);
+}

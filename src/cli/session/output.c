@@ -1,0 +1,446 @@
+/* output.c - prints the results and errors of library calls for all client commands.
+ *
+ * A result is printed as text, or as the node's raw JSON with --output=json.  An error is printed
+ * with a hint on what to do, and is mapped to one of the documented exit statuses. */
+#include <cli/session/output.h>
+
+#include <base/blob.h>
+#include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/percent.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <tools/connect.h>
+
+#include <cjson/cJSON.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct holdfast_result *client_request(struct session *session, const char *method,
+                                       const char *path, cJSON *object)
+{
+    char *body = object != NULL ? cJSON_PrintUnformatted(object) : NULL;
+    struct holdfast_result *result =
+        holdfast_request(session->db, method, path,
+                         holdfast_bytes(body, body != NULL ? strlen(body) : 0), &session->call);
+    cJSON_free(body);
+    cJSON_Delete(object);
+    return result;
+}
+
+void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, const char *rest)
+{
+    size_t used = (size_t)snprintf(out, PATH_TEXT_MAX, "%s", folder);
+    for (const unsigned char *c = (const unsigned char *)name;
+         *c != '\0' && used + 4 < PATH_TEXT_MAX; c++)
+        used += (size_t)snprintf(out + used, PATH_TEXT_MAX - used, "%%%02X", *c);
+    snprintf(out + used, PATH_TEXT_MAX - used, "%s", rest);
+}
+
+/* ---- failure */
+
+enum command_status client_status_of(const struct holdfast_result *result)
+{
+    if (result->error == HOLDFAST_OK)
+        return COMMAND_OK;
+    if (result->outcome == HOLDFAST_UNKNOWN)
+        return COMMAND_UNKNOWN;
+    switch (result->error) {
+    case HOLDFAST_NOT_FOUND:
+    case HOLDFAST_CONDITION_FAILED:
+    case HOLDFAST_COMPACTED:
+    /* Like the cases above, a conflict is a definite "no" from a working cluster, not an outage. */
+    case HOLDFAST_CONFLICT:
+        return COMMAND_NOT_FOUND;
+    case HOLDFAST_BAD_ARGUMENT:
+    case HOLDFAST_BAD_REQUEST:
+    case HOLDFAST_TOO_LARGE:
+        return COMMAND_USAGE;
+    default:
+        return connect_is_refusal(result) ? COMMAND_USAGE : COMMAND_NO_CLUSTER;
+    }
+}
+
+#define BY_PASSWORD "; with a password from etcdctl, see /v3/auth/authenticate in holdfast(1)"
+
+/* Returns the advice to print after an error, or "".  The hints in a node's response are written
+ * for HTTP clients such as curl, so common ones are replaced by hints that name `holdfast`
+ * commands. */
+static const char *hint_for(const struct session *session, const struct holdfast_result *result)
+{
+    if (connect_is_foreign(result))
+        return CONNECT_FOREIGN_HINT;
+    if (result->error == HOLDFAST_UNAUTHENTICATED && session->connect.token == NULL)
+        return "give a token with --token-file or HOLDFAST_TOKEN; an administrator "
+               "can create one with: holdfast token create NAME --role=ROLE > "
+               "NAME.token" BY_PASSWORD;
+    if (result->error == HOLDFAST_UNAUTHENTICATED)
+        return "it may have expired, or been deleted; an administrator can create "
+               "another with: holdfast token create NAME --role=ROLE > NAME.token" BY_PASSWORD;
+    if (result->error == HOLDFAST_FORBIDDEN)
+        return "holdfast whoami shows your permissions; an administrator can grant more with: "
+               "holdfast role set";
+    if (result->error == HOLDFAST_NOT_FOUND && strcmp(result->code, "key_not_found") == 0)
+        return session->call.at != NULL ? "holdfast history KEY shows when it existed"
+                                        : "holdfast list shows the existing keys";
+    if (strcmp(result->code, "no_such_role") == 0)
+        return "holdfast role list shows the roles; create one with: holdfast role set ROLE "
+               "read:PREFIX";
+    if (strcmp(result->code, "no_such_token") == 0)
+        return "holdfast token list shows the tokens";
+    if (strcmp(result->code, "token_exists") == 0)
+        return "choose another name, or delete the old one first: holdfast token delete NAME";
+    if (strcmp(result->code, "no_such_member") == 0)
+        return "holdfast member list shows the members";
+    if (result->error == HOLDFAST_CONDITION_FAILED)
+        return "read the key again, and write with its current revision";
+    if (result->outcome == HOLDFAST_UNKNOWN && result->http_status == 0)
+        return "the write may have been applied: get the key before you write again, from another "
+               "node (--endpoints) if this one does not respond";
+    if (result->outcome == HOLDFAST_UNKNOWN)
+        return "the write may have been applied: get the key before you write again";
+    if (strstr(result->hint, "?timeout=") != NULL)
+        return "try again, or allow more time with --timeout, up to the node's --max-timeout";
+    if (result->hint[0] != '\0')
+        return result->hint;
+    if (result->error == HOLDFAST_UNREACHABLE)
+        return "start the nodes, or name others with --endpoints or HOLDFAST_ENDPOINTS";
+    if (result->error == HOLDFAST_TIMEOUT)
+        return "try again, allow more time with --timeout, or name other nodes with --endpoints";
+    return "";
+}
+
+/* Prints an error that did not come from a node, such as a refused connection, in the JSON format
+ * of a node's errors. */
+static void print_client_error(const struct holdfast_result *result, const char *hint)
+{
+    struct json json;
+    json_init_object(&json);
+    json_open(&json, "error", '{');
+    json_text(&json, "code", holdfast_error_name(result->error));
+    json_text(&json, "message", result->message);
+    json_text(&json, "hint", hint);
+    json_bool(&json, "retryable", false);
+    json_text(&json, "outcome", holdfast_outcome_name(result->outcome));
+    json_close(&json, '}');
+    json_print_object(&json, stdout);
+}
+
+int client_fail(struct session *session, struct holdfast_result *result)
+{
+    return client_fail_with(session, result, hint_for(session, result));
+}
+
+int client_fail_with(struct session *session, struct holdfast_result *result, const char *hint)
+{
+    enum command_status status = client_status_of(result);
+    client_update_prompt(session, result);
+    if (session->flags.json && result->code[0] != '\0')
+        client_print_json(result);
+    else if (session->flags.json)
+        print_client_error(result, hint);
+    fflush(stdout);
+    fprintf(stderr, "holdfast: %s%s%s\n", result->message, hint[0] == '\0' ? "" : "; ", hint);
+    holdfast_result_free(result);
+    return (int)status;
+}
+
+void client_update_prompt(struct session *session, const struct holdfast_result *result)
+{
+    const char *url = result->leader[0] != '\0' ? result->leader : result->node;
+    const char *host = strstr(url, "://");
+    if (host == NULL)
+        return;
+    session->at_leader = result->leader[0] != '\0';
+    snprintf(session->at, sizeof session->at, "%s", host + 3);
+}
+
+/* ---- printing */
+
+void client_print_json(const struct holdfast_result *result)
+{
+    struct holdfast_bytes json = result->json;
+    fwrite(json.data, 1, json.size, stdout);
+    if (json.size == 0 || ((const char *)json.data)[json.size - 1] != '\n')
+        putchar('\n');
+}
+
+int client_show(struct session *session, struct holdfast_result *result, client_print_fn *print)
+{
+    if (result->error != HOLDFAST_OK)
+        return client_fail(session, result);
+    client_update_prompt(session, result);
+    if (session->flags.json)
+        client_print_json(result);
+    else if (print != NULL)
+        print(&session->flags, result);
+    holdfast_result_free(result);
+    return COMMAND_OK;
+}
+
+int client_show_parsed(struct session *session, struct holdfast_result *result,
+                       void (*print)(cJSON *json))
+{
+    if (result->error == HOLDFAST_OK && !session->flags.json) {
+        cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+        print(json);
+        cJSON_Delete(json);
+    }
+    return client_show(session, result, NULL);
+}
+
+int client_get_and_show(struct session *session, const char *path, void (*print)(cJSON *json))
+{
+    return client_show_parsed(session, holdfast_document(session->db, path, &session->call), print);
+}
+
+/* Returns the text between the brackets of the first array in a page's JSON.  For
+ * {"kvs":[A,B],"more":true}, that is A,B. */
+static struct holdfast_bytes items_of(struct holdfast_bytes json)
+{
+    /* The value of `depth` between the array's brackets: 1 for the outer object, plus 1 for the
+     * array. */
+    enum { ARRAY_DEPTH = 2 };
+    const char *p = json.data, *end = p + json.size, *begin = NULL;
+    bool quoted = false;
+    int depth = 0;
+    for (; p < end; p++) {
+        if (quoted && *p == '\\') {
+            p++;
+        } else if (*p == '"') {
+            quoted = !quoted;
+        } else if (!quoted && (*p == '[' || *p == '{')) {
+            depth++;
+            if (depth == ARRAY_DEPTH)
+                begin = p + 1;
+        } else if (!quoted && (*p == ']' || *p == '}')) {
+            if (depth == ARRAY_DEPTH)
+                break;
+            depth--;
+        }
+    }
+    return begin == NULL || p >= end ? holdfast_bytes("", 0)
+                                     : holdfast_bytes(begin, (size_t)(p - begin));
+}
+
+static void add_to_document(struct pager *pager)
+{
+    struct holdfast_bytes items = items_of(pager->page->json);
+    if (!pager->json_started)
+        printf("{\"%s\":[", pager->range != NULL ? "kvs" : "changes");
+    else if (items.size > 0 && pager->has_items)
+        putchar(',');
+    fwrite(items.data, 1, items.size, stdout);
+    pager->has_items |= items.size > 0;
+    pager->json_started = true;
+}
+
+static const char COMPACTED_MEANWHILE_HINT[] =
+    "the list is incomplete: run it again; if this recurs, read its "
+    "output faster, or let the nodes keep a longer history";
+
+bool pager_next(struct session *session, struct pager *pager)
+{
+    struct holdfast_result *last = pager->page, *next;
+    uint64_t limit = session->flags.limit != 0 ? session->flags.limit : UINT64_MAX;
+    if (last != NULL && (!last->more || pager->count >= limit))
+        return false;
+    bool output_failed = last != NULL && (fflush(stdout) != 0 || ferror(stdout));
+    if (output_failed)
+        return false;
+    uint32_t wanted = limit - pager->count <= PAGE_KEYS_MAX ? (uint32_t)(limit - pager->count) : 0;
+    if (pager->range != NULL) {
+        pager->range->limit = wanted;
+        pager->range->cursor = last != NULL ? last->cursor : NULL;
+        next = holdfast_list(session->db, pager->range, &session->call);
+    } else {
+        pager->history->limit = wanted;
+        pager->history->cursor = last != NULL ? last->cursor : NULL;
+        next = holdfast_history(session->db, pager->history, &session->call);
+    }
+    if (next->error != HOLDFAST_OK) {
+        bool compacted_meanwhile =
+            next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
+        /* If earlier pages have been printed as JSON, an error object would corrupt that unfinished
+         * document.  So report the error as text.  The caller then closes the document and marks it
+         * as incomplete ("more":true). */
+        if (pager->json_started)
+            session->flags.json = false;
+        pager->status = client_fail_with(session, next,
+                                         compacted_meanwhile ? COMPACTED_MEANWHILE_HINT
+                                                             : hint_for(session, next));
+        return false;
+    }
+    pager->revision = last != NULL ? pager->revision : next->revision;
+    pager->count += next->count;
+    pager->page = next;
+    holdfast_result_free(last);
+    client_update_prompt(session, next);
+    if (session->flags.json)
+        add_to_document(pager);
+    return true;
+}
+
+void pager_print_end(const struct pager *pager)
+{
+    printf("],\"count\":%" PRIu64 ",\"more\":%s", pager->count,
+           pager->page->more ? "true" : "false");
+    if (pager->page->more)
+        printf(",\"cursor\":\"%s\"", pager->page->cursor);
+    printf(",\"revision\":%" PRIu64, pager->revision);
+}
+
+/* Returns the size in bytes of the character at `p` if it can be printed as it is, and 0 if its
+ * first byte must be escaped.  `percent` is true for percent-encoded output. */
+static size_t printable_size(const unsigned char *p, size_t size, bool percent)
+{
+    if (!percent)
+        return text_printable(p, size);
+    bool is_visible_ascii = *p > ' ' && *p < 0x7f;
+    return is_visible_ascii && *p != '%' ? 1 : 0;
+}
+
+void client_print_bytes(struct holdfast_bytes bytes, bool percent)
+{
+    const unsigned char *p = bytes.data;
+    for (size_t i = 0; i < bytes.size;) {
+        size_t n = printable_size(p + i, bytes.size - i, percent);
+        if (n > 0)
+            fwrite(p + i, 1, n, stdout);
+        else if (percent)
+            printf("%%%02X", p[i]);
+        else if (p[i] == '\n' || p[i] == '\t')
+            fputs(p[i] == '\n' ? "\\n" : "\\t", stdout);
+        else
+            printf("\\x%02x", p[i]);
+        i += n > 0 ? n : 1;
+    }
+}
+
+/* ---- tables */
+
+void table_add(struct table *table, const char *const *texts)
+{
+    ASSERT(table->columns <= TABLE_COLUMNS_MAX);
+    table->cells = memory_grow(table->cells, table->rows + 1, sizeof *table->cells);
+    for (size_t i = 0; i < table->columns; i++)
+        snprintf(table->cells[table->rows][i], TABLE_CELL_MAX, "%s",
+                 texts[i][0] == '\0' ? "-" : texts[i]);
+    table->rows++;
+}
+
+/* Returns the number of UTF-8 characters in `text`, by skipping continuation bytes. */
+static size_t width_of(const char *text)
+{
+    size_t n = 0;
+    for (; *text != '\0'; text++) {
+        bool is_continuation = ((unsigned char)*text & 0xc0) == 0x80;
+        if (!is_continuation)
+            n++;
+    }
+    return n;
+}
+
+void table_print(struct table *table)
+{
+    size_t widths[TABLE_COLUMNS_MAX] = { 0 };
+    for (size_t row = 0; row < table->rows; row++) {
+        for (size_t i = 0; i < table->columns; i++) {
+            size_t width = width_of(table->cells[row][i]);
+            widths[i] = width > widths[i] ? width : widths[i];
+        }
+    }
+    for (size_t row = 0; row < table->rows; row++) {
+        for (size_t i = 0; i < table->columns; i++) {
+            const char *text = table->cells[row][i];
+            bool last = i + 1 == table->columns;
+            printf("%s%*s", text, last ? 0 : (int)(widths[i] - width_of(text) + 2), "");
+        }
+        putchar('\n');
+    }
+    free(table->cells);
+}
+
+static void write_duration(uint64_t ms, char *out, size_t size)
+{
+    uint64_t s = ms / 1000;
+    if (ms < 10000)
+        snprintf(out, size, "%" PRIu64 "ms", ms);
+    else if (s < 600)
+        snprintf(out, size, "%" PRIu64 "s", s);
+    else if (s < 86400)
+        snprintf(out, size, "%" PRIu64 "h%02" PRIu64 "m", s / 3600, s / 60 % 60);
+    else
+        snprintf(out, size, "%" PRIu64 "d%02" PRIu64 "h", s / 86400, s / 3600 % 24);
+}
+
+const char *client_cell(const cJSON *object, const char *name, char out[TABLE_CELL_MAX])
+{
+    const cJSON *item = tree_get(object, name), *word;
+    size_t size = strlen(name), used = 0;
+    out[0] = '\0';
+    if (cJSON_IsString(item))
+        snprintf(out, TABLE_CELL_MAX, "%s", item->valuestring);
+    else if (cJSON_IsNumber(item) && size > 3 && strcmp(name + size - 3, "_ms") == 0)
+        write_duration((uint64_t)item->valuedouble, out, TABLE_CELL_MAX);
+    else if (cJSON_IsNumber(item))
+        snprintf(out, TABLE_CELL_MAX, "%.0f", item->valuedouble);
+    cJSON_ArrayForEach(word, item)
+    {
+        if (cJSON_IsString(word) && used + strlen(word->valuestring) + 2 < TABLE_CELL_MAX)
+            used += (size_t)sprintf(out + used, "%s%s", used > 0 ? "," : "", word->valuestring);
+    }
+    return out;
+}
+
+void client_print_rows(const cJSON *rows, size_t columns, const char *const *headings,
+                       const char *const *names)
+{
+    struct table table = { .columns = columns };
+    char cells[TABLE_COLUMNS_MAX][TABLE_CELL_MAX];
+    const char *row[TABLE_COLUMNS_MAX] = { 0 };
+    const cJSON *object;
+    table_add(&table, headings);
+    cJSON_ArrayForEach(object, rows)
+    {
+        for (size_t i = 0; i < columns; i++)
+            row[i] = client_cell(object, names[i], cells[i]);
+        table_add(&table, row);
+    }
+    table_print(&table);
+}
+
+/* ---- arguments and input */
+
+bool client_key(char *text, bool percent, struct holdfast_bytes *key)
+{
+    size_t size = strlen(text);
+    if (percent && strchr(text, '%') != NULL &&
+        !percent_decode(slice_of(text, size), false, (unsigned char *)text, &size))
+        return print_failure(
+            "with --percent a %% in a key must be followed by two hexadecimal digits; %%25 is the "
+            "percent sign itself");
+    *key = holdfast_bytes(text, size);
+    return true;
+}
+
+char *client_read_all(FILE *file, const char *name, size_t max, size_t *size)
+{
+    /* Read one byte more than `max` to detect input that is too large.  Another byte is for the
+     * final NUL. */
+    char *data = memory_new(max + 2);
+    *size = fread(data, 1, max + 1, file);
+    if (ferror(file))
+        usage_error("%s cannot be read: %s", name, strerror(errno));
+    else if (*size > max)
+        usage_error("%s is larger than %zu bytes", name, max);
+    else
+        return data;
+    free(data);
+    return NULL;
+}

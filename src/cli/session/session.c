@@ -1,0 +1,151 @@
+/* session.c - finds a client command by its name, parses its flags, and runs it.  A command given
+ * on the command line opens its own connection to the cluster.  Commands typed into `holdfast
+ * shell` share the shell's connection. */
+#include <cli/session/session.h>
+
+#include <base/config/command_line.h>
+#include <base/encoding/text.h>
+
+#include <stdio.h>
+#include <string.h>
+
+const struct client_command *client_command_find(const struct client_command *commands,
+                                                 const char *name)
+{
+    /* Accept "set" as an alias, because a batch calls its put operation "set". */
+    if (strcmp(name, "set") == 0)
+        name = "put";
+    while (commands->name != NULL && strcmp(commands->name, name) != 0)
+        commands++;
+    return commands->name != NULL ? commands : NULL;
+}
+
+const char *client_command_suggest(const char *word, const char *next)
+{
+    static const char *const words[][2] = {
+        { "endpoint health", "health" },
+        { "snapshot save", "backup FILE" },
+        { "snapshot restore", "restore FILE" },
+        { "snapshot status", "doctor --backup=FILE" },
+        { "user list", "token list" },
+        { "user get", "token list" },
+        { "user delete", "token delete NAME" },
+        { "auth status", "whoami" },
+        { "role get", "role show ROLE" },
+        { "role add", "role set ROLE read:PREFIX write:PREFIX" },
+        { "role grant-permission", "role set ROLE PERMISSION..., with all its permissions" },
+        { "role revoke-permission", "role set ROLE PERMISSION..., with those that remain" },
+        { "lease keep-alive", "lease keepalive LEASE, which renews it once" },
+        { "lease timetolive", "lease list; GET /leases/LEASE has the time that remains" },
+        { "member update", "server with the member's new --raft-addr and --join" },
+        { "alarm", "status; alarms clear by themselves" },
+        { "check", "bench, or doctor" },
+        { "compaction", "compact --to=REVISION" },
+        { "elect", "lock NAME --value=PROPOSAL" },
+        { "make-mirror", "export, and import" },
+        { "move-leader", "leader transfer MEMBER" },
+        { "del", "delete" },
+        { "rm", "delete" },
+        { "remove", "delete" },
+        { "unset", "delete" },
+        { "undo", "revert" },
+        { "undelete", "revert" },
+        { "rollback", "revert" },
+        { "ls", "list" },
+        { "scan", "list" },
+        { "range", "list" },
+        { "all", "list" },
+        { "keys", "list --keys-only" },
+        { "count", "list --count" },
+        { "expire", "touch KEY --ttl=30s" },
+        { "incr", "batch add KEY 1" },
+        { "add", "batch add KEY NUMBER [min=N] [max=N] [ttl=30s]" },
+        { "append", "batch append PREFIX VALUE" },
+        { "pop", "batch pop PREFIX [to=CLAIMS ttl=1m]" },
+        { "write", "put" },
+        { "read", "get" },
+        { "members", "member list" },
+        { "endpoint", "status" },
+        { "roles", "role list" },
+        { "tokens", "token list" },
+        { "login", "whoami" },
+        { "user", "token create NAME --role=ROLE; to change a user, use the console or etcdctl" },
+        { "auth", "token, and role; the nodes require tokens with --auth" },
+        { "snapshot", "backup FILE, restore FILE, or doctor --backup=FILE" },
+        { "replicate", "backup DIRECTORY --follow" },
+        { "dump", "export" },
+        { "vacuum", "defrag" },
+        { "du", "usage" },
+        { "log", "history" },
+        { "start", "server" },
+        { "run", "server" },
+        { "certificate", "cert" },
+    };
+    char both[64];
+    snprintf(both, sizeof both, "%s %s", word, next != NULL ? next : "");
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (strcmp(words[i][0], both) == 0 || strcmp(words[i][0], word) == 0)
+            return words[i][1];
+    }
+    return NULL;
+}
+
+static struct holdfast_call call_of(const struct client_flags *flags)
+{
+    struct holdfast_call call = flags->call;
+    call.size = sizeof call;
+    call.timeout_ms = (uint32_t)flags->timeout_ms;
+    call.consistency =
+        flags->max_stale_ms > 0 ? HOLDFAST_STALE : (enum holdfast_consistency)flags->consistency;
+    call.max_stale_ms = (uint32_t)flags->max_stale_ms;
+    return call;
+}
+
+static const char EXIT_STATUSES[] =
+    "0 means success, and otherwise:\n"
+    "  1  the key does not exist, a condition does not hold, the revision is compacted,\n"
+    "     or some requests of a benchmark failed\n"
+    "  2  the command line is wrong, or the request or its credentials were refused\n"
+    "  3  the cluster did not answer, or cannot serve the request now\n"
+    "  4  it is unknown whether the write was applied";
+
+int client_command_run(struct session *session, const struct client_command *command, int argc,
+                       char **argv)
+{
+    char summary[1024];
+    snprintf(summary, sizeof summary, "%s", command->summary);
+    if (command->examples != NULL)
+        text_append(summary, sizeof summary, "\n\nexamples:\n", command->examples);
+    char statuses[1024];
+    snprintf(statuses, sizeof statuses, "%s", EXIT_STATUSES);
+    if (command->extra_exit_status != NULL)
+        text_append(statuses, sizeof statuses, "\n", command->extra_exit_status);
+    const struct usage usage = {
+        .arguments = command->arguments,
+        .summary = summary,
+        .exit_status = session->in_shell ? NULL : statuses,
+        .flags = client_flags,
+        .groups = command->flags | FLAG_COMMON | (session->in_shell ? 0u : FLAG_CONNECTION),
+        .arguments_min = command->arguments_min,
+        .arguments_max = command->arguments_max,
+    };
+    session->flags = session->base;
+    int status = command_read(&usage, &argc, argv, &session->flags);
+    if (status != COMMAND_CONTINUE)
+        return status;
+    const char *meant = argc > 0 ? client_command_suggest(command->name, argv[0]) : NULL;
+    if (meant != NULL)
+        return usage_error("there is no command \"%s %s\"; use: %s%s", command->name, argv[0],
+                           session->in_shell ? "" : "holdfast ", meant);
+    session->call = call_of(&session->flags);
+    if (session->in_shell)
+        return command->run(session, argc, argv);
+    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
+    options.timeout_ms = session->call.timeout_ms;
+    session->connect = session->flags.connect;
+    status = connect_open(&session->connect, &options, &session->db);
+    if (status == COMMAND_OK)
+        status = command->run(session, argc, argv);
+    holdfast_close(session->db);
+    return status;
+}

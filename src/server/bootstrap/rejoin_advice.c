@@ -1,0 +1,241 @@
+/* rejoin_advice.c - logs shell commands with which an operator can bring this node into a cluster.
+ *
+ * A typical command moves the old data directory aside, and repeats the node's own flags with new
+ * flags for joining:
+ *
+ *     mv -T data/n3 data/n3.old && holdfast server --id=n3 --join=db1:9001 --replace=n3 */
+#include <server/bootstrap/rejoin_advice.h>
+
+#include <base/config/flags.h>
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/log.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <node/node.h>
+#include <peer/peer.h>
+#include <server/bootstrap/join.h>
+#include <server/directory/directory_advice.h>
+#include <server/options/options.h>
+#include <server/process.h>
+#include <storage/directory_identity.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Writes the raft addresses of the other members to `out`, separated by commas.  Takes them from
+ * the running node, or else from the data directory.  If neither knows any, uses the addresses in
+ * --peers or --join. */
+static void list_others(const struct process *process, char out[PEER_LIST_MAX])
+{
+    struct node_member members[MEMBERS_MAX];
+    uint32_t n = process->node != NULL ? node_members(process->node, members) : 0;
+    out[0] = '\0';
+    for (uint32_t i = 0; i < n; i++)
+        if (members[i].id != process->config.identity.id)
+            text_append(out, PEER_LIST_MAX, ",", members[i].raft_addr);
+    if (process->node == NULL)
+        server_stored_peers(process->path, out);
+    const struct options *options = &process->options;
+    const struct address_list *given = options->peers.n > 0 ? &options->peers : &options->join;
+    bool has_found_members = out[0] != '\0' && strcmp(out, "ADDRESS") != 0;
+    if (has_found_members || given->n == 0)
+        return;
+    out[0] = '\0';
+    for (uint32_t i = 0; i < given->n; i++)
+        text_append(out, PEER_LIST_MAX, ",", given->at[i]);
+}
+
+/* Returns a shell command that starts this node, in the form
+ *
+ *   <before> && holdfast server <flags> --<entry>=<addresses>
+ *
+ * The caller frees the result.  `before` is a command that prepares the data directory, or NULL.
+ * This function frees `before`.  The flags are this node's own, except those for creating or
+ * joining a cluster.  `entry` is "join" or "peers".  `replace`, unless NULL, is the value for
+ * --replace. */
+static char *start_command(const struct process *process, char *before, const char *entry,
+                           const char *addresses, const char *replace)
+{
+    char *text;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    require_memory(out != NULL);
+    if (before != NULL)
+        fprintf(out, "%s && ", before);
+    fputs("holdfast server", out);
+    free(before);
+    for (int i = 1; i < process->argc; i++) {
+        const char *value;
+        const struct flag *flag = flags_find(options_table, 0, process->argv[i], &value);
+        /* The arguments were already validated at startup, so a word that is not a flag can only be
+         * the separator "--". */
+        if (flag == NULL)
+            continue;
+        /* The value may be a separate word, as in `--id n1`. */
+        bool has_separate_value = flag->argument != NULL && value == NULL;
+        if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
+            server_print_word(out, process->argv[i]);
+            if (has_separate_value)
+                server_print_word(out, process->argv[i + 1]);
+        }
+        if (has_separate_value)
+            i++;
+    }
+    fprintf(out, " --%s=%s", entry, addresses);
+    if (replace != NULL)
+        fprintf(out, " --replace=%s", replace);
+    fclose(out);
+    return text;
+}
+
+char *server_rejoin_command(const struct process *process, const char *join, const char *replace)
+{
+    char others[PEER_LIST_MAX];
+    if (join == NULL) {
+        list_others(process, others);
+        join = others[0] != '\0' ? others : "ADDRESS";
+    }
+    return start_command(process, server_aside_command(process->path), "join", join, replace);
+}
+
+static void log_and_free_command(const char *sentence, char *command)
+{
+    log_error(sentence, "command=\"%s\"", command);
+    free(command);
+}
+
+void server_advise_on_damage(const struct process *process)
+{
+    char others[PEER_LIST_MAX];
+    server_stored_peers(process->path, others);
+    if (process->options.witness) {
+        log_and_free_command("run this to replace the witness",
+                             server_rejoin_command(process, NULL, process->options.id));
+        return;
+    }
+    if (others[0] != '\0')
+        log_and_free_command(
+            "if the other members have a leader, run this to fetch the data from them",
+            server_rejoin_command(process, others, process->options.id));
+    log_and_free_command(
+        others[0] != '\0'
+            ? "if the majority is lost for good, run this to see what can be saved here"
+            : "this node has the only copy of the data; run this to see what can be saved",
+        server_tool_command("recover", process->path));
+}
+
+void server_advise_joining(const struct process *process)
+{
+    char others[PEER_LIST_MAX];
+    if (process->options.peers.n == 0 || process->must_discover)
+        /* There is no cluster to fetch data from.  Either the node has no peers, or it started with
+         * --discover.  The discovery has finished by now, and would have joined an existing
+         * cluster, had it found one. */
+        return;
+    list_others(process, others);
+    log_and_free_command(
+        "if this node was a member, and the others have a leader, run this to fetch the "
+        "data from them",
+        start_command(process, NULL, "join", others, process->options.id));
+}
+
+void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
+{
+    char recover[64], *preparation = NULL;
+    bool is_first = strcmp(first, process->options.raft_addr) == 0;
+    snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
+             process->config.identity.cluster);
+    /* The advice is to give up the planned cluster, whose members are not all running, and to form
+     * a new one.  A data directory that was restored from a backup still records the planned
+     * cluster, so it needs preparation.  On the node `first`, `recover` converts the data to a
+     * cluster of one.  On every other node, the directory is moved aside. */
+    if (restored)
+        preparation = is_first ? server_tool_command(recover, process->path)
+                               : server_aside_command(process->path);
+    /* The node with the address `first` starts a cluster alone, and every other node joins it. */
+    char *command = start_command(process, preparation, is_first ? "peers" : "join", first, NULL);
+    log_info("if the missing members have never run and cannot start now, stop the running nodes, "
+             "and run on each the command that it logged last; only one may begin without --join",
+             "command=\"%s\" later_members=\"--join=%s\"", command, first);
+    free(command);
+}
+
+void server_warn_if_alone(const struct process *process)
+{
+    const struct options *options = &process->options;
+    const struct identity *identity = &process->config.identity;
+    const struct address_list *asked = options->join.n > 0 ? &options->join : &options->peers;
+    struct node_member members[MEMBERS_MAX];
+    const char *other = NULL;
+    for (uint32_t i = asked->n; i > 0; i--)
+        if (strcmp(asked->at[i - 1], options->raft_addr) != 0)
+            other = asked->at[i - 1];
+    bool began_alone = !server_has_joined(identity) && identity->recovered_at == 0 &&
+                       strchr(identity->members, ',') == NULL;
+    if (other == NULL || !began_alone || node_members(process->node, members) > 1)
+        return;
+    char *command = server_rejoin_command(process, other, NULL);
+    log_warn(
+        "this node ignores --join and --peers: it is the only member of its own cluster; to add "
+        "the others to it, start them with --join instead of --peers; to join them and set "
+        "its data aside, stop it and run this",
+        "others=\"--join=%s\" command=\"%s\"", identity->raft_addr, command);
+    free(command);
+}
+
+/* If the node seems to run in Kubernetes, logs how to give the node a new, empty volume.  Call this
+ * when the node cannot continue with its data directory.  The node does not discard its data by
+ * itself, because that data may be the only good copy. */
+static void advise_new_volume(const struct process *process)
+{
+    bool is_probably_in_kubernetes =
+        process->options.rejoin && process->options.discover.kind != DISCOVER_NONE;
+    if (is_probably_in_kubernetes)
+        log_error("to rejoin the cluster, restart this node on a new volume, and keep the old one",
+                  "in_kubernetes=\"kubectl patch pv $(kubectl get pvc/data-%s -o "
+                  "jsonpath={.spec.volumeName}) -p 'spec: {persistentVolumeReclaimPolicy: Retain}' "
+                  "&& kubectl delete pvc/data-%s pod/%s\"",
+                  process->options.id, process->options.id, process->options.id);
+}
+
+void server_refused(const struct process *process, const char *why)
+{
+    const char *by =
+        process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
+    /* If the refusal says that this node is a duplicate, another process runs on a copy of this
+     * data directory.  Do not suggest --replace then, because it would remove that working member
+     * from the cluster. */
+    if (slice_has_prefix(slice_text(why), slice_text(REFUSAL_DUPLICATE)))
+        panic(
+            EXIT_STATUS_REFUSED,
+            "the cluster refuses this node: %s; keep only one of the two directories, and start a "
+            "further member with an empty one, its own --id and --raft-addr, and --join=%s",
+            why, by != NULL ? by : "ADDRESS");
+    advise_new_volume(process);
+    log_and_free_command(
+        process->options.witness
+            ? "run this to replace the witness"
+            : "to rejoin the cluster and fetch all data from the other members, run this",
+        server_rejoin_command(process, by, process->options.id));
+    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
+}
+
+void server_advise_on_fence(const struct process *process, const char *raft_addr)
+{
+    log_error("this node is fenced: it keeps its data, but neither votes nor serves clients, "
+              "because it had no lasting leader and found a cluster that was recovered or restored "
+              "from its own",
+              "raft_addr=%s", raft_addr);
+    advise_new_volume(process);
+    log_and_free_command(
+        "to set this node's data aside and join the newer cluster, stop it and run this",
+        server_rejoin_command(process, raft_addr, NULL));
+    log_and_free_command(
+        "to continue with the old cluster instead, stop all nodes of the newer one and "
+        "this node, run this, and start this node again",
+        server_tool_command("resume", process->path));
+}

@@ -1,0 +1,55 @@
+/* release.h - makes a running node close and unlock ("release") its data directory, so that
+ * `holdfast recover --running` or `holdfast restore --running` can work on it
+ * (directory_release.h).
+ *
+ * A recovery takes a node out of its cluster for good, so it must not hit a working cluster by
+ * mistake.  The node therefore releases its directory only if it has had no leader for longer than
+ * an election takes.  A node that is merely cut off passes that test too.  So `holdfast recover`
+ * also asks the other members whether the cluster still works (src/tools/recovery/old_members.h).
+ *
+ * A restore must never give a second cluster.  A node that waits without data agrees in three
+ * steps:
+ *
+ *   1. It announces the restore: its replies to GET /raft/whois say "restoring".
+ *   2. Only then does it ask all nodes, in a new round of discovery.  Each must reply that it
+ *      has no data, is not restoring, and may not create a cluster (discovery_allows_restore).
+ *      Otherwise the node refuses, and ends its announcement.
+ *   3. It closes its raft port, and keeps it closed while the tool lives.  So does a new process
+ *      after a crash, which looks for the tool before it looks for data.  When the tool has ended,
+ *      the directory either has the data for good, or this restore will never happen.
+ *
+ * So from step 1 on, a node that gets restored says "restoring", says nothing, or says that it has
+ * data, and each of these stops another restore.  Suppose that A and B are both restored, and that
+ * A announced first.  B asked after its own announcement, and so after A's.  Then B has refused.
+ * Both may refuse, which is harmless.
+ *
+ * A reply cannot go stale in another way either.  A node that has replied "empty" can get data only
+ * by joining, for which there is no cluster but A's, or by bootstrapping, which needs all nodes and
+ * therefore A.  A node that is already joining does not reply "empty".
+ *
+ * All this requires that a round reaches every node.  Every address in DNS must reply, and the
+ * replies must come from at least --expect different nodes, including the asking one.  So a node is
+ * missed only if there are more nodes than --expect, and DNS omits it. */
+#ifndef SERVER_RELEASE_H
+#define SERVER_RELEASE_H
+
+#include <stdbool.h>
+
+struct process;
+struct node_status;
+
+/* Returns true if `holdfast recover --running` has asked the node to unlock its data directory, and
+ * the node has had no leader for several election timeouts.  The caller must then close the node
+ * and call release_wait_and_restart.  Call about once a second while the node runs. */
+bool release_is_due(struct process *process, const struct node_status *status);
+
+/* Answers `holdfast restore --running`, and agrees if `refusal` is NULL.  Returns true if the node
+ * has agreed.  The caller must then end the startup, and call release_wait_and_restart. */
+bool release_answer_restore(const struct process *process, const char *refusal);
+
+/* Waits until the tool has finished with the data directory, and then restarts
+ * the process.  The node must already be closed.  Returns an exit status only if SIGTERM or SIGINT
+ * arrives first, or if the restart fails. */
+int release_wait_and_restart(const struct process *process);
+
+#endif

@@ -1,0 +1,414 @@
+/* options.c - loads and validates the server's options.
+ *
+ * options_load applies the sources from the weakest to the strongest, so that each overwrites the
+ * one before: the defaults, the configuration file, the environment, the flags.  Each value is
+ * checked when it is read (options_table.c).  check_together then rejects combinations that make no
+ * sense. */
+#include <server/options/options.h>
+
+#include <base/address.h>
+#include <base/blob.h>
+#include <base/cgroup.h>
+#include <base/config/settings.h>
+#include <base/slice.h>
+#include <server/options/etcd_settings.h>
+#include <tls/tls.h>
+
+#include <ctype.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+/* Sets the option `name` to the value `text`.  On failure, returns false with a message in `why`.
+ * The message begins with `where`, which names the environment variable or the line of the file. */
+static bool set_option(struct options *out, const char *where, const char *name, const char *text,
+                       char *why)
+{
+    char reason[WHY_MAX];
+    const char *value;
+    const struct flag *flag = flags_find(options_table, 0, name, &value);
+    if (flag == NULL || !flag_has_name(flag, slice_text(name))) {
+        const char *advice = etcd_settings_advice(name);
+        if (advice != NULL)
+            return reject(why, "%.200s: etcd's %.60s: %s", where, name, advice);
+        const char *nearest = flags_nearest(options_table, 0, name);
+        if (nearest == NULL)
+            return reject(why, "%.200s: there is no option %.60s", where, name);
+        return reject(why, "%.200s: there is no option %.60s; did you mean %s?", where, name,
+                      nearest);
+    }
+    if (flag->read(flag, text, (char *)out + flag->at, reason))
+        return true;
+    return reject(why, "%.200s: %s: %.500s", where, name, reason);
+}
+
+/* ---- the configuration file, holdfast.conf(5) */
+
+static bool set_from_file(void *arg, const char *where, const char *name, const char *value,
+                          char *why)
+{
+    if (strcmp(name, "config") == 0)
+        return reject(why, "%s: a configuration file cannot load another", where);
+    return set_option(arg, where, name, value, why);
+}
+
+bool options_load_file(const char *path, struct options *out, char *why)
+{
+    return settings_read(path, set_from_file, out, why);
+}
+
+/* ---- the environment */
+
+static bool set_from_variable(struct options *out, const char *name, char *why)
+{
+    char variable[64];
+    snprintf(variable, sizeof variable, "HOLDFAST_%s", name);
+    for (char *c = variable; *c != '\0'; c++)
+        *c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
+    const char *text = getenv(variable);
+    return text == NULL || set_option(out, variable, name, text, why);
+}
+
+static bool set_from_environment(struct options *out, char *why)
+{
+    for (const struct flag *flag = options_table; flag->name != NULL; flag++) {
+        if (flag->former_name != NULL && !set_from_variable(out, flag->former_name, why))
+            return false;
+        if (!set_from_variable(out, flag->name, why))
+            return false;
+    }
+    return true;
+}
+
+/* ---- checking and merging the sources */
+
+/* Checks that the options for creating or joining a cluster do not contradict each other. */
+static bool check_bootstrap(const struct options *out, char *why)
+{
+    bool discovers = out->discover.kind != DISCOVER_NONE;
+    bool may_join = out->join.n > 0 || discovers;
+    bool must_join = out->learner || out->replace[0] != '\0';
+    const char *join_option = out->learner ? "learner" : "replace";
+    if (out->peers.n > 0 && out->join.n > 0)
+        snprintf(why, WHY_MAX,
+                 "--peers creates a cluster, --join joins an existing one: use only one of them");
+    else if (discovers && out->peers.n + out->join.n > 0)
+        snprintf(why, WHY_MAX, "discover finds the other nodes itself: use it without %s",
+                 out->peers.n > 0 ? "peers" : "join");
+    else if (!discovers && (out->expect > 0 || out->dns_server[0] != '\0'))
+        snprintf(why, WHY_MAX, "%s requires discover", out->expect > 0 ? "expect" : "dns-server");
+    else if (!discovers && out->bootstrap_marker[0] != '\0')
+        snprintf(why, WHY_MAX, "bootstrap-marker requires discover");
+    else if (!may_join && must_join)
+        snprintf(why, WHY_MAX, "%s requires join or discover", join_option);
+    else if (out->rejoin && out->storage == STORAGE_MEMORY)
+        snprintf(why, WHY_MAX, "rejoin requires a data directory");
+    else if (out->expect > 0 && must_join)
+        snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect",
+                 join_option);
+    else if (out->witness && out->leader_priority > 1)
+        snprintf(why, WHY_MAX, "a witness never leads: remove leader-priority");
+    else if (out->witness && out->learner)
+        snprintf(why, WHY_MAX,
+                 "a witness only votes, and a learner does not: use only one of them");
+    else if (may_join && out->storage == STORAGE_MEMORY && out->replace[0] != '\0')
+        snprintf(why, WHY_MAX, "a node with storage=memory cannot replace a member");
+    else
+        return true;
+    return false;
+}
+
+static bool is_set(const char *text)
+{
+    return text[0] != '\0';
+}
+
+static bool check_tls(const struct options *out, char *why)
+{
+    bool peers = is_set(out->peer_cert) || is_set(out->peer_key) || is_set(out->peer_ca) ||
+                 is_set(out->peer_crl);
+    bool clients =
+        is_set(out->tls_client_ca) || is_set(out->tls_client_crl) || out->tls_client_required;
+    if (is_set(out->tls_cert) != is_set(out->tls_key))
+        return reject(why, "tls-cert and tls-key go together: give both");
+    if (clients && !is_set(out->tls_cert))
+        return reject(why, "the options tls-client-ca, tls-client-crl and tls-client-required "
+                           "require tls-cert and tls-key");
+    if (!is_set(out->tls_client_ca) && (is_set(out->tls_client_crl) || out->tls_client_required))
+        return reject(why, "tls-client-crl and tls-client-required need the CA of the clients' "
+                           "certificates: add tls-client-ca");
+    if (peers && is_set(out->cluster_key_file))
+        return reject(why, "nodes authenticate with either cluster-key-file or peer-cert, "
+                           "peer-key and peer-ca, not both");
+    if (is_set(out->cluster_key_scope) && !is_set(out->cluster_key_file))
+        return reject(why, "cluster-key-scope needs the key: add cluster-key-file");
+    if (peers && !(is_set(out->peer_cert) && is_set(out->peer_key) && is_set(out->peer_ca)))
+        return reject(why, "peer-cert, peer-key and peer-ca go together: give all three");
+    return true;
+}
+
+static bool check_optional(const struct options *out, char *why)
+{
+    if (out->optional.peer_tls && !is_set(out->cluster_key_file) && !is_set(out->peer_cert))
+        return reject(why,
+                      "optional names peer-tls: add cluster-key-file or peer-cert, or remove it");
+    if (out->optional.client_tls && !is_set(out->tls_cert))
+        return reject(why, "optional names client-tls: add tls-cert and tls-key, or remove it");
+    if (out->optional.auth && !out->auth)
+        return reject(why, "optional names auth: add the option auth, or remove it");
+    return true;
+}
+
+/* Rejects option values that would not take effect, because the node would silently change or
+ * ignore them. */
+static bool check_effect(const struct options *out, char *why)
+{
+    if (out->degraded_after_ms > 0 && out->degraded_after_ms < DEGRADED_AFTER_MIN_MS)
+        return reject(why, "degraded-after must be at least %dms, or 0 for never",
+                      DEGRADED_AFTER_MIN_MS);
+    if (out->remove_dead_after_ms > 0 && out->remove_dead_after_ms < REMOVE_DEAD_AFTER_MIN_MS)
+        return reject(why, "remove-dead-after must be at least %dms, or 0 for never",
+                      REMOVE_DEAD_AFTER_MIN_MS);
+    if (out->tls_min_version != TLS_MIN_SYSTEM && !is_set(out->tls_cert))
+        return reject(why, "tls-min-version does not turn TLS on: add tls-cert and tls-key, or "
+                           "remove tls-min-version");
+    if (out->trace_per_million > 0 && !is_set(out->trace_url))
+        return reject(why, "trace-rate has no effect without trace-collector: add that, or remove "
+                           "trace-rate");
+    return true;
+}
+
+static bool remove_self_from_peers(struct options *out, char *why)
+{
+    struct address_list *peers = &out->peers;
+    uint32_t i = 0;
+    while (i < peers->n) {
+        if (strcmp(peers->at[i], out->http_addr) == 0)
+            return reject(why,
+                          "peers names %s, this node's own http-addr: name the raft "
+                          "addresses of the others",
+                          out->http_addr);
+        if (strcmp(peers->at[i], out->raft_addr) != 0) {
+            i++;
+            continue;
+        }
+        memmove(peers->at[i], peers->at[i + 1], (peers->n - i - 1) * sizeof peers->at[0]);
+        peers->n--;
+        out->is_in_peers = true;
+    }
+    if (peers->n + 1 > VOTERS_MAX)
+        return reject(why, "a cluster has at most %d members", VOTERS_MAX);
+    return true;
+}
+
+/* Runs the checks that involve several options, and fills in the default listen addresses.  Also
+ * removes this node's own address from --peers, so that all nodes can be given the same list. */
+static bool check_together(struct options *out, char *why)
+{
+    if (out->heartbeat_ms * 2 > out->election.min_ms)
+        return reject(
+            why,
+            "a heartbeat interval of %llums is too close to the election timeout of %llums: one "
+            "lost heartbeat would cause an election; use at most half the timeout",
+            (unsigned long long)out->heartbeat_ms, (unsigned long long)out->election.min_ms);
+    if (out->timeout_ms > out->timeout_max_ms)
+        return reject(why, "timeout (%llums) is above max-timeout (%llums)",
+                      (unsigned long long)out->timeout_ms, (unsigned long long)out->timeout_max_ms);
+    if (out->state_map_bytes > 0 && out->quota > out->state_map_bytes)
+        return reject(why, "a quota above state-map-size is never reached: make it smaller, or the "
+                           "map larger");
+    if (out->memory_bytes > 0 && out->write_buffer_bytes > out->memory_bytes)
+        return reject(why,
+                      "write-buffer is above memory, of which it is a part: make it smaller, or "
+                      "leave it out");
+    if (strcmp(out->http_addr, out->raft_addr) == 0)
+        return reject(why, "http-addr and raft-addr are both %s: give each its own port",
+                      out->http_addr);
+    if (out->http_listen[0] == '\0')
+        memcpy(out->http_listen, out->http_addr, sizeof out->http_addr);
+    if (out->raft_listen[0] == '\0')
+        memcpy(out->raft_listen, out->raft_addr, sizeof out->raft_listen);
+    char address[ADDRESS_ENTRY_MAX];
+    for (const char *list = out->http_listen; address_next(&list, address);)
+        if (strcasecmp(address, out->raft_listen) == 0)
+            return reject(why,
+                          "the client and raft listeners both use %s: give http-listen and "
+                          "raft-listen different ports",
+                          address);
+
+    if (!check_bootstrap(out, why) || !check_tls(out, why) || !check_optional(out, why) ||
+        !check_effect(out, why))
+        return false;
+    return remove_self_from_peers(out, why);
+}
+
+/* Finds the path of the configuration file in the flags or in HOLDFAST_CONFIG, and stores it in
+ * out->config.  Parsing the flags rearranges `argv`, so this function works on a copy: options_load
+ * must parse the original again after it has read the file. */
+static enum flags_end find_config(int argc, char **argv, struct options *out, char *why)
+{
+    const char *variable = getenv("HOLDFAST_CONFIG");
+    char **copy = memory_new_array((size_t)argc + 1, sizeof *copy);
+    memcpy(copy, argv, (size_t)argc * sizeof *copy);
+    enum flags_end end = flags_read(options_table, 0, &argc, copy, out, why);
+    free(copy);
+    bool uses_variable = !is_set(out->config) && variable != NULL && is_set(variable);
+    if (end == FLAGS_READ && uses_variable &&
+        !set_option(out, "HOLDFAST_CONFIG", "config", variable, why))
+        end = FLAGS_INVALID;
+    return end;
+}
+
+/* Returns true if the flag `name`, which takes a list, is given twice with a non-empty value.  The
+ * second list would silently replace the first.  An empty value in between clears the first list on
+ * purpose, so that case returns false. */
+static bool is_list_replaced(int argc, char **argv, const char *name)
+{
+    bool has_entries = false;
+    for (int i = 1; i < argc; i++) {
+        const char *value;
+        const struct flag *flag = flags_find(options_table, 0, argv[i], &value);
+        if (argv[i][0] != '-' || flag == NULL || strcmp(flag->name, name) != 0)
+            continue;
+        if (value == NULL)
+            value = i + 1 < argc ? argv[i + 1] : "";
+        if (has_entries && is_set(value))
+            return true;
+        has_entries = is_set(value);
+    }
+    return false;
+}
+
+/* Rejects a repeated flag that takes a list.  Normally the last value of a flag wins, but an
+ * operator who writes --peers=A --peers=B means both.  Using only the last value could silently
+ * create a cluster without A. */
+static bool check_repeated_lists(int argc, char **argv, char *why)
+{
+    static const char *const lists[] = { "peers",      "join",         "http-listen",
+                                         "allow-host", "allow-origin", "optional" };
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        if (is_list_replaced(argc, argv, lists[i]))
+            return reject(why, "--%s is repeated: give it once, with commas between its entries",
+                          lists[i]);
+    return true;
+}
+
+/* Clears --peers, --discover and their related options.  This is called when --join comes from a
+ * source with higher precedence, for example when --join is a flag and --peers is in the
+ * configuration file.  A new node can thus reuse the initial members' configuration file, and only
+ * add --join to its flags. */
+static void unset_bootstrap(struct options *out)
+{
+    out->peers.n = 0;
+    out->discover.kind = DISCOVER_NONE;
+    out->expect = 0;
+    out->dns_server[0] = '\0';
+    out->bootstrap_marker[0] = '\0';
+}
+
+/* Returns the default number of HTTP threads: half of the processors, which leaves the other half
+ * for the main thread and the threads that write to disk.  With one or two processors, returns 0,
+ * which means that the main thread handles HTTP itself.
+ *
+ * The result is at most four.  HTTP threads do at most four times as much work per request as the
+ * main thread, so four of them already keep the main thread fully busy. */
+uint64_t options_default_http_threads(uint64_t processors)
+{
+    return processors <= 2 ? 0 : MIN(processors / 2, 4);
+}
+
+static uint64_t usable_processors(void)
+{
+    cpu_set_t set;
+    uint64_t quota = cgroup_processors("/proc/self");
+    int allowed = sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : CPU_SETSIZE;
+    return MIN(quota, (uint64_t)allowed);
+}
+
+enum flags_end options_load(int *argc, char **argv, struct options *out, char *why)
+{
+    char config[OPTION_PATH_MAX];
+    memset(out, 0, sizeof *out);
+    enum flags_end end = find_config(*argc, argv, out, why);
+    if (end != FLAGS_READ)
+        return end;
+    memcpy(config, out->config, sizeof config);
+    bool flag_joins = out->join.n > 0;
+    const char *join_variable = getenv("HOLDFAST_JOIN");
+    memset(out, 0, sizeof *out);
+    flags_set_defaults(options_table, 0, out);
+    out->http_threads = options_default_http_threads(usable_processors());
+    if (config[0] != '\0' && !options_load_file(config, out, why))
+        return FLAGS_INVALID;
+    if (join_variable != NULL && is_set(join_variable))
+        unset_bootstrap(out);
+    if (!set_from_environment(out, why) || !check_repeated_lists(*argc, argv, why))
+        return FLAGS_INVALID;
+    if (flag_joins)
+        unset_bootstrap(out);
+    end = flags_read(options_table, 0, argc, argv, out, why);
+    memcpy(out->config, config, sizeof config);
+    /* A witness stores no data and answers only monitoring requests, so it needs no HTTP
+     * threads. */
+    if (out->witness)
+        out->http_threads = 0;
+    if (end == FLAGS_READ && !check_together(out, why))
+        return FLAGS_INVALID;
+    return end;
+}
+
+/* ---- the format of the log, which is needed to report a mistake in the other options */
+
+static bool set_only_log_format(void *arg, const char *where, const char *name, const char *value,
+                                char *why)
+{
+    if (strcmp(name, "log-format") == 0)
+        (void)set_option(arg, where, name, value, why);
+    return true;
+}
+
+/* Returns the last value that the arguments give to the flag `name`, or `otherwise` if they give
+ * none. */
+static const char *find_flag_value(int argc, char **argv, const char *name, const char *otherwise)
+{
+    for (int i = 1; i < argc; i++) {
+        const char *value;
+        const struct flag *flag = flags_find(options_table, 0, argv[i], &value);
+        if (argv[i][0] != '-' || flag == NULL || strcmp(flag->name, name) != 0)
+            continue;
+        if (value != NULL || i + 1 < argc)
+            otherwise = value != NULL ? value : argv[i + 1];
+    }
+    return otherwise;
+}
+
+int options_find_log_format(int argc, char **argv)
+{
+    struct options *options = memory_new(sizeof *options);
+    const char *config = find_flag_value(argc, argv, "config", getenv("HOLDFAST_CONFIG"));
+    const char *given = find_flag_value(argc, argv, "log-format", getenv("HOLDFAST_LOG_FORMAT"));
+    char ignored[WHY_MAX];
+    struct stat file;
+    /* Read the configuration only if it is a regular file.  A pipe can be read only once, and
+     * options_load still has to read it. */
+    if (config != NULL && stat(config, &file) == 0 && S_ISREG(file.st_mode))
+        (void)settings_read(config, set_only_log_format, options, ignored);
+    if (given != NULL)
+        set_only_log_format(options, "", "log-format", given, ignored);
+    int format = (int)options->log_format;
+    free(options);
+    return format;
+}
+
+int options_read(const struct usage *usage, int *argc, char **argv, struct options *out)
+{
+    const char *name = argv[0];
+    char why[WHY_MAX];
+    if (etcd_settings_explain_flags(*argc, argv))
+        return COMMAND_USAGE;
+    enum flags_end end = options_load(argc, argv, out, why);
+    return command_check(usage, name, end, why, *argc, argv);
+}

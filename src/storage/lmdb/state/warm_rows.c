@@ -1,0 +1,26 @@
+/* warm_rows.c - remembers which rows were recently in the page cache.
+ *
+ * A get on the event loop should not wait for the disk.  So if the state is too large for memory,
+ * the get first asks the kernel whether its row is cached.  For a row that is remembered here, the
+ * get skips that system call.
+ *
+ * Only a hash of each key is stored, so a collision can make a row seem cached.  The event loop
+ * then merely waits for the disk once. */
+#include <storage/lmdb/state/warm_rows.h>
+
+#include <wire/checksum.h>
+
+void warm_rows_add(struct warm_rows *rows, enum state_table table, struct slice key,
+                   uint64_t now_ms)
+{
+    uint64_t hash = checksum(table, key);
+    rows->slots[hash % WARM_ROWS_MAX] = (struct warm_row){ hash, now_ms + WARM_ROW_MS };
+}
+
+bool warm_rows_has(const struct warm_rows *rows, enum state_table table, struct slice key,
+                   uint64_t now_ms)
+{
+    uint64_t hash = checksum(table, key);
+    const struct warm_row *slot = &rows->slots[hash % WARM_ROWS_MAX];
+    return slot->hash == hash && now_ms < slot->until_ms;
+}

@@ -1,0 +1,527 @@
+/* doctor_cluster.c - runs `holdfast doctor` against a live cluster.
+ *
+ * Doctor asks each node for its /status, and one node for the list of members (/cluster/info).  It
+ * stores the responses in a struct observed_cluster, called a sample.  If the sample shows a
+ * transient state, such as an election, doctor waits and takes another.  Then doctor_diagnose.c
+ * turns the last sample into findings. */
+#include <tools/doctor/cluster/doctor_cluster.h>
+
+#include <api/api.h>
+#include <base/arithmetic.h>
+#include <base/blob.h>
+#include <base/clock.h>
+#include <base/config/command_line.h>
+#include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/limits.h>
+#include <base/overload.h>
+#include <node/node.h>
+#include <server/server.h>
+#include <tools/doctor/cluster/doctor_bundle.h>
+#include <tools/doctor/cluster/doctor_diagnose.h>
+#include <tools/doctor/cluster/doctor_identity.h>
+#include <wire/member_report.h>
+#include <wire/node_identity.h>
+
+#include <cjson/cJSON.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { SAMPLES_MAX = 3, EXTENDED_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
+
+/* ---- Parsing the responses of /status and /cluster/info */
+
+static void copy_text(const cJSON *json, const char *name, char *out, size_t size)
+{
+    const char *text = tree_text(json, name);
+    snprintf(out, size, "%s", text != NULL ? text : "");
+}
+
+/* Returns UINT64_MAX if the JSON member is missing or null. */
+static uint64_t number(const cJSON *json, const char *name)
+{
+    return tree_number(json, name, UINT64_MAX);
+}
+
+static void join_texts(const cJSON *list, const char *separator, char *out, size_t size)
+{
+    const cJSON *item;
+    out[0] = '\0';
+    cJSON_ArrayForEach(item, list)
+    {
+        if (cJSON_IsString(item))
+            text_append(out, size, separator, item->valuestring);
+    }
+}
+
+static void read_unreachable(const cJSON *list, struct observed_node *out)
+{
+    const cJSON *item;
+    out->n_unreachable = 0;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (out->n_unreachable == MEMBERS_MAX)
+            break;
+        struct observed_link *link = &out->unreachable[out->n_unreachable++];
+        copy_text(item, "id", link->id, sizeof link->id);
+        copy_text(item, "step", link->step, sizeof link->step);
+        copy_text(item, "why", link->why, sizeof link->why);
+        copy_text(item, "raft_addr", link->raft_addr, sizeof link->raft_addr);
+        link->calls_back = tree_is_true(item, "calls_back");
+    }
+}
+
+static void read_narrow_links(const cJSON *list, struct observed_node *out)
+{
+    const cJSON *item;
+    out->n_narrow = 0;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (out->n_narrow == MEMBERS_MAX)
+            break;
+        struct narrow_link *link = &out->narrow[out->n_narrow++];
+        copy_text(item, "id", link->id, sizeof link->id);
+        link->blocked = tree_is_true(item, "blocked");
+    }
+}
+
+static void read_waiting_for(const cJSON *list, struct observed_node *out)
+{
+    const cJSON *item;
+    out->bootstrapping = cJSON_IsArray(list);
+    out->n_waiting_for = 0;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (cJSON_IsString(item) && out->n_waiting_for < VOTERS_MAX)
+            snprintf(out->waiting_for[out->n_waiting_for++], sizeof out->waiting_for[0], "%s",
+                     item->valuestring);
+    }
+}
+
+static void read_space(const cJSON *json, struct observed_space *out)
+{
+    out->known = cJSON_IsObject(json);
+    out->data = number(json, "data_bytes");
+    out->history = number(json, "history_bytes");
+    out->reusable = number(json, "reusable_bytes");
+    out->free = number(json, "free_bytes");
+    out->quota = number(json, "quota_bytes");
+    out->largest_snapshot = number(json, "largest_snapshot_bytes");
+    copy_text(json, "low", out->low, sizeof out->low);
+    copy_text(json, "cause", out->cause, sizeof out->cause);
+    copy_text(json, "advice", out->advice, sizeof out->advice);
+}
+
+static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOAD_COUNT])
+{
+    const cJSON *item;
+    char name[32];
+    cJSON_ArrayForEach(item, list)
+    {
+        copy_text(item, "limit", name, sizeof name);
+        for (enum overload limit = 0; limit < OVERLOAD_COUNT; limit++)
+            if (strcmp(name, overload_report(limit).name) == 0)
+                turned_away[limit] = number(item, "total");
+    }
+}
+
+static struct observed_optional read_optional(const cJSON *list, const char *name)
+{
+    const cJSON *json = tree_get(list, name);
+    struct observed_optional out = { .is_optional = json != NULL,
+                                     .requests = number(json, "requests"),
+                                     .open = number(json, "open"),
+                                     .quiet_ms = number(json, "quiet_ms") };
+    copy_text(json, "last_from", out.last_from, sizeof out.last_from);
+    return out;
+}
+
+static void read_protections(const cJSON *status, struct observed_node *out)
+{
+    const cJSON *optional = tree_get(status, "optional");
+    char peers[16];
+    copy_text(tree_get(status, "tls"), "peers", peers, sizeof peers);
+    out->lacks_peer_tls = strcmp(peers, "none") == 0;
+    out->peer_tls_is_optional = read_optional(optional, "peer-tls").is_optional;
+    out->client_tls = read_optional(optional, "client-tls");
+    out->auth = read_optional(optional, "auth");
+}
+
+bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,
+                        struct observed_node *out)
+{
+    cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
+    copy_text(json, "id", out->id, sizeof out->id);
+    copy_text(json, "name", out->name, sizeof out->name);
+    copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
+    char lineage[LINEAGE_TEXT_MAX] = "";
+    copy_text(json, "lineage", lineage, sizeof lineage);
+    /* Only a restored or recovered cluster reports a lineage, which names the cluster that its data
+     * first came from.  A cluster without a lineage is its own origin. */
+    if (!lineage_parse(lineage, &out->lineage))
+        out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
+    copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
+    copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
+    char obstacles[256] = "";
+    join_texts(tree_get(json, "not_ready"), ",", obstacles, sizeof obstacles);
+    out->is_fenced = strstr(obstacles, "fenced") != NULL;
+    copy_text(json, "state", out->state, sizeof out->state);
+    copy_text(json, "leader", out->leader, sizeof out->leader);
+    copy_text(json, "digest", out->digest, sizeof out->digest);
+    copy_text(json, "version", out->version, sizeof out->version);
+    join_texts(tree_get(json, "alarms"), ",", out->alarms, sizeof out->alarms);
+    read_unreachable(tree_get(json, "unreachable"), out);
+    read_narrow_links(tree_get(json, "narrow_links"), out);
+    read_limits(tree_get(json, "limits_reached"), out->turned_away);
+    read_protections(json, out);
+    read_space(tree_get(json, "space"), &out->space);
+    const cJSON *set_aside = tree_get(json, "set_aside");
+    copy_text(set_aside, "data_dir", out->set_aside_dir, sizeof out->set_aside_dir);
+    out->set_aside_states = number(set_aside, "states");
+    join_texts(tree_get(json, "can_lead"), ",", out->can_lead, sizeof out->can_lead);
+    copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
+    out->can_vote = tree_is_true(json, "can_vote");
+    out->witness = tree_is_true(json, "witness");
+    out->fewer_copies_ms = number(json, "fewer_copies_ms");
+    out->term = number(json, "term");
+    out->last.term = tree_number(json, "log_last_term", 0);
+    out->last.index = tree_number(json, "log_last_index", 0);
+    out->log_write_us = number(json, "log_write_us");
+    out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));
+    out->clock_ahead_ms = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "clock_ahead_ms"));
+    out->keys = number(json, "keys");
+    out->applied = number(json, "applied_index");
+    out->stopping = tree_is_true(json, "stopping");
+    out->receiving = tree_is_true(json, "receiving");
+    out->repaired = tree_is_true(json, "repaired_since_start");
+    out->compacted_early = tree_is_true(json, "compacted_early");
+    read_waiting_for(tree_get(json, "waiting_for"), out);
+    out->fetching = cJSON_IsObject(tree_get(json, "snapshot_fetch"));
+    uint64_t wall_ms = number(json, "time_ms"), cluster_ms = number(json, "cluster_time_ms");
+    out->time_ms = cluster_ms != UINT64_MAX ? cluster_ms : wall_ms;
+    out->last_backup_ms = number(json, "last_backup_at_ms");
+    out->backup_lag_ms = number(json, "backup_lag_ms");
+    out->backup_end.index = tree_number(json, "backup_last_index", 0);
+    out->backup_end.term = tree_number(json, "backup_last_term", 0);
+    out->file_bytes = number(json, "file_bytes");
+    out->unused_bytes = number(json, "unused_bytes");
+    out->clock_known = wall_ms != UINT64_MAX;
+    if (out->clock_known) {
+        /* Assume that the node has read its clock halfway through the request. */
+        uint64_t half_request_ms = (after_ms - before_ms) / 2;
+        out->clock_offset_ms = (int64_t)(wall_ms - (before_ms + half_request_ms));
+        out->clock_error_ms = (int64_t)(half_request_ms + 1);
+    }
+    out->responds = out->id[0] != '\0';
+    cJSON_Delete(json);
+    return out->responds;
+}
+
+void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
+{
+    cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
+    const cJSON *item;
+    out->n_members = 0;
+    copy_text(json, "cluster_id", out->id, sizeof out->id);
+    out->from_leader = tree_is_true(json, "from_leader");
+    out->may_fail = number(json, "may_fail");
+    join_texts(tree_get(json, "must_not_fail"), " or ", out->must_not_fail,
+               sizeof out->must_not_fail);
+    join_texts(tree_get(json, "weaknesses"), ", ", out->weaknesses, sizeof out->weaknesses);
+    out->has_broken_link = tree_number(json, "broken_links", 0) > 0;
+    out->version = number(json, "cluster_version");
+    out->upgrade_to = number(json, "upgrade_to");
+    join_texts(tree_get(json, "upgrade_waits_for"), ", ", out->upgrade_waits_for,
+               sizeof out->upgrade_waits_for);
+    cJSON_ArrayForEach(item, tree_get(json, "members"))
+    {
+        if (out->n_members == MEMBERS_MAX)
+            break;
+        struct observed_member *member = &out->members[out->n_members++];
+        *member = (struct observed_member){ 0 };
+        copy_text(item, "id", member->id, sizeof member->id);
+        copy_text(item, "name", member->name, sizeof member->name);
+        copy_text(item, "role", member->role, sizeof member->role);
+        if (tree_is_true(item, "leaving"))
+            strcpy(member->role, "leaving");
+        copy_text(item, "http_addr", member->http_addr, sizeof member->http_addr);
+        copy_text(item, "raft_addr", member->raft_addr, sizeof member->raft_addr);
+        member->match = number(item, "match_index");
+        member->supported = number(item, "supported_version");
+        member->lag = number(item, "lag");
+        char health[16];
+        copy_text(item, "health", health, sizeof health);
+        for (enum health i = 0; i < HEALTH_COUNT; i++)
+            if (strcmp(health, health_name(i)) == 0)
+                member->health = i;
+    }
+    cJSON_Delete(json);
+}
+
+/* If most members lose their disks, they may restart as a new, empty cluster.  A node's /status
+ * then lists the members that still have the old data, under "survivors".  This function adds them
+ * to cluster->survivors, without duplicates. */
+static void read_survivors(struct holdfast_bytes bytes, struct observed_node *node,
+                           struct observed_cluster *cluster)
+{
+    cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
+    const cJSON *list = tree_get(json, "survivors"), *item;
+    const char *own_addr = tree_text(json, "raft_addr");
+    cJSON_ArrayForEach(item, list)
+    {
+        struct survivor survivor;
+        if (own_addr == NULL || !api_read_survivor(item, &survivor))
+            continue;
+        node->knows_survivors = true;
+        node->is_survivor |= strcmp(survivor.raft_addr, own_addr) == 0;
+        uint32_t i = 0;
+        while (i < cluster->n_survivors &&
+               strcmp(cluster->survivors[i].raft_addr, survivor.raft_addr) != 0)
+            i++;
+        if (i == cluster->n_survivors && i < MEMBERS_MAX)
+            cluster->survivors[cluster->n_survivors++] = survivor;
+    }
+    cJSON_Delete(json);
+}
+
+/* ---- Querying the nodes */
+
+static bool seen_already(const struct observed_cluster *cluster, const char *id)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (cluster->nodes[i].responds && strcmp(cluster->nodes[i].id, id) == 0)
+            return true;
+    return false;
+}
+
+static void query_node(struct holdfast *db, const char *url, struct observed_cluster *out)
+{
+    const struct holdfast_call call = { .size = sizeof call, .node = url };
+    struct observed_node node = { .responds = false };
+    snprintf(node.url, sizeof node.url, "%.*s", HOLDFAST_URL_MAX - 1, url);
+    uint64_t before_ms = clock_wall_ms();
+    struct holdfast_result *result = holdfast_status(db, &call);
+    if (result->error != HOLDFAST_OK)
+        snprintf(node.why, sizeof node.why, "%s", result->message);
+    else if (!doctor_read_status(result->json, before_ms, clock_wall_ms(), &node))
+        snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
+    else
+        read_survivors(result->json, &node, out);
+    holdfast_result_free(result);
+    /* Two URLs may lead to the same node, such as localhost and 127.0.0.1.  List it only once. */
+    if (!node.responds || !seen_already(out, node.id))
+        out->nodes[out->n_nodes++] = node;
+}
+
+/* Fetches /cluster/info from the URL `node`, or from any node if `node` is NULL.  The response
+ * includes each member's health and lag if the answering node can reach the leader. */
+static void query_members(struct holdfast *db, const char *node, struct observed_cluster *out)
+{
+    const struct holdfast_call call = { .size = sizeof call, .node = node };
+    struct holdfast_result *result = holdfast_info(db, &call);
+    if (result->error == HOLDFAST_OK)
+        doctor_read_info(result->json, out);
+    const char *hint = connect_is_foreign(result) ? CONNECT_FOREIGN_HINT : NULL;
+    if (result->error == HOLDFAST_UNTRUSTED)
+        hint = result->hint;
+    else if (result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN)
+        hint = "the doctor needs a valid token: --token-file=FILE, or HOLDFAST_TOKEN";
+    if (hint != NULL) {
+        snprintf(out->refused, sizeof out->refused, "%s", result->message);
+        snprintf(out->hint, sizeof out->hint, "%s", hint);
+    }
+    holdfast_result_free(result);
+}
+
+/* Chooses the cluster that doctor reports on, and leaves it in *out.  The endpoints may lead to
+ * nodes of several clusters, for example if one node has lost its disk and started anew.  On entry,
+ * *out describes the cluster of the first node that answered, which may be the wrong one.  So this
+ * function also fetches the member lists of the other clusters, and keeps the best according to
+ * doctor_is_better_cluster. */
+static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
+{
+    struct observed_cluster *other = memory_new(sizeof *other);
+    for (uint32_t i = 0; i < out->n_nodes; i++) {
+        const struct observed_node *node = &out->nodes[i];
+        bool queried = !node->responds || doctor_in_cluster(out, node);
+        for (uint32_t j = 0; j < i; j++)
+            queried = queried || strcmp(out->nodes[j].cluster, node->cluster) == 0;
+        if (queried)
+            continue;
+        *other = *out;
+        query_members(db, node->url, other);
+        if (doctor_is_better_cluster(other, out))
+            *out = *other;
+    }
+    free(other);
+}
+
+static void sample(struct holdfast *db, struct observed_cluster *out)
+{
+    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
+    memset(out, 0, sizeof *out);
+    query_members(db, NULL, out);
+    size_t n = holdfast_nodes(db, urls, HOLDFAST_NODES_MAX);
+    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
+        query_node(db, urls[i], out);
+    choose_cluster(db, out);
+    for (uint32_t i = 0; i < out->n_nodes && !out->from_leader; i++)
+        if (strcmp(out->nodes[i].state, "leader") == 0 && doctor_in_cluster(out, &out->nodes[i]))
+            query_members(db, out->nodes[i].url, out);
+}
+
+/* Returns true if there is one leader, all responding nodes follow that leader, and the leader
+ * reaches all of them.  Otherwise an election or a restart may be in progress, and querying the
+ * nodes again may give a different result. */
+static bool is_stable(const struct observed_cluster *cluster)
+{
+    unsigned leaders = 0;
+    const struct observed_node *first = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!doctor_in_cluster(cluster, node))
+            continue;
+        if (strcmp(node->state, "leader") == 0)
+            leaders++;
+        if (first == NULL)
+            first = node;
+        if (node->term != first->term || strcmp(node->leader, first->leader) != 0)
+            return false;
+    }
+    return leaders == 1 && cluster->from_leader && doctor_views_agree(cluster);
+}
+
+/* Returns the term of the leader that has reported on the members, or 0. */
+static uint64_t leader_term(const struct observed_cluster *cluster)
+{
+    uint64_t term = 0;
+    for (uint32_t i = 0; cluster->from_leader && i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (doctor_in_cluster(cluster, node) && node->term != UINT64_MAX)
+            term = max_u64(term, node->term);
+    }
+    return term;
+}
+
+static bool any_down(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        if (cluster->members[i].health == HEALTH_DOWN)
+            return true;
+    return false;
+}
+
+/* Returns true if doctor should query the nodes again, because `cluster` may show a transient
+ * state.  Each round of queries is one sample. */
+bool doctor_needs_another_sample(const struct observed_cluster *cluster,
+                                 struct doctor_sampling *sampling)
+{
+    uint64_t term = leader_term(cluster);
+    bool may_be_new_leader = term != 0 && term != sampling->previous_term;
+    sampling->previous_term = term;
+    sampling->n_samples++;
+    /* The broken link may be a false alarm from members that have just started: a link counts as
+     * working only after its two ends have exchanged two status reports.  So allow more samples
+     * than usual. */
+    if (cluster->has_broken_link)
+        return sampling->n_samples < EXTENDED_SAMPLES_MAX;
+    /* A new leader reports each member as down until that member has answered it.  For a member
+     * that we cannot query, such as a witness, that report is all we have.  So allow more samples
+     * than usual. */
+    if (may_be_new_leader && any_down(cluster))
+        return sampling->n_samples < EXTENDED_SAMPLES_MAX;
+    return !is_stable(cluster) && sampling->n_samples < SAMPLES_MAX;
+}
+
+static bool any_behind(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        if (cluster->members[i].lag != UINT64_MAX && cluster->members[i].lag > 0)
+            return true;
+    return false;
+}
+
+/* Waits briefly, and then asks the leader again for the members' progress.  Marks a member as
+ * `stuck` if it is still behind and has acknowledged no further entry in the meantime. */
+static void find_stuck(struct holdfast *db, struct observed_cluster *cluster)
+{
+    struct observed_cluster *later = memory_new(sizeof *later);
+    poll(NULL, 0, RESAMPLE_MS);
+    query_members(db, NULL, later);
+    for (uint32_t i = 0; later->from_leader && i < cluster->n_members; i++) {
+        struct observed_member *member = &cluster->members[i];
+        bool was_behind = member->lag != UINT64_MAX && member->lag > 0;
+        for (uint32_t j = 0; was_behind && j < later->n_members; j++) {
+            const struct observed_member *now = &later->members[j];
+            if (strcmp(now->id, member->id) == 0 && now->lag > 0)
+                member->stuck = now->match == member->match;
+        }
+    }
+    free(later);
+}
+
+static bool any_responds(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (cluster->nodes[i].responds)
+            return true;
+    return false;
+}
+
+static bool any_says(const struct observed_cluster *cluster, const char *reason)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (strstr(cluster->nodes[i].why, reason) != NULL)
+            return true;
+    return false;
+}
+
+int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms)
+{
+    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
+    struct holdfast *db;
+    options.timeout_ms = timeout_ms;
+    int opened = connect_open(connect, &options, &db);
+    if (opened != COMMAND_OK)
+        return opened;
+    struct observed_cluster *cluster = memory_new(sizeof *cluster);
+    sample(db, cluster);
+    bool any = any_responds(cluster);
+    struct doctor_sampling sampling = { .n_samples = 0 };
+    while (any && doctor_needs_another_sample(cluster, &sampling)) {
+        poll(NULL, 0, RESAMPLE_MS);
+        sample(db, cluster);
+    }
+    if (any && any_behind(cluster))
+        find_stuck(db, cluster);
+    if (any)
+        doctor_diagnose(report, cluster);
+    else if (cluster->refused[0] != '\0')
+        problem(report, "cluster", cluster->hint, "%s", cluster->refused);
+    else if (any_says(cluster, SERVER_REMOVED))
+        problem(report, "cluster",
+                "stop it; or, if it was removed with --until-restart and is still wanted, restart "
+                "it (on Kubernetes: kubectl delete pod NAME); in other cases its log says how to "
+                "bring it back",
+                "the node at %s was removed from its cluster, but still runs", connect->endpoints);
+    else if (any_says(cluster, SERVER_NOT_JOINED))
+        problem(report, "cluster",
+                "its log says what it waits for; if all nodes have lost their data, stop them and "
+                "restore a backup; nodes that wait because of --bootstrap-marker need no stop, "
+                "so run this beside one of those: holdfast restore --running FILE",
+                "a node waits without data, and no member of a cluster answers at %s",
+                connect->endpoints);
+    else
+        problem(report, "cluster",
+                "start the nodes, or name others with --endpoints or HOLDFAST_ENDPOINTS; if they "
+                "are running, check the firewall and the MTU between here and there",
+                "no node answers at %s", connect->endpoints);
+    if (report->bundle != NULL)
+        bundle_add_nodes(report->bundle, db, cluster);
+    holdfast_close(db);
+    free(cluster);
+    int status = report_end(report);
+    return any ? status : COMMAND_NO_CLUSTER;
+}

@@ -1,0 +1,33 @@
+/* directory_check.c - helpers for doctor's checks of a data directory.  The helpers make sure that
+ * the repair advice is printed only once.  They also prepare the message that doctor prints if a
+ * damaged page makes LMDB crash. */
+#include <tools/doctor/directory/directory_check.h>
+
+#include <base/panic.h>
+#include <tools/offline.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+
+const char *directory_check_advice(struct directory_check *check)
+{
+    const char *advice = check->advised ? "" : check->advice;
+    check->advised = true;
+    return advice;
+}
+
+void directory_check_guard(const struct directory_check *check, enum readonly_env which)
+{
+    struct report buffered = { .json = check->report->json };
+    const char *name = which == READONLY_LOG ? "log" : "state";
+    char *line = NULL;
+    size_t size;
+    buffered.out = open_memstream(&line, &size);
+    require_memory(buffered.out != NULL);
+    problem(&buffered, name, check->advice,
+            "a page of %.200s/%s cannot be read: the file is damaged or truncated", check->path,
+            name);
+    fclose(buffered.out);
+    offline_guard(line);
+    free(line);
+}

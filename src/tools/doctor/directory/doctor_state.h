@@ -1,0 +1,12 @@
+/* doctor_state.h - checks a node's state (the keys and the other replicated data) for `holdfast
+ * doctor --data-dir`. */
+#ifndef TOOLS_DOCTOR_DOCTOR_STATE_H
+#define TOOLS_DOCTOR_DOCTOR_STATE_H
+
+#include <tools/doctor/directory/directory_check.h>
+
+/* Verifies every row and the state's digest, and reports the damage.  Does nothing if the state
+ * could not be opened. */
+void doctor_check_state(struct directory_check *directory);
+
+#endif

@@ -1,0 +1,310 @@
+/* recover.c - `holdfast recover` turns a stopped node into a new cluster with one member.  It is
+ * the last resort after a majority is lost, or when the node's damaged files are the only copy.
+ *
+ * data_directory_recover does the work on the files.  This file explains to the operator what will
+ * be lost, and asks for confirmation before anything is changed. */
+#include <base/config/command_line.h>
+#include <base/config/when.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/panic.h>
+#include <base/slice.h>
+#include <raft/raft.h>
+#include <server/directory/directory_advice.h>
+#include <server/options/options.h>
+#include <statemachine/statemachine_checks.h>
+#include <storage/datadir/directory_recover.h>
+#include <storage/datadir/directory_release.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
+#include <storage/storage.h>
+#include <tools/doctor/cluster/doctor_recovery.h>
+#include <tools/recovery/new_cluster.h>
+#include <tools/recovery/old_members.h>
+#include <tools/tools.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* With --running, recover asks the running node to release its data directory, and waits this long
+ * for the node to do so.  The node checks for such a request once a second. */
+enum { RELEASE_WAIT_MS = 10 * 1000 };
+
+struct dialogue {
+    const char *path;
+    const struct new_cluster_flags *flags;
+    char members[PEER_LIST_MAX]; /* Lists the old cluster's other members, separated by commas. */
+    bool has_witness, confirmed;
+    struct raft_position backup_end; /* The last entry that the backup is known to have. */
+};
+
+static void name_members_to_stop(const char *members)
+{
+    if (members[0] == '\0')
+        return;
+    printf("First STOP ALL OTHER MEMBERS, also a witness, and keep those that are down from\n"
+           "starting again.  Otherwise the old cluster can continue next to the new one.\n"
+           "Skip this if you recover a copy for a test, on another address.\n");
+    if (strcmp(members, "ADDRESS") != 0)
+        printf("  the other members: %s\n", members);
+    putchar('\n');
+}
+
+static void describe(const char *path, const struct recovery *r)
+{
+    printf("%s:\n", path);
+    if (r->state_fault[0] != '\0')
+        printf("  its state %s\n"
+               "    it is rebuilt from the log; an old one is kept as state.damaged-*\n",
+               r->state_fault);
+    else
+        printf("  its state: %s at revision %" PRIu64 ", entry %" PRIu64 " applied\n",
+               COUNTED(r->keys, "key"), r->revision, r->applied);
+    if (r->diverged)
+        puts("    it DIFFERS from the data of other members, and becomes authoritative");
+    if (r->log_fault[0] != '\0')
+        printf("  its log %s\n"
+               "    a new one is written; an old one is kept as log/damaged-*.mdb\n",
+               r->log_fault);
+    printf("  its data ends at entry %" PRIu64 " of term %" PRIu64 ", written at %s\n\n", r->last,
+           r->last_term, r->last_ms != 0 ? TIME_TEXT(r->last_ms) : "an unknown time");
+}
+
+static void explain(const struct recovery *r)
+{
+    if (r->last > r->applied)
+        printf("The entries %" PRIu64 " to %" PRIu64
+               " will count as committed, acknowledged or not.\n",
+               r->applied + 1, r->last);
+    if (r->lost > 0)
+        printf("%" PRIu64 " later %s LOST.\n", r->lost, r->lost == 1 ? "entry IS" : "entries ARE");
+    else if (r->log_fault[0] != '\0')
+        puts("The log cannot tell how many later entries are lost.");
+    if (r->log_fault[0] != '\0')
+        puts("Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
+             "and passwords may work again.  Check that before clients can reach the node.");
+    printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
+           "If several nodes survive, recover the one whose data ends at the highest term, and of\n"
+           "those at the highest entry.\n\n"
+           "This node will be the only member of a new cluster, which refuses the members of the\n"
+           "old one.  Move their data directories aside, and keep them until you have checked the\n"
+           "result.  An old member without a leader stops when it finds this node at its old\n"
+           "address.\n\n"
+           "The revision jumps ahead and the history ends, so that watchers list their keys "
+           "again.\n",
+           r->last);
+}
+
+/* Called for each row of the state's `meta` table.  Sets the bool at `arg` to true if the cluster
+ * has a witness, a voter that stores no data.  The row `configuration` lists the members as text,
+ * and marks a witness with ",witness" (src/statemachine/configuration.c). */
+static bool find_witness(void *arg, struct slice key, struct slice text)
+{
+    if (slice_equal(key, slice_text("configuration")))
+        *(bool *)arg = memmem(text.data, text.size, ",witness", strlen(",witness")) != NULL;
+    return true;
+}
+
+struct backup_rows {
+    char cluster[20], end[64];
+};
+
+static bool find_backup_rows(void *arg, struct slice key, struct slice text)
+{
+    struct backup_rows *rows = arg;
+    if (slice_equal(key, slice_text("cluster")) && text.size < sizeof rows->cluster)
+        slice_copy(rows->cluster, text);
+    if (slice_equal(key, slice_text(BACKUP_END_ROW)) && text.size < sizeof rows->end)
+        slice_copy(rows->end, text);
+    return true;
+}
+
+/* Raises *end to what the node has saved, unless that dates from before an earlier recovery. */
+static void read_backup_end(const char *path, struct raft_position *end)
+{
+    struct backup_rows rows = { "", "" };
+    struct raft_position saved;
+    char cluster[sizeof rows.cluster];
+    directory_scan_rows(path, READONLY_LOG, find_backup_rows, &rows);
+    if (sscanf(rows.end, "%16s %" SCNu64 " %" SCNu64, cluster, &saved.term, &saved.index) == 3 &&
+        strcmp(cluster, rows.cluster) == 0 && raft_is_before(*end, saved))
+        *end = saved;
+}
+
+static bool ask_confirmation(bool yes)
+{
+    char answer[16] = "";
+    if (yes)
+        return true;
+    if (!isatty(STDIN_FILENO))
+        return print_failure("nothing was changed; run it again with --yes to confirm");
+    fputs("\nType yes to continue: ", stdout);
+    fflush(stdout);
+    if (fgets(answer, sizeof answer, stdin) != NULL && strcmp(answer, "yes\n") == 0)
+        return true;
+    puts("nothing was done");
+    return false;
+}
+
+/* data_directory_recover calls this after it has examined the files, and before it changes them.
+ * Returns true if the operator agrees to the recovery. */
+static bool confirm(void *arg, const struct recovery *found)
+{
+    struct dialogue *dialogue = arg;
+    /* Each log entry that the state has not applied yet can raise the revision by at most one. */
+    uint64_t unapplied_entries = found->last - found->applied;
+    const struct moment highest_possible = { found->revision + unapplied_entries, found->last_ms };
+    if (!new_cluster_check_jump(highest_possible, dialogue->flags->min_revision))
+        return false;
+    name_members_to_stop(dialogue->members);
+    describe(dialogue->path, found);
+    if (dialogue->has_witness)
+        puts(
+            "This cluster has a witness, so it may have accepted writes while this node was away.\n"
+            "If the witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the\n"
+            "node that it waits for has them.  Start that node instead, if its data is intact.\n");
+    explain(found);
+    char backup[BACKUP_ADVICE_MAX];
+    const struct raft_position last = { .index = found->last, .term = found->last_term };
+    doctor_advise_on_backup(last, dialogue->backup_end, backup);
+    printf("\nBefore you give up any writes, note that %s\n", backup);
+    dialogue->confirmed = ask_confirmation(dialogue->flags->yes);
+    return dialogue->confirmed;
+}
+
+/* For a node that cannot be recovered, prints shell commands that export its intact keys to a file,
+ * and then import them into the restarted node.
+ *
+ * The operator may run the commands twice by mistake.  `set -C` keeps a second export from
+ * overwriting the saved keys.  `mv` renames the file after the import, so that a second import
+ * cannot overwrite newer values. */
+static void advise_export(const char *path, const char *name)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    struct directory_scan scan;
+    if (directory_scan(path, &scan, message) != OK || !scan.state)
+        return;
+    char *retire = server_retire_command(path);
+    char *export = server_tool_command("inspect state --export", path);
+    fprintf(stderr,
+            "To save the keys that are still sound, first run `(umask 077; set -C; %s >./%s.keys)`."
+            "\nThen run `%s`, start the node, and run "
+            "`holdfast import --partial ./%s.keys && mv ./%s.keys ./%s.imported`.\n"
+            "That saves no users, roles or tokens, and no writes that were only in the log.\n",
+            export, name, retire, name, name, name);
+    free(export);
+    free(retire);
+}
+
+static int fail(enum err err, const char *path, const char *name, const char *message)
+{
+    if (err != ERR_CORRUPT)
+        return usage_error("%s", message);
+    char *aside = server_aside_command(path);
+    usage_error("%s; recover another member, or run `%s` and restore a backup: holdfast restore "
+                "FILE, then this node's flags",
+                message, aside);
+    free(aside);
+    advise_export(path, name);
+    return EXIT_STATUS_CORRUPT;
+}
+
+/* If a node is running in the data directory `path`, asks the node to close its files, and waits
+ * until it has.  The request stays in force as long as `holdfast recover` runs.  Prints an error
+ * and returns false if the node keeps its files open. */
+static bool pause_node(const char *path)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    enum err err = directory_request_release(path, RELEASE_WAIT_MS, message);
+    if (err == ERR_TIMEOUT)
+        return print_failure("the node in %s keeps running, because it has a leader, or has only "
+                             "just lost it; nothing was changed; see: holdfast doctor",
+                             path);
+    return err == OK || print_failure("%s", message);
+}
+
+/* If a node runs in `path`, makes it close its files, and checks that its cluster has no leader and
+ * cannot elect one.  Prints an error and returns false if either step fails. */
+static bool take_from_lost_cluster(const char *path, const struct options *options,
+                                   struct raft_position *backup_end)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    struct directory_scan scan;
+    /* A node may be running even though the scan has failed, so call pause_node.  The same call is
+     * harmless if no node runs: it then returns at once. */
+    if (directory_scan(path, &scan, message) != OK || !scan.running)
+        return pause_node(path);
+    struct old_members *members = old_members_list(path, options->http_addr);
+    /* The order matters: pause_node also acts as a delay.  It blocks until our node has had no
+     * leader for several election timeouts, or fails if that takes too long.  After that delay, a
+     * leader without a majority has stepped down, so the other members no longer report it. */
+    bool is_lost = members != NULL && pause_node(path) && old_members_are_lost(members);
+    if (is_lost)
+        *backup_end = old_members_backup_end(members);
+    old_members_free(members);
+    return is_lost;
+}
+
+static int run(const struct options *options, const struct new_cluster_flags *flags)
+{
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    struct recovery recovery;
+    if (options->storage != STORAGE_LMDB)
+        return usage_error("recover works on a data directory, and --storage=memory has none");
+    uint64_t from_cluster = 0;
+    if (flags->from_cluster != NULL &&
+        !text_read_id(slice_text(flags->from_cluster), &from_cluster))
+        return usage_error("--from-cluster must be 16 hexadecimal digits");
+    server_data_path(options, path, sizeof path);
+    struct dialogue dialogue = { .path = path, .flags = flags };
+    if (flags->running && !take_from_lost_cluster(path, options, &dialogue.backup_end))
+        return EXIT_STATUS_USAGE;
+    read_backup_end(path, &dialogue.backup_end);
+    directory_scan_rows(path, READONLY_STATE, find_witness, &dialogue.has_witness);
+    server_stored_members(path, dialogue.members);
+    const struct recovery_request request = { .name = options->id,
+                                              .raft_addr = options->raft_addr,
+                                              .min_revision = flags->min_revision,
+                                              .from_cluster = from_cluster,
+                                              .checks = &statemachine_checks,
+                                              .confirm = confirm,
+                                              .arg = &dialogue };
+    enum err err = data_directory_recover(path, &request, &recovery, message);
+    if (err != OK)
+        return fail(err, path, options->id, message);
+    if (!recovery.done && !dialogue.confirmed)
+        return EXIT_STATUS_USAGE;
+    const char *raft_addr = recovery.identity.raft_addr;
+    printf("%s: %s with its previous flags; others join it with\n"
+           "--join=%s, members of the old cluster after moving their data aside\n",
+           recovery.done ? "already recovered" : "recovered",
+           flags->running ? "a paused node now starts again" : "start the node",
+           raft_addr[0] != '\0' ? raft_addr : "ITS_RAFT_ADDRESS");
+    return EXIT_STATUS_OK;
+}
+
+int recover_command(int argc, char **argv)
+{
+    static const struct usage usage = {
+        .arguments = "",
+        .summary =
+            "turns a stopped node into a new cluster with one member\n\n"
+            "Use it if a majority of the members is lost for good, or if the node's damaged\n"
+            "files are the only copy of the data.  Give the flags with which the node was\n"
+            "started; --data-dir and --id identify it.  The command prints what may be lost,\n"
+            "and asks for confirmation.  See holdfast(1).",
+        .exit_status = "0 done, 2 wrong usage, no confirmation or another failure,\n"
+                       "65 the data directory is too damaged to recover",
+        .flags = options_table,
+        .groups = OPTION_RECOVER,
+    };
+    static struct options options;
+    struct new_cluster_flags flags = { 0 };
+    int status = new_cluster_read_flags(&usage, &argc, argv, &options, &flags);
+    return status == COMMAND_CONTINUE ? run(&options, &flags) : status;
+}
