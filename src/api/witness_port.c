@@ -8,14 +8,10 @@
 #include <api/witness_port.h>
 
 #include <api/call.h>
-#include <api/monitoring/health.h>
-#include <api/monitoring/node_info.h>
-#include <api/monitoring/prometheus.h>
-#include <api/monitoring/stats.h>
+#include <api/monitoring/handlers.h>
 #include <api/problem.h>
 #include <api/respond.h>
-#include <api/rest/admin/cluster_info.h>
-#include <api/rest/admin/reload_options.h>
+#include <api/rest/admin/handlers.h>
 #include <auth/auth.h>
 #include <base/encoding/text.h>
 #include <base/err.h>

@@ -8,7 +8,7 @@
 #include <api/etcd/rpc.h>
 #include <api/etcd/services/services.h> /* Declares the handlers that the macro METHOD refers to. */
 #include <api/http_worker.h>
-#include <api/rest/leases.h>
+#include <api/rest/handlers.h>
 #include <base/slice.h>
 #include <http/grpc.h>
 #include <http/http.h>

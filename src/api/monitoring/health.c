@@ -7,9 +7,8 @@
  *
  * /readyz and /health both report the node's *obstacles*, its current reasons for not serving
  * clients (obstacle.h).  They differ in their format, and in which obstacles they ignore. */
-#include <api/monitoring/health.h>
-
 #include <api/call.h>
+#include <api/monitoring/handlers.h>
 #include <api/monitoring/node_info.h>
 #include <api/problem.h>
 #include <api/respond.h>

@@ -10,6 +10,7 @@
 #include <api/call.h>
 #include <api/etcd/etcd_api.h>
 #include <api/http_worker.h>
+#include <api/monitoring/handlers.h>
 #include <api/respond.h>
 #include <api/security/unprotected_calls.h>
 #include <auth/auth.h>

@@ -1,5 +1,4 @@
-/* node_info.h - the handlers that describe this node, such as GET /status.  Also declares helpers
- * with which other handlers write the same JSON fields and alarms. */
+/* node_info.h - the JSON fields and the alarms that several responses about this node share. */
 #ifndef API_MONITORING_NODE_INFO_H
 #define API_MONITORING_NODE_INFO_H
 
@@ -15,11 +14,6 @@ struct json;
 struct node_cluster;
 struct node_member;
 struct node_status;
-
-void info_status(struct call *call);
-void info_version(struct call *call);
-/* Handles GET /, which lists the routes. */
-void info_routes(struct call *call);
 
 const char *info_state_name(enum raft_role role); /* Returns "leader", "follower" or "candidate". */
 /* These two functions write a JSON field called `name`.  The value is null if `id` is 0, or if

@@ -6,11 +6,10 @@
  * the first event.  The exception is the series for rarely used methods of etcd's API, which appear
  * only after the method's first call.  Values that only the leader knows are 0 or NaN on other
  * nodes. */
-#include <api/monitoring/prometheus.h>
-
 #include <api/call.h>
 #include <api/etcd/etcd_api.h>
 #include <api/http_worker.h>
+#include <api/monitoring/handlers.h>
 #include <api/monitoring/metrics.h>
 #include <api/monitoring/node_info.h>
 #include <api/respond.h>

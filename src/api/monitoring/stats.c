@@ -1,10 +1,9 @@
 /* stats.c - handles GET /stats, which returns as JSON what this node has counted since it started.
  * Most JSON fields come from the table in metrics.c.  Durations are in microseconds, unless the
  * field's name says otherwise. */
-#include <api/monitoring/stats.h>
-
 #include <api/call.h>
 #include <api/http_worker.h>
+#include <api/monitoring/handlers.h>
 #include <api/monitoring/metrics.h>
 #include <api/respond.h>
 #include <base/encoding/json.h>

@@ -3,12 +3,11 @@
  *
  * With ?wait=, the node delays the command until it can succeed: until its comparisons hold, or
  * until the queues that it pops from have items (src/node/requests/waiting/waiters.h). */
-#include <api/rest/batch.h>
-
 #include <api/call.h>
 #include <api/problem.h>
 #include <api/respond.h>
 #include <api/rest/batch_parser.h>
+#include <api/rest/handlers.h>
 #include <api/rest/kv.h>
 #include <api/rest/kv_response.h>
 #include <base/arithmetic.h>

@@ -11,6 +11,7 @@
 #include <api/parameters.h>
 #include <api/problem.h>
 #include <api/respond.h>
+#include <api/rest/handlers.h>
 #include <api/rest/json_reader.h>
 #include <api/rest/kv_response.h>
 #include <base/config/when.h>

@@ -1,5 +1,4 @@
-/* kv.h - the REST handlers that read, write and delete keys.  It also declares request checks that
- * other handlers reuse. */
+/* kv.h - checks of requests and error responses that the REST handlers share. */
 #ifndef API_REST_KV_H
 #define API_REST_KV_H
 
@@ -10,15 +9,6 @@
 struct call;
 struct http_request;
 struct problem;
-
-/* Handles GET /kv/{key}.  list_get also passes GET /kv?key= on to this function. */
-void kv_get(struct call *call);
-void kv_put(struct call *call);
-/* Handles POST /touch, which restarts a key's time to live without changing its value. */
-void kv_touch(struct call *call);
-void kv_delete(struct call *call);
-/* Handles DELETE /kv, which takes either ?key= or ?prefix=. */
-void kv_collection_delete(struct call *call);
 
 /* Returns true if the request's Accept header lists the media type `type`. */
 bool kv_accepts(const struct http_request *request, const char *type);

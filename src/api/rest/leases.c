@@ -2,8 +2,6 @@
  *
  * Only the leader knows how much time a lease has left.  So GET /leases/{lease} first asks the
  * leader for that time, and then reads the lease's keys on this node. */
-#include <api/rest/leases.h>
-
 #include <admission/new_credentials.h>
 #include <api/api.h>
 #include <api/call.h>
@@ -11,6 +9,7 @@
 #include <api/problem.h>
 #include <api/respond.h>
 #include <api/rest/cursor.h>
+#include <api/rest/handlers.h>
 #include <api/rest/json_reader.h>
 #include <api/rest/kv_response.h>
 #include <base/blob.h>

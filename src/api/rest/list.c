@@ -1,12 +1,11 @@
 /* list.c - GET /kv lists keys in order, one page for each request, or counts them.  A page that is
  * not the last has a cursor (cursor.h), with which the client asks for the next page. */
-#include <api/rest/list.h>
-
 #include <api/call.h>
 #include <api/parameters.h>
 #include <api/problem.h>
 #include <api/respond.h>
 #include <api/rest/cursor.h>
+#include <api/rest/handlers.h>
 #include <api/rest/kv.h>
 #include <api/rest/kv_response.h>
 #include <base/blob.h>

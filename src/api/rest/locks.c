@@ -20,8 +20,6 @@
  * To give up its place, a client repeats its request with the same Idempotency-Key, but without
  * ?wait=.  The client then gets the lock if its turn has come, and otherwise its entry is
  * removed. */
-#include <api/rest/locks.h>
-
 #include <admission/new_credentials.h>
 #include <api/api.h>
 #include <api/call.h>
@@ -29,6 +27,7 @@
 #include <api/parameters.h>
 #include <api/problem.h>
 #include <api/respond.h>
+#include <api/rest/handlers.h>
 #include <api/rest/json_reader.h>
 #include <api/rest/kv.h>
 #include <auth/auth.h>

@@ -9,6 +9,7 @@
 #include <api/problem.h>
 #include <api/respond.h>
 #include <api/rest/cursor.h>
+#include <api/rest/handlers.h>
 #include <api/rest/json_reader.h>
 #include <api/rest/kv.h>
 #include <api/rest/watch_format.h>

@@ -1,17 +1,12 @@
-/* past.h - the handlers of GET /history, which lists past changes, and of POST /compact, which
- * drops them. */
+/* past.h - reads a point in the history from the body of a request. */
 #ifndef API_REST_PAST_H
 #define API_REST_PAST_H
 
 #include <stdbool.h>
 
-struct call;
 struct json_value;
 struct problem;
 struct when;
-
-void past_history(struct call *call);
-void past_compact(struct call *call);
 
 /* Parses the required JSON member `name`, which names a point in the history: a revision, a time,
  * an age such as "15m", or "now".  `value` must have been read as JSON_ANY, because it may be a

@@ -4,12 +4,11 @@
  * The handler first translates the request's JSON field "to" (a revision, a time or an age) into a
  * revision.  Then it submits a command with one KV_REVERT operation.  A dry run is a read-only
  * command, which does not enter the Raft log. */
-#include <api/rest/revert.h>
-
 #include <api/api.h>
 #include <api/call.h>
 #include <api/problem.h>
 #include <api/respond.h>
+#include <api/rest/handlers.h>
 #include <api/rest/json_reader.h>
 #include <api/rest/kv.h>
 #include <api/rest/past.h>

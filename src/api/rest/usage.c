@@ -8,10 +8,9 @@
  *
  * Keys that the client may not read are never visited.  They do not affect the result, and do not
  * count toward the limit on how many keys one request scans. */
-#include <api/rest/usage.h>
-
 #include <api/call.h>
 #include <api/respond.h>
+#include <api/rest/handlers.h>
 #include <api/rest/kv.h>
 #include <api/rest/prefix_tally.h>
 #include <auth/auth.h>

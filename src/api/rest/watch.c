@@ -5,12 +5,11 @@
  * client.  It asks for the following changes only when the client has read the previous ones.  So
  * nothing queues up for a slow client, and other clients are not affected.  All these requests to
  * the node use one `struct call`, which exists until the response ends. */
-#include <api/rest/watch.h>
-
 #include <api/call.h>
 #include <api/parameters.h>
 #include <api/problem.h>
 #include <api/respond.h>
+#include <api/rest/handlers.h>
 #include <api/rest/watch_format.h>
 #include <api/security/request_checks.h>
 #include <base/blob.h>

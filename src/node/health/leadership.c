@@ -24,7 +24,6 @@
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
-#include <node/space/space.h>
 #include <wire/member_report.h>
 
 #include <inttypes.h>

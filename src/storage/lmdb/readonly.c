@@ -3,6 +3,9 @@
  * has a bad checksum, the scan reports the row to its caller and continues. */
 #include <base/blob.h>
 #include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/slice.h>
+#include <raft/raft.h>
 #include <storage/format_version.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/log/log_row.h>
@@ -17,9 +20,12 @@
 #include <storage/lmdb_version_check.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
+#include <storage/snapshot/verify.h>
 #include <storage/snapshot/verify_steps.h>
+#include <storage/state_store.h>
 #include <storage/value_checksum.h>
 #include <wire/formats.h>
+#include <wire/log_record.h>
 
 #include <errno.h>
 #include <lmdb.h>

@@ -14,6 +14,7 @@
 #include <storage/lmdb_internals/page_format.h>
 #include <storage/lmdb_internals/parts.h>
 #include <storage/row_charge.h>
+#include <storage/state_store.h>
 #include <storage/storage.h>
 #include <storage/value_checksum.h>
 

@@ -10,11 +10,10 @@
  *
  * GET /snapshot/entries sends the committed log entries, from which a client can bring a backup up
  * to any later moment. */
-#include <api/rest/admin/backup.h>
-
 #include <api/call.h>
 #include <api/parameters.h>
 #include <api/respond.h>
+#include <api/rest/admin/handlers.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>

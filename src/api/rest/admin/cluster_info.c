@@ -4,11 +4,10 @@
  * Only the leader knows each member's progress and health, so the first two ask the leader.  If it
  * does not reply within a second, they answer with what this node knows, and "from_leader" is
  * false. */
-#include <api/rest/admin/cluster_info.h>
-
 #include <api/call.h>
 #include <api/monitoring/node_info.h>
 #include <api/respond.h>
+#include <api/rest/admin/handlers.h>
 #include <base/arithmetic.h>
 #include <base/encoding/json.h>
 #include <base/err.h>

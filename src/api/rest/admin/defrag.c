@@ -4,10 +4,9 @@
  * The handler first waits until this node has applied all committed writes, as a linearizable read
  * does.  This way, the defragmentation also covers space freed by a compaction just before the
  * request. */
-#include <api/rest/admin/defrag.h>
-
 #include <api/call.h>
 #include <api/respond.h>
+#include <api/rest/admin/handlers.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
 #include <base/shortage.h>

@@ -3,12 +3,11 @@
  * That tool copies an etcd cluster into this one in many steps, such as "begin" or "apply these
  * changes".  It sends each step as an encoded command, so the handler only validates the command
  * and explains a refusal. */
-#include <api/rest/admin/import_step.h>
-
 #include <api/api.h>
 #include <api/call.h>
 #include <api/problem.h>
 #include <api/respond.h>
+#include <api/rest/admin/handlers.h>
 #include <api/rest/json_reader.h>
 #include <api/rest/kv.h>
 #include <base/blob.h>

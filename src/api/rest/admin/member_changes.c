@@ -6,13 +6,12 @@
  *
  * Each handler takes two steps.  It first reads this node's list of members, to translate names and
  * addresses in the request into ids.  Then it submits the change. */
-#include <api/rest/admin/member_changes.h>
-
 #include <api/api.h>
 #include <api/call.h>
 #include <api/monitoring/node_info.h>
 #include <api/problem.h>
 #include <api/respond.h>
+#include <api/rest/admin/handlers.h>
 #include <api/rest/admin/member_lookup.h>
 #include <api/rest/json_reader.h>
 #include <base/address.h>

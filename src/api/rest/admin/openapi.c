@@ -12,12 +12,11 @@
  *
  * A JSON body is given by the name of its schema, and any other body by its media type.  A route
  * without an operation is left out of the document. */
-#include <api/rest/admin/openapi.h>
-
 #include <api/call.h>
 #include <api/http_worker.h>
 #include <api/parameters.h>
 #include <api/respond.h>
+#include <api/rest/admin/handlers.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
 #include <base/panic.h>

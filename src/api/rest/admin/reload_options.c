@@ -1,12 +1,11 @@
 /* reload_options.c - POST /admin/reload makes the node read its options, certificates and keys
  * again.  The reload must run on the node's thread, so the request is handed to that
  * thread, and then back to its HTTP thread for the response. */
-#include <api/rest/admin/reload_options.h>
-
 #include <api/api.h>
 #include <api/call.h>
 #include <api/monitoring/node_info.h>
 #include <api/respond.h>
+#include <api/rest/admin/handlers.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/err.h>

@@ -2,12 +2,11 @@
  *
  * The replicated state stores each role in the same encoding as the command that sets it.  So
  * role_decode can decode both a stored role and the command that a PUT has built. */
-#include <api/rest/admin/roles.h>
-
 #include <api/call.h>
 #include <api/problem.h>
 #include <api/respond.h>
 #include <api/rest/admin/auth_json.h>
+#include <api/rest/admin/handlers.h>
 #include <auth/auth.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>

@@ -3,14 +3,12 @@
  * The node that receives POST /auth/tokens generates the token's secret, and shows it only in that
  * one response.  The Raft log and the state get only the token's id and a digest of the secret, so
  * a lost secret cannot be recovered. */
-#include <api/rest/admin/tokens.h>
-
 #include <admission/new_credentials.h>
 #include <api/call.h>
 #include <api/problem.h>
 #include <api/respond.h>
 #include <api/rest/admin/auth_json.h>
-#include <api/rest/admin/roles.h>
+#include <api/rest/admin/handlers.h>
 #include <auth/auth.h>
 #include <auth/role_edits.h>
 #include <base/blob.h>

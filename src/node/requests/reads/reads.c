@@ -31,7 +31,6 @@
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
-#include <node/space/space.h>
 #include <peer/peer.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_compaction.h>

@@ -1,0 +1,24 @@
+/* handlers.h - the handlers of the routes for monitoring.  They follow the rules in
+ * api/rest/handlers.h. */
+#ifndef API_MONITORING_HANDLERS_H
+#define API_MONITORING_HANDLERS_H
+
+struct call;
+
+/* ---- Probes for load balancers and orchestrators (health.c) */
+void health_get(struct call *call);    /* GET /health */
+void health_livez(struct call *call);  /* GET /livez */
+void health_readyz(struct call *call); /* GET /readyz */
+void health_check(struct call *call);  /* GET /livez/{check} and GET /readyz/{check} */
+void health_leader(struct call *call); /* GET /leader, which succeeds only on the leader */
+
+/* ---- This node (node_info.c) */
+void info_status(struct call *call);  /* GET /status */
+void info_version(struct call *call); /* GET /version */
+void info_routes(struct call *call);  /* GET /, which lists the routes */
+
+/* ---- Counters (prometheus.c, stats.c) */
+void metrics_get(struct call *call); /* GET /metrics */
+void stats_get(struct call *call);   /* GET /stats */
+
+#endif
