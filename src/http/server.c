@@ -90,7 +90,7 @@ static void on_request(struct evhttp_request *ev, void *arg)
     struct evhttp_connection *evcon = evhttp_request_get_connection(ev);
     struct connection *connection =
         server->by_fd[bufferevent_getfd(evhttp_connection_get_bufferevent(evcon))];
-    struct refusal refusal;
+    struct rejection rejection;
     ASSERT(connection->evcon == evcon && connection->request == NULL);
     /* Our input filter parses each request before evhttp does.  If evhttp reports a complete
      * request while the filter has not seen its end, the two parsers disagree, and the connection
@@ -100,13 +100,13 @@ static void on_request(struct evhttp_request *ev, void *arg)
         return;
     }
     struct http_request *request =
-        request_new(connection, connection->head.method, evhttp_request_get_uri(ev), &refusal);
+        request_new(connection, connection->head.method, evhttp_request_get_uri(ev), &rejection);
     request->ev = ev;
     request->headers.name_sizes = connection->head.name_sizes;
     connection->request = request;
-    if (refusal.status != 0) {
+    if (rejection.status != 0) {
         struct error_response error;
-        refusal_build_response(connection, &refusal, &error);
+        refusal_build_response(connection, &rejection, &error);
         connection->head.close = true;
         reply_send(request, &error.response, error.body);
         return;

@@ -49,10 +49,11 @@ static void update_time(struct http_server *server)
 
 static void refuse_timed_out(struct connection *connection, const char *what, uint32_t limit_ms)
 {
-    struct refusal refusal;
-    refusal_set(&refusal, 408, "request_timeout", "%s did not arrive within %u ms", what, limit_ms);
+    struct rejection rejection;
+    rejection_set(&rejection, 408, "request_timeout", "%s did not arrive within %u ms", what,
+                  limit_ms);
     connection->server->stats.timeouts++;
-    refuse(connection, &refusal);
+    refuse(connection, &rejection);
 }
 
 static void abort_timed_out(struct connection *connection)

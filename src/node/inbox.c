@@ -274,10 +274,10 @@ static bool dispatch_frames(struct node *node, const struct envelope *envelope, 
 }
 
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
-                        struct slice frames, char *why)
+                        struct slice frames, struct refusal *refusal)
 {
     struct node *node = arg;
-    enum verdict verdict = identity_check(node, envelope, why);
+    enum verdict verdict = identity_check(node, envelope, refusal);
     if (verdict != VERDICT_ACCEPTED)
         return verdict;
 
@@ -286,7 +286,7 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
     bool is_intact = dispatch_frames(node, envelope, body, frames);
     node->current_sender = 0;
     if (!is_intact) {
-        snprintf(why, REFUSAL_MAX, "a frame in this body is damaged");
+        refusal_set(refusal, REFUSED_OTHER, "a frame in this body is damaged");
         if (peers_may_log(node, peers_find(node, envelope->from)))
             log_recurring(LOG_LEVEL_WARN, "a peer sent a damaged frame", "peer=%016" PRIx64,
                           envelope->from);

@@ -12,10 +12,10 @@
 #include <wire/frame/envelope.h>
 
 /* Handles a batch of messages from a peer.  Checks the sender that `envelope` names, and then
- * processes the encoded messages in `frames`, a slice of `body`.  If the sender is refused, writes
- * the reason to `why` (REFUSAL_MAX bytes). */
+ * processes the encoded messages in `frames`, a slice of `body`.  If the sender is refused, fills
+ * `refusal`. */
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
-                        struct slice frames, char *why);
+                        struct slice frames, struct refusal *refusal);
 /* Called when messages to the peer `id` may have been lost.  `lane` says which of the two
  * connections to that peer is affected: the one for control messages, or the one for bulk data. */
 void inbox_unreachable(void *arg, raft_id id, enum lane lane);

@@ -182,16 +182,16 @@ static void on_installed(void *arg)
     node_wake(node);
 }
 
-/* Called when `peer` has rejected a message from this node.  The reason `why` may reveal that this
+/* Called when `peer` has rejected a message from this node.  The refusal may reveal that this
  * node was removed from its cluster or replaced by another node, or that the whole cluster was
  * replaced by a newer one. */
-static void on_refused(void *arg, raft_id peer, const char *why)
+static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
 {
     struct node *node = arg;
-    split_on_refused(node, peer, why);
-    enum refusal_outcome outcome = refusals_evaluate(node, peer, why);
+    split_on_refused(node, peer, refusal);
+    enum refusal_outcome outcome = refusals_evaluate(node, peer, refusal);
     if (outcome == REFUSAL_PROVES_REPLACEMENT)
-        node->host.refused(node->host.arg, why);
+        node->host.refused(node->host.arg, refusal);
     else if (outcome == REFUSAL_PROVES_REMOVAL)
         note_removed(node, refusals_removal(node));
 }
@@ -213,13 +213,13 @@ static bool get_standing(void *arg, struct standing *out)
 static void on_duplicate_wins(void *arg, raft_id peer)
 {
     struct node *node = arg;
-    char why[REFUSAL_MAX];
+    struct refusal refusal;
     (void)peer;
-    snprintf(why, sizeof why,
-             "%s: another process runs as the member %s, with a copy of the same data directory, "
-             "and has started earlier or seen more of the log",
-             REFUSAL_DUPLICATE, node->config.identity.name);
-    node->host.refused(node->host.arg, why);
+    refusal_set(&refusal, REFUSED_DUPLICATE,
+                "another process runs as the member %s, with a copy of the same data directory, "
+                "and has started earlier or seen more of the log",
+                node->config.identity.name);
+    node->host.refused(node->host.arg, &refusal);
 }
 
 struct network_events node_network_events(struct node *node)
@@ -833,8 +833,6 @@ static void log_done(void *arg, struct log_job *job)
 {
     struct node *node = arg;
     const char *removed = log_writer_saved_row(job, REMOVED_ROW);
-    void (*shut_down)(void *, const char *) =
-        node->host.removed != NULL ? node->host.removed : node->host.refused;
     log_writer_done(node, job);
     if (!node_is_witness(node))
         probation_on_write(node);
@@ -844,7 +842,7 @@ static void log_done(void *arg, struct log_job *job)
     repair_saved(node, job);
     defrag_saved(node, job);
     if (removed != NULL)
-        shut_down(node->host.arg, removed);
+        node->host.removed(node->host.arg, removed);
     log_job_free(job);
 }
 

@@ -105,10 +105,10 @@ struct node_host {
     void (*wake)(void *arg);
     /* Called if the cluster rejects this node for good, for example because its data directory was
      * replaced.  The host should stop the node. */
-    void (*refused)(void *arg, const char *why);
+    void (*refused)(void *arg, const struct refusal *refusal);
     /* Called after this node has been removed from the cluster and has recorded that on disk.  It
-     * is called only once.  The host should shut down cleanly.  If this callback is NULL, `refused`
-     * is called instead.  `why` is the removal_name of the cause. */
+     * is called only once.  The host should shut down cleanly.  `why` is the removal_name of the
+     * cause. */
     void (*removed)(void *arg, const char *why);
     /* Called with ERR_CORRUPT or ERR_IO if stored data is unreadable.  The host should stop
      * serving, and check the stores before the next node_new.  May be NULL. */

@@ -120,15 +120,15 @@ struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
 
 static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *body,
                                        const struct sender *sender, struct envelope *envelope,
-                                       char *why)
+                                       struct refusal *refusal)
 {
     const char *error;
     if (envelope_decode(blob_slice(body), envelope, &error) != OK) {
-        snprintf(why, REFUSAL_MAX, "%s", error);
+        refusal_set(refusal, REFUSED_OTHER, "%s", error);
         return VERDICT_REFUSED;
     }
     if (sender->expected != 0 && envelope->from != sender->expected) {
-        snprintf(why, REFUSAL_MAX, "the sender is not the expected node");
+        refusal_set(refusal, REFUSED_OTHER, "the sender is not the expected node");
         return VERDICT_REFUSED;
     }
     envelope->raft_addr = sender->raft_addr[0] != '\0' ? sender->raft_addr : NULL;
@@ -137,21 +137,21 @@ static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *b
     endpoint->stats.frames_in += envelope->n_frames;
     endpoint->stats.bytes_in += body->size;
     struct slice frames = slice_of(body->data + ENVELOPE_SIZE, body->size - ENVELOPE_SIZE);
-    return endpoint->events.on_body(endpoint->events.arg, envelope, body, frames, why);
+    return endpoint->events.on_body(endpoint->events.arg, envelope, body, frames, refusal);
 }
 
 enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
-                          raft_id *from, char *why)
+                          raft_id *from, struct refusal *refusal)
 {
     struct envelope envelope = { 0 };
-    enum verdict verdict = decode_and_deliver(endpoint, body, sender, &envelope, why);
+    enum verdict verdict = decode_and_deliver(endpoint, body, sender, &envelope, refusal);
     blob_unref(body);
     *from = envelope.from;
     if (verdict == VERDICT_REFUSED) {
         endpoint->stats.refused_in++;
         if (log_due(&endpoint->refusal_logged_ms))
             log_recurring(LOG_LEVEL_WARN, "refused a peer", "peer=%016" PRIx64 " why=\"%s\"",
-                          envelope.from, why);
+                          envelope.from, refusal->why);
     }
     return verdict;
 }

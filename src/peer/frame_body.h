@@ -39,10 +39,6 @@
 #define CLAIM_HEADER "Holdfast-Claim"
 #define RIVAL_HEADER "Holdfast-Rival"
 
-/* The error code of a 503 response that asks a connecting node to wait, because another process
- * with the same member id may still be connected (incumbent.h). */
-#define CONTESTED_CODE "contested"
-
 /* A peer connection carries Raft and other messages from a sender to a receiver.  The opposite
  * direction carries only short control codes, called answers.  This is the first byte of an
  * answer. */
@@ -150,9 +146,9 @@ void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, uns
 void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
                 struct evbuffer *out);
 /* Checks the envelope (the header) of a received batch of messages, and passes the messages to the
- * node.  Takes over the caller's reference to `body`.  If the result is VERDICT_REFUSED, `why`
- * (REFUSAL_MAX bytes) holds the reason.  Otherwise `*from` is the sender's id. */
+ * node.  Takes over the caller's reference to `body`.  If the result is VERDICT_REFUSED, `refusal`
+ * holds the reason.  Otherwise `*from` is the sender's id. */
 enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
-                          raft_id *from, char *why);
+                          raft_id *from, struct refusal *refusal);
 
 #endif

@@ -7,13 +7,12 @@
 #include <base/err.h>
 #include <base/slice.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <wire/frame/envelope.h>
 #include <wire/node_identity.h>
 
 #include <stdio.h>
 #include <string.h>
-
-#define ERROR_START "{\"error\":{\"code\":\""
 
 static void add_header(char headers[GREETING_HEADERS_MAX], const char *name, const char *value)
 {
@@ -37,29 +36,19 @@ void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
     }
 }
 
-static bool body_begins_with(const struct http_client_response *response, const char *text)
-{
-    return slice_has_prefix(blob_slice(response->body), slice_text(text));
-}
-
-/* Returns true if the response to a connection request came from a Holdfast node, judging by the
- * first bytes of the body:
- *
- *   101 or 200 (accepted)   the body begins with "HOLDFAST"
- *   409 (refused)           the body is plain text, not HTML or JSON
- *   other errors            the body is JSON that begins with ERROR_START */
+/* A node that accepts the greeting sends its envelope, and otherwise an error. */
 bool greeting_is_answered_by_node(const struct http_client_response *response)
 {
-    if (response->status == 409)
-        return !body_begins_with(response, "<") && !body_begins_with(response, "{");
-    return body_begins_with(response, response->status <= 200 ? "HOLDFAST" : ERROR_START);
+    struct refusal refusal;
+    struct slice body = blob_slice(response->body);
+    return response->status <= 200 ? envelope_has_magic(body) : refusal_decode(body, &refusal);
 }
 
 bool greeting_is_contested(const struct http_client_response *response)
 {
-    if (response->status == 409)
-        return body_begins_with(response, REFUSAL_DUPLICATE);
-    return response->status == 503 && body_begins_with(response, ERROR_START CONTESTED_CODE "\"");
+    struct refusal refusal;
+    return refusal_decode(blob_slice(response->body), &refusal) &&
+           (refusal.kind == REFUSED_DUPLICATE || refusal.kind == REFUSED_CONTESTED);
 }
 
 /* Returns the value of the response header `name`, or an empty slice if there is no such header. */

@@ -94,6 +94,16 @@ static void reply_error(struct http_request *request, int status, const char *co
     http_reply(request, status, json, &allow, status == 405 ? 1 : 0, slice_of(body, size));
 }
 
+/* `header` may be NULL. */
+static void reply_refusal(struct http_request *request, const struct refusal *refusal,
+                          const struct http_header *header)
+{
+    struct json body;
+    refusal_encode(refusal, &body);
+    http_reply(request, 409, json, header, header != NULL ? 1 : 0, json_slice(&body));
+    json_fini(&body);
+}
+
 bool inbound_is_for_peers(const struct http_request *request)
 {
     struct slice path = http_request_path(request);
@@ -241,9 +251,9 @@ static bool take_body(struct stream *stream, struct blob *body)
 {
     _Static_assert((int)CLAIM_SIZE < (int)ENVELOPE_SIZE, "a claim is recognized by its size");
     raft_id from;
-    char why[REFUSAL_MAX];
+    struct refusal refusal;
     if (body->size != CLAIM_SIZE)
-        return body_deliver(stream->endpoint, body, &stream->sender, &from, why) ==
+        return body_deliver(stream->endpoint, body, &stream->sender, &from, &refusal) ==
                VERDICT_ACCEPTED;
     struct incumbent *incumbent = incumbent_of(stream);
     struct claim claim = claim_decode(body->data);
@@ -502,10 +512,11 @@ static bool check_certificate(struct endpoint *endpoint, const struct peer_links
 static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer,
                         struct http_request *request, const struct sender *sender)
 {
-    char why[REFUSAL_MAX], claim[CLAIM_TEXT_SIZE];
-    snprintf(why, sizeof why,
-             "%s: another process runs as the member at %s, with a copy of the same data directory",
-             REFUSAL_DUPLICATE, peer->address.text);
+    struct refusal refusal;
+    char claim[CLAIM_TEXT_SIZE];
+    refusal_set(&refusal, REFUSED_DUPLICATE,
+                "another process runs as the member at %s, with a copy of the same data directory",
+                peer->address.text);
     if (log_due(&endpoint->refusal_logged_ms))
         log_recurring(
             LOG_LEVEL_WARN,
@@ -513,8 +524,7 @@ static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer
             "peer=%016" PRIx64 " accepted=%s refused=%s", peer->address.id, peer->address.text,
             sender->raft_addr);
     claim_format(&peer->address.incumbent.answer, claim);
-    http_reply(request, 409, "text/plain", &(struct http_header){ RIVAL_HEADER, claim }, 1,
-               slice_text(why));
+    reply_refusal(request, &refusal, &(struct http_header){ RIVAL_HEADER, claim });
 }
 
 /* Returns true if the sender may connect.  If another process with the sender's member id is still
@@ -531,7 +541,7 @@ static bool check_incumbent(struct endpoint *endpoint, struct peer_links *peer,
     if (verdict == APPLICANT_REFUSED)
         refuse_copy(endpoint, peer, request, sender);
     else
-        reply_error(request, 503, CONTESTED_CODE,
+        reply_error(request, 503, refusal_kind_name(REFUSED_CONTESTED),
                     "another process of the sender may still be connected");
     endpoint_wake(endpoint);
     return false;
@@ -629,7 +639,7 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
 {
     if (!check_method_and_type(request))
         return;
-    char why[REFUSAL_MAX] = "";
+    struct refusal refusal;
     raft_id from;
     const char *raft_addr = http_request_header(request, RAFT_ADDR_HEADER);
     const char *process = http_request_header(request, PROCESS_HEADER);
@@ -640,11 +650,11 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     if (!check_sender(endpoint, peers, request, &sender, &applicant))
         return;
     struct blob *body = blob_copy(http_request_body(request));
-    enum verdict verdict = body_deliver(endpoint, body, &sender, &from, why);
+    enum verdict verdict = body_deliver(endpoint, body, &sender, &from, &refusal);
     /* All later messages on this connection must come from the same node. */
     sender.expected = from;
     if (verdict == VERDICT_REFUSED)
-        http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
+        reply_refusal(request, &refusal, NULL);
     else if (verdict == VERDICT_RETRY_LATER)
         reply_error(request, 503, "later", "this node is not ready yet");
     /* Even an accepted sender must try again later if this node has no address for it yet, because

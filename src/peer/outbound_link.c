@@ -127,8 +127,15 @@ static void enter(struct link *link, enum link_state state, uint32_t ms)
 static void note_failure(struct address *peer, const char *step, const char *why)
 {
     peer->failure.step = step;
+    peer->failure.refusal = REFUSED_OTHER;
     snprintf(peer->failure.why, sizeof peer->failure.why, "%.*s", (int)sizeof peer->failure.why - 1,
              why);
+}
+
+static void note_refusal(struct address *peer, const char *step, const struct refusal *refusal)
+{
+    note_failure(peer, step, refusal->why);
+    peer->failure.refusal = refusal->kind;
 }
 
 /* Records a failure to reach the peer.  Logs it if the peer was reachable until now.  Later
@@ -463,20 +470,15 @@ static void become_open(struct link *link)
 static void on_refused(struct link *link, const struct blob *body)
 {
     const struct network_events *events = &link->endpoint->events;
-    char why[REFUSAL_MAX];
-    snprintf(why, sizeof why, "%.*s", (int)body->size, (const char *)body->data);
-    /* Replace unprintable characters, because the peer's text is copied into the log and into
-     * JSON. */
-    for (char *c = why; *c != '\0'; c++)
-        if (*c < ' ' || *c > '~')
-            *c = ' ';
+    struct refusal refusal;
+    refusal_decode(blob_slice(body), &refusal);
     link->endpoint->stats.refused_out++;
-    note_failure(link->to, "refused", why);
+    note_refusal(link->to, "refused", &refusal);
     if (log_due(&link->to->refused_logged_ms))
         log_recurring(LOG_LEVEL_WARN, "a peer refused this node",
                       "peer=%016" PRIx64 " address=%s why=\"%s\"", link->to->id, link->to->text,
-                      why);
-    events->on_refused(events->arg, link->to->id, why);
+                      refusal.why);
+    events->on_refused(events->arg, link->to->id, &refusal);
 }
 
 /* Returns true if this node may talk to `applicant`, the process that has answered at the peer's
@@ -502,7 +504,7 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
 {
     struct sender sender = { .expected = link->to->id };
     raft_id from;
-    char why[REFUSAL_MAX];
+    struct refusal refusal;
     link->bev = response->connection;
     bufferevent_set_max_single_read(link->bev, IO_SIZE);
     bufferevent_set_max_single_write(link->bev, IO_SIZE);
@@ -512,9 +514,9 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
     if (!may_talk_to(link, &applicant))
         return false;
     enum verdict verdict =
-        body_deliver(link->endpoint, blob_ref(response->body), &sender, &from, why);
+        body_deliver(link->endpoint, blob_ref(response->body), &sender, &from, &refusal);
     if (verdict == VERDICT_REFUSED) {
-        note_failure(link->to, "rejected", why);
+        note_refusal(link->to, "rejected", &refusal);
         return false;
     }
     link->process = applicant.process;

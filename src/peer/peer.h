@@ -14,6 +14,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/slice.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <wire/frame/envelope.h>
 #include <wire/node_identity.h>
@@ -35,6 +36,7 @@ struct link_failure {
      * has failed. */
     const char *step;
     char why[256];
+    enum refusal_kind refusal; /* If the step is "refused" or "rejected". */
     /* True if this node's messages reach the peer in spite of the failure, because they travel on a
      * connection that the peer has opened to this node. */
     bool calls_back;
@@ -114,19 +116,18 @@ struct network_events {
      * `frames` points into `body`.  The callback must take a reference to `body` if it keeps the
      * frames for later.
      *
-     * If the callback returns VERDICT_REFUSED, it must write the reason to `why`, a buffer of
-     * REFUSAL_MAX bytes. */
+     * If the callback returns VERDICT_REFUSED, it must fill `refusal`. */
     enum verdict (*on_body)(void *arg, const struct envelope *envelope, struct blob *body,
-                            struct slice frames, char *why);
+                            struct slice frames, struct refusal *refusal);
     /* Reports that the connection to `peer` failed, or that its queue overflowed.  Frames sent
      * earlier may or may not have arrived. */
     void (*on_unreachable)(void *arg, raft_id peer, enum lane lane);
     /* Hands back a frame that was queued for `peer` but certainly never sent, so the node may
      * safely send it elsewhere.  This callback may be NULL. */
     void (*on_unsent)(void *arg, raft_id peer, struct slice frame);
-    /* Reports that `peer` refused this node's connection, for the reason `why`.  The frames queued
+    /* Reports that `peer` refused this node's connection.  The frames queued
      * for the peer then go to on_unsent. */
-    void (*on_refused)(void *arg, raft_id peer, const char *why);
+    void (*on_refused)(void *arg, raft_id peer, const struct refusal *refusal);
     /* If a second process runs on a copy of this node's data directory, the two are ranked to
      * decide which must stop.  This callback fills *out with the facts for that ranking, such as
      * the Raft term, and with the directory's secret key, which signs them.  Returns false if the
@@ -138,14 +139,6 @@ struct network_events {
     void (*on_duplicate_wins)(void *arg, raft_id peer);
     void *arg;
 };
-
-enum { REFUSAL_MAX = 1024 };
-/* When a peer refuses a node's connection, it sends the reason as text.  The refused node must be
- * able to recognize two of the reasons, so their texts begin with a fixed word:
- *   "replaced"    the node's data directory is not the one in the cluster's configuration
- *   "duplicate"   another process runs on a copy of the node's data directory */
-#define REFUSAL_REPLACED "replaced"
-#define REFUSAL_DUPLICATE "duplicate"
 
 struct network_stats {
     uint64_t bodies_out, bodies_in, frames_out, frames_in, bytes_out, bytes_in;

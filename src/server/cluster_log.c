@@ -76,12 +76,12 @@ static bool node_exists(const struct cluster_log *log)
 }
 
 static enum verdict on_body(void *arg, const struct envelope *envelope, struct blob *body,
-                            struct slice frames, char *why)
+                            struct slice frames, struct refusal *refusal)
 {
     struct cluster_log *log = arg;
     if (!node_exists(log))
         return VERDICT_RETRY_LATER;
-    return log->node_events.on_body(log->node_events.arg, envelope, body, frames, why);
+    return log->node_events.on_body(log->node_events.arg, envelope, body, frames, refusal);
 }
 
 static void on_unreachable(void *arg, raft_id peer, enum lane lane)
@@ -99,16 +99,15 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
 }
 
 /* Logs advice on how to join this node to a cluster that was formed without it.  Does nothing
- * unless this node is still bootstrapping, and `peer` already has a cluster.  `why` is the message
- * with which `peer` has refused this node. */
-static void advise_on_late_start(struct cluster_log *log, raft_id peer, const char *why)
+ * unless this node is still bootstrapping, and `peer` already has a cluster. */
+static void advise_on_late_start(struct cluster_log *log, raft_id peer,
+                                 const struct refusal *refusal)
 {
     struct node_status status;
     const char *raft_addr = node_address(log->process->node, peer);
     uint64_t now = clock_monotonic_ms();
     node_status(log->process->node, &status);
-    bool peer_has_cluster = strstr(why, "--join=") != NULL ||
-                            slice_has_prefix(slice_text(why), slice_text("recovered:"));
+    bool peer_has_cluster = refusal->kind == REFUSED_MAY_JOIN;
     bool logged_recently = log->late_logged_ms != 0 && now - log->late_logged_ms < ADVICE_AGAIN_MS;
     if (!status.bootstrapping || raft_addr == NULL || !peer_has_cluster || logged_recently)
         return;
@@ -120,14 +119,14 @@ static void advise_on_late_start(struct cluster_log *log, raft_id peer, const ch
     log->late_logged_ms = now;
 }
 
-static void on_refused(void *arg, raft_id peer, const char *why)
+static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
 {
     struct cluster_log *log = arg;
     log->process->refused_by = peer;
     if (!node_exists(log))
         return;
-    advise_on_late_start(log, peer, why);
-    log->node_events.on_refused(log->node_events.arg, peer, why);
+    advise_on_late_start(log, peer, refusal);
+    log->node_events.on_refused(log->node_events.arg, peer, refusal);
 }
 
 static bool get_standing(void *arg, struct standing *out)

@@ -440,9 +440,9 @@ static struct process *process_of(void *arg)
     return (struct process *)(void *)((char *)arg - offsetof(struct process, loop));
 }
 
-static void on_refused(void *arg, const char *why)
+static void on_refused(void *arg, const struct refusal *refusal)
 {
-    server_refused(process_of(arg), why);
+    server_refused(process_of(arg), refusal);
 }
 
 static void on_fenced(void *arg, const char *raft_addr)

@@ -112,38 +112,39 @@ enum { HEADERS_MAX = 16 * 1024, BODY_MAX = 1000 };
 enum scan { SCAN_MORE, SCAN_END, SCAN_REFUSED };
 
 static enum scan scan_head(const unsigned char *data, size_t size, size_t seen, size_t headers_max,
-                           size_t *end, struct refusal *refusal)
+                           size_t *end, struct rejection *rejection)
 {
-    if (!head_scan(data, size, seen, headers_max, end, refusal))
+    if (!head_scan(data, size, seen, headers_max, end, rejection))
         return SCAN_REFUSED;
     return *end > 0 ? SCAN_END : SCAN_MORE;
 }
 
-static int parse_head(const char *text, size_t size, struct head *head, struct refusal *refusal)
+static int parse_head(const char *text, size_t size, struct head *head, struct rejection *rejection)
 {
     size_t end = 0;
-    refusal->status = 0;
-    switch (scan_head((const unsigned char *)text, size, 0, HEADERS_MAX, &end, refusal)) {
+    rejection->status = 0;
+    switch (scan_head((const unsigned char *)text, size, 0, HEADERS_MAX, &end, rejection)) {
     case SCAN_MORE:
         return -1;
     case SCAN_REFUSED:
-        return refusal->status;
+        return rejection->status;
     case SCAN_END:
         break;
     }
-    return head_check((const unsigned char *)text, end, BODY_MAX, head, refusal) ? 0
-                                                                                 : refusal->status;
+    return head_check((const unsigned char *)text, end, BODY_MAX, head, rejection)
+               ? 0
+               : rejection->status;
 }
 
 TEST(the_number_of_headers_is_limited)
 {
     struct head head;
-    struct refusal refusal;
+    struct rejection rejection;
     char text[4096], *at = stpcpy(text, "GET / HTTP/1.0\r\n");
     for (int n = 1; n <= HEADER_COUNT_MAX + 1; n++) {
         at = stpcpy(at, "a:\r\n");
         strcpy(at, "\r\n");
-        ck_assert_int_eq(parse_head(text, strlen(text), &head, &refusal),
+        ck_assert_int_eq(parse_head(text, strlen(text), &head, &rejection),
                          n > HEADER_COUNT_MAX ? 431 : 0);
     }
 }
@@ -152,11 +153,12 @@ TEST(a_header_name_has_only_token_characters)
 {
     for (int c = 1; c < 256; c++) {
         struct head head;
-        struct refusal refusal;
+        struct rejection rejection;
         char text[] = "GET / HTTP/1.0\r\n_a: b\r\n\r\n";
         *strchr(text, '_') = (char)c;
         bool is_token = c > ' ' && c < 0x7f && strchr("\"(),/:;<=>?@[\\]{}", c) == NULL;
-        ck_assert_msg((parse_head(text, strlen(text), &head, &refusal) == 0) == is_token, "%d", c);
+        ck_assert_msg((parse_head(text, strlen(text), &head, &rejection) == 0) == is_token, "%d",
+                      c);
     }
 }
 
@@ -178,10 +180,10 @@ TEST(the_first_header_of_a_name_is_found_in_any_case)
 TEST(a_plain_request_passes)
 {
     struct head head;
-    struct refusal refusal;
+    struct rejection rejection;
     const char *text = "PUT /kv/a?x=1 HTTP/1.1\r\nHost: localhost:8001\r\n"
                        "Content-Length: 12\r\nX-Any: \t value\r\nExpect: 100-continue\r\n\r\n";
-    ck_assert_int_eq(parse_head(text, strlen(text), &head, &refusal), 0);
+    ck_assert_int_eq(parse_head(text, strlen(text), &head, &rejection), 0);
     ck_assert_int_eq(head.method, HTTP_PUT);
     ck_assert(head.has_body && !head.chunked && !head.close && !head.http10);
     ck_assert_uint_eq(head.content_length, 12);
@@ -246,11 +248,11 @@ TEST(malformed_request_heads_are_refused)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct head head;
-        struct refusal refusal;
-        int status = parse_head(cases[i].text, strlen(cases[i].text), &head, &refusal);
+        struct rejection rejection;
+        int status = parse_head(cases[i].text, strlen(cases[i].text), &head, &rejection);
         ck_assert_msg(status == cases[i].status, "case %zu: status %d, not %d, for:\n%s", i, status,
                       cases[i].status, cases[i].text);
-        ck_assert(strlen(refusal.message) > 0 && strlen(refusal.code) > 0);
+        ck_assert(strlen(rejection.message) > 0 && strlen(rejection.code) > 0);
     }
 }
 
@@ -271,9 +273,9 @@ TEST(unusual_but_valid_request_heads_pass)
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         struct head head;
-        struct refusal refusal;
-        int status = parse_head(texts[i], strlen(texts[i]), &head, &refusal);
-        ck_assert_msg(status == 0, "case %zu: status %d (%s)", i, status, refusal.message);
+        struct rejection rejection;
+        int status = parse_head(texts[i], strlen(texts[i]), &head, &rejection);
+        ck_assert_msg(status == 0, "case %zu: status %d (%s)", i, status, rejection.message);
     }
 }
 
@@ -283,10 +285,10 @@ TEST(a_nul_byte_is_refused_at_any_position)
     for (size_t i = 0; i < sizeof text - 3; i++) {
         char copy[sizeof text];
         struct head head;
-        struct refusal refusal;
+        struct rejection rejection;
         memcpy(copy, text, sizeof text);
         copy[i] = '\0';
-        ck_assert_msg(parse_head(copy, sizeof text - 1, &head, &refusal) == 400, "NUL at %zu", i);
+        ck_assert_msg(parse_head(copy, sizeof text - 1, &head, &rejection) == 400, "NUL at %zu", i);
     }
 }
 
@@ -307,8 +309,8 @@ TEST(keep_alive_follows_the_version_and_the_connection_header)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct head head;
-        struct refusal refusal;
-        ck_assert_int_eq(parse_head(cases[i].text, strlen(cases[i].text), &head, &refusal), 0);
+        struct rejection rejection;
+        ck_assert_int_eq(parse_head(cases[i].text, strlen(cases[i].text), &head, &rejection), 0);
         ck_assert_msg(head.close == cases[i].close, "case %zu", i);
     }
 }
@@ -320,9 +322,9 @@ TEST(a_request_head_is_found_however_it_is_split)
     for (size_t size = 1; size <= strlen(text); size++) {
         for (size_t seen = 0; seen < size && seen < whole; seen++) {
             size_t end = 0;
-            struct refusal refusal;
+            struct rejection rejection;
             enum scan scan =
-                scan_head((const unsigned char *)text, size, seen, HEADERS_MAX, &end, &refusal);
+                scan_head((const unsigned char *)text, size, seen, HEADERS_MAX, &end, &rejection);
             ck_assert_msg(scan == (size < whole ? SCAN_MORE : SCAN_END), "size %zu seen %zu", size,
                           seen);
             ck_assert(scan == SCAN_MORE || end == whole);
@@ -334,21 +336,21 @@ TEST(long_headers_and_a_long_uri_get_different_errors)
 {
     static unsigned char text[REQUEST_LINE_MAX + 1];
     size_t end, most = strcspn(GET, "\n") + 1 + HEADERS_MAX;
-    struct refusal refusal;
+    struct rejection rejection;
     memset(text, 'a', sizeof text);
-    ck_assert_int_eq(scan_head(text, sizeof text - 1, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
-    ck_assert_int_eq(scan_head(text, sizeof text, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
-    ck_assert_int_eq(refusal.status, 414);
+    ck_assert_int_eq(scan_head(text, sizeof text - 1, 0, HEADERS_MAX, &end, &rejection), SCAN_MORE);
+    ck_assert_int_eq(scan_head(text, sizeof text, 0, HEADERS_MAX, &end, &rejection), SCAN_REFUSED);
+    ck_assert_int_eq(rejection.status, 414);
     memcpy(text, GET, strlen(GET));
-    ck_assert_int_eq(scan_head(text, most, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
-    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
-    ck_assert_int_eq(refusal.status, 431);
-    ck_assert_ptr_nonnull(strstr(refusal.message, "16384"));
+    ck_assert_int_eq(scan_head(text, most, 0, HEADERS_MAX, &end, &rejection), SCAN_MORE);
+    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &rejection), SCAN_REFUSED);
+    ck_assert_int_eq(rejection.status, 431);
+    ck_assert_ptr_nonnull(strstr(rejection.message, "16384"));
     /* One byte too many, and the empty line within the same read. */
     memcpy(text + most - 3, "\r\n\r\n", 4);
-    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
+    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &rejection), SCAN_REFUSED);
     memcpy(text + most - 4, "\r\n\r\n", 4);
-    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_END);
+    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &rejection), SCAN_END);
 }
 
 /* ---- chunks */
@@ -356,14 +358,14 @@ TEST(long_headers_and_a_long_uri_get_different_errors)
 static enum scan scan_chunks(const char *text, size_t step, size_t *total, int *status)
 {
     struct chunk_scanner scanner = { 0 };
-    struct refusal refusal = { 0 };
+    struct rejection rejection = { 0 };
     size_t size = strlen(text);
     *total = 0;
     for (size_t at = 0; at < size; at += step) {
         size_t used, n = size - at < step ? size - at : step;
         bool valid =
-            chunk_scan(&scanner, (const unsigned char *)text + at, n, BODY_MAX, &used, &refusal);
-        *status = refusal.status;
+            chunk_scan(&scanner, (const unsigned char *)text + at, n, BODY_MAX, &used, &rejection);
+        *status = rejection.status;
         if (!valid)
             return SCAN_REFUSED;
         *total += used;

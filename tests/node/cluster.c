@@ -118,10 +118,10 @@ static void storage_wake(void *arg)
     ((struct member *)arg)->storage_woken = true;
 }
 
-static void on_refused(void *arg, const char *why)
+static void on_refused(void *arg, const struct refusal *refusal)
 {
     struct member *member = arg;
-    snprintf(member->refused, sizeof member->refused, "%s", why);
+    snprintf(member->refused, sizeof member->refused, "%s", refusal->why);
 }
 
 static void on_removed(void *arg, const char *why)
@@ -271,12 +271,13 @@ static void deliver(struct cluster *cluster, struct packet *packet)
     envelope.raft_addr = from->identity.raft_addr;
     struct slice frames =
         slice_of(packet->body->data + ENVELOPE_SIZE, packet->body->size - ENVELOPE_SIZE);
-    char why[REFUSAL_MAX] = "";
+    struct refusal refusal;
     if (to->listen != NULL)
         to->listen(to->listen_arg, frames);
-    enum verdict verdict = to->events.on_body(to->events.arg, &envelope, packet->body, frames, why);
+    enum verdict verdict =
+        to->events.on_body(to->events.arg, &envelope, packet->body, frames, &refusal);
     if (verdict == VERDICT_REFUSED && from->node != NULL) {
-        from->events.on_refused(from->events.arg, to->identity.id, why);
+        from->events.on_refused(from->events.arg, to->identity.id, &refusal);
         notify_sender(from, to, packet);
     }
 }
@@ -293,9 +294,9 @@ enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32
                                  .raft_addr = identity->raft_addr,
                                  .cluster_version = cluster_version_supported() };
     memcpy(envelope.incarnation, identity->incarnation, INCARNATION_SIZE);
-    char why[REFUSAL_MAX] = "";
-    enum verdict verdict =
-        receiver->events.on_body(receiver->events.arg, &envelope, frame, blob_slice(frame), why);
+    struct refusal refusal;
+    enum verdict verdict = receiver->events.on_body(receiver->events.arg, &envelope, frame,
+                                                    blob_slice(frame), &refusal);
     blob_unref(frame);
     return verdict;
 }
@@ -376,7 +377,7 @@ static void start(struct cluster *cluster, uint32_t i)
     enum err err = node_new(&config, &host, member->log, member->state, member->snapshots,
                             &member->network, &member->node, message);
     if (err == ERR_FOREIGN) {
-        on_refused(member, message);
+        snprintf(member->refused, sizeof member->refused, "%s", message);
         memory_disk_crash(member->disk, 0, 0);
         return;
     }

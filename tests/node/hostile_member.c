@@ -43,11 +43,11 @@ static void die(const char *what, const char *why)
 /* ---- receiving */
 
 static enum verdict on_body(void *arg, const struct envelope *envelope, struct blob *body,
-                            struct slice frames, char *why)
+                            struct slice frames, struct refusal *refusal)
 {
     struct program *p = arg;
     struct hostile *h = &p->hostile;
-    (void)body, (void)why;
+    (void)body, (void)refusal;
     for (uint32_t i = 0; i < h->n_ids; i++)
         if (h->ids[i] == envelope->from)
             h->incarnations[i] = raft_incarnation_of(envelope->incarnation);
@@ -61,8 +61,9 @@ static void on_unreachable(void *arg, raft_id peer, enum lane lane)
     (void)arg, (void)peer, (void)lane;
 }
 
-static void on_refused(void *arg, raft_id peer, const char *why)
+static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
 {
+    const char *why = refusal->why;
     struct program *p = arg;
     (void)peer;
     p->refused++;

@@ -104,7 +104,9 @@ TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)
 /* A node that has no leader asks all others; it is removed only if more than one says so. */
 TEST(one_member_cannot_convince_a_node_that_it_was_removed)
 {
-    static const char why[] = "removed: dead: by me; voters 1";
+    static const struct refusal refusal = { .kind = REFUSED_REMOVED,
+                                            .cause = REMOVAL_DEAD,
+                                            .voters = 1 };
     set_up(1);
     ck_assert_int_eq(put(leader, 10000), OK);
     uint32_t victim = (leader + 2) % N;
@@ -112,11 +114,11 @@ TEST(one_member_cannot_convince_a_node_that_it_was_removed)
     cluster_run(cluster, 2000);
     struct network_events events = node_network_events(cluster_node(cluster, victim));
     for (int i = 0; i < 3; i++) {
-        events.on_refused(events.arg, cluster_id(cluster, evil), why);
+        events.on_refused(events.arg, cluster_id(cluster, evil), &refusal);
         cluster_run(cluster, 1000);
     }
     ck_assert_ptr_null(cluster_removed(cluster, victim));
-    events.on_refused(events.arg, cluster_id(cluster, leader), why);
+    events.on_refused(events.arg, cluster_id(cluster, leader), &refusal);
     cluster_run(cluster, 1000);
     ck_assert_ptr_nonnull(cluster_removed(cluster, victim));
     cluster_free(cluster);

@@ -507,8 +507,8 @@ static void deliver_forward(struct cluster *cluster, uint32_t from, uint32_t to,
     memcpy(bytes, encoded->data, encoded->size);
     struct blob *body = blob_copy(slice_of(bytes, encoded->size));
     struct network_events events = node_network_events(cluster_node(cluster, to));
-    char why[REFUSAL_MAX];
-    ck_assert_int_eq(events.on_body(events.arg, &envelope, body, blob_slice(body), why),
+    struct refusal refusal;
+    ck_assert_int_eq(events.on_body(events.arg, &envelope, body, blob_slice(body), &refusal),
                      VERDICT_ACCEPTED);
     cluster_run(cluster, 300);
     blob_unref(body);
@@ -755,10 +755,10 @@ TEST(a_sender_with_the_id_of_the_receiver_is_refused)
                                        .to = own->id,
                                        .cluster_version = cluster_version_supported() };
     struct network_events events = node_network_events(cluster_node(cluster, leader));
-    char why[REFUSAL_MAX];
-    ck_assert_int_eq(events.on_body(events.arg, &envelope, NULL, slice_text(""), why),
+    struct refusal refusal;
+    ck_assert_int_eq(events.on_body(events.arg, &envelope, NULL, slice_text(""), &refusal),
                      VERDICT_REFUSED);
-    ck_assert_str_eq(why, "the sender has the id of this node");
+    ck_assert_str_eq(refusal.why, "the sender has the id of this node");
     cluster_free(cluster);
 }
 

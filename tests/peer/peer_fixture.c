@@ -60,7 +60,7 @@ static void on_text(struct node *node, raft_id from, const char *text, size_t si
 }
 
 static enum verdict on_body(void *arg, const struct envelope *envelope, struct blob *body,
-                            struct slice frames, char *why)
+                            struct slice frames, struct refusal *refusal)
 {
     struct node *node = arg;
     const unsigned char *at = frames.data;
@@ -71,7 +71,7 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
         network->ops->flush(network);
     }
     if (node->verdict != VERDICT_ACCEPTED) {
-        snprintf(why, REFUSAL_MAX, "this node takes nothing");
+        refusal_set(refusal, REFUSED_OTHER, "this node takes nothing");
         return node->verdict;
     }
     for (uint32_t i = 0; i < envelope->n_frames; i++) {
@@ -100,12 +100,12 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
     snprintf(node->last, sizeof node->last, "%.*s", (int)frame.size - 4, bytes + 4);
 }
 
-static void on_refused(void *arg, raft_id peer, const char *why)
+static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
 {
     struct node *node = arg;
     (void)peer;
     node->refused++;
-    snprintf(node->why, sizeof node->why, "%s", why);
+    node->refusal = *refusal;
 }
 
 static bool get_standing(void *arg, struct standing *out)

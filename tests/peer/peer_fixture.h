@@ -30,7 +30,7 @@ struct node {
     char last[64], first[64];
     char trail[TRAIL_MAX + 1]; /* the last character of each text */
     uint32_t unreachable[LANES], refused, unsent;
-    char why[REFUSAL_MAX];
+    struct refusal refusal;
     struct standing standing;
     uint32_t outranked; /* how often a copy has proven that it ranks higher */
     enum verdict verdict;

@@ -240,7 +240,7 @@ TEST(a_process_with_another_key_is_refused_and_stops_nothing)
     dial(&copy, member);
     exchange_for(1000);
     WAIT(copy.refused, 2);
-    ck_assert_ptr_eq(strstr(copy.why, REFUSAL_DUPLICATE), copy.why);
+    ck_assert_int_eq(copy.refusal.kind, REFUSED_DUPLICATE);
     ck_assert_uint_eq(original.outranked + copy.outranked, 0);
     ck_assert_str_eq(member->trail, "O");
 }

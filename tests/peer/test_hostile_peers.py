@@ -3,6 +3,7 @@
 HOLDFAST_HOSTILE_SECONDS: the length of each attack (2)."""
 import multiprocessing
 import os
+import json
 import random
 import socket
 import struct
@@ -137,9 +138,10 @@ class Peers(unittest.TestCase):
                     % server.getsockname()[1])))
                 caller, _ = server.accept()
                 caller.recv(4096)
-                why = f"{word}: by a non-member".encode()
-                caller.sendall(b"HTTP/1.1 409 Conflict\r\nContent-Length: %d\r\n\r\n" % len(why) + why)
-                wait_for("the refusal is logged", lambda: why.decode() in self.leader.log())
+                why = f"{word} by a non-member"
+                body = json.dumps({"error": {"code": word, "message": why}}).encode()
+                caller.sendall(b"HTTP/1.1 409 Conflict\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
+                wait_for("the refusal is logged", lambda: why in self.leader.log())
                 caller.close()
             self.assertEqual(self.leader.put("after", b"1").status, 200)
 

@@ -170,7 +170,7 @@ TEST(a_refused_peer_receives_the_reason)
     nodes[1].verdict = VERDICT_REFUSED;
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "hello");
     WAIT(nodes[0].refused, 1);
-    ck_assert_str_eq(nodes[0].why, "this node takes nothing");
+    ck_assert_str_eq(nodes[0].refusal.why, "this node takes nothing");
     ck_assert_uint_ge(stats_of(&nodes[0]).refused_out, 1);
     ck_assert_uint_ge(stats_of(&nodes[1]).refused_in, 1);
 }

@@ -236,6 +236,8 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_text(out, "raft_addr", member->raft_addr);
         json_text(out, "step", member->link.step);
         json_text(out, "why", member->link.why);
+        if (member->link.refusal != REFUSED_OTHER)
+            json_text(out, "refusal", refusal_kind_name(member->link.refusal));
         json_bool(out, "calls_back", member->link.calls_back);
         json_close(out, '}');
     }

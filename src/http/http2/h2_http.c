@@ -116,33 +116,33 @@ static const char *header(const struct h2_stream *stream, const char *name)
     return value != NULL ? value : "";
 }
 
-static void refuse_request(struct h2_stream *stream, const struct refusal *refusal)
+static void refuse_request(struct h2_stream *stream, const struct rejection *rejection)
 {
     struct error_response error;
-    refusal_build_response(stream->h2->connection, refusal, &error);
+    refusal_build_response(stream->h2->connection, rejection, &error);
     bool is_head = strcmp(header(stream, ":method"), "HEAD") == 0;
     h2_http_reply(stream, &error.response, is_head ? slice_of(NULL, 0) : error.body);
 }
 
 /* Refuses a request because the server is at its memory limit.
  *
- * The normal refusal is a 429 response, which has a body.  A client could block that body by
+ * The normal rejection is a 429 response, which has a body.  A client could block that body by
  * granting no flow-control window, and so keep the stream and its memory alive.  Therefore only the
  * first few refused streams of a connection get a 429.  Later streams are reset, which flow control
  * cannot block. */
 static void refuse_memory_limit(struct h2_stream *stream)
 {
-    struct refusal refusal;
+    struct rejection rejection;
     /* If the handler already has the request, do not refuse it.  The request's input cannot grow
      * any more, and the handler itself checks its response against the memory limit. */
     if (stream->request != NULL)
         return;
-    refusal_overloaded(&refusal, h2_server_of(stream));
+    refusal_overloaded(&rejection, h2_server_of(stream));
     stream->is_over_limit = true;
     stream->h2->refusals++;
     if (stream->h2->refusals <= REFUSALS_MAX &&
-        !refusal_omits_response(&refusal, slice_text(header(stream, "accept")))) {
-        refuse_request(stream, &refusal);
+        !refusal_omits_response(&rejection, slice_text(header(stream, "accept")))) {
+        refuse_request(stream, &rejection);
     } else {
         h2_server_of(stream)->stats.rejected_requests++;
         nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_REFUSED_STREAM);
@@ -176,7 +176,7 @@ static void write_as_http1(FILE *out, const struct h2_stream *stream)
     fputs("\r\n", out);
 }
 
-static bool check_head(struct h2_stream *stream, struct refusal *refusal)
+static bool check_head(struct h2_stream *stream, struct rejection *rejection)
 {
     const struct http_config *config = &h2_server_of(stream)->config;
     const nghttp2_nv status_continue = HEADER(":status", "100");
@@ -184,15 +184,15 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     char *text = NULL;
     size_t size = 0;
     if (stream->header_status == 400)
-        return refusal_bad(refusal, "a header is invalid");
+        return refusal_bad(rejection, "a header is invalid");
     if (stream->header_status != 0)
-        return refusal_set(refusal, 431, "headers_too_large",
-                           "the headers are limited to %zu bytes", config->headers_max);
+        return rejection_set(rejection, 431, "headers_too_large",
+                             "the headers are limited to %zu bytes", config->headers_max);
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
     write_as_http1(out, stream);
     require_memory(fclose(out) == 0);
-    bool valid = head_check((const unsigned char *)text, size, config->body_max, &head, refusal);
+    bool valid = head_check((const unsigned char *)text, size, config->body_max, &head, rejection);
     free(text);
     if (!valid)
         return false;
@@ -203,22 +203,23 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     return true;
 }
 
-static bool check_body(const struct h2_stream *stream, struct refusal *refusal)
+static bool check_body(const struct h2_stream *stream, struct rejection *rejection)
 {
     if (stream->body_too_large)
-        return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes",
-                           h2_server_of(stream)->config.body_max);
+        return rejection_set(rejection, 413, "too_large", "the body is limited to %zu bytes",
+                             h2_server_of(stream)->config.body_max);
     bool can_compare = stream->input_ended && stream->content_length != CONTENT_LENGTH_UNKNOWN;
     if (can_compare && stream->content_length != evbuffer_get_length(stream->input))
-        return refusal_bad(refusal, "the size of the body differs from Content-Length");
+        return refusal_bad(rejection, "the size of the body differs from Content-Length");
     return true;
 }
 
 static void start_request(struct h2_stream *stream)
 {
-    struct refusal refusal;
-    if ((stream->method == 0 && !check_head(stream, &refusal)) || !check_body(stream, &refusal)) {
-        refuse_request(stream, &refusal);
+    struct rejection rejection;
+    if ((stream->method == 0 && !check_head(stream, &rejection)) ||
+        !check_body(stream, &rejection)) {
+        refuse_request(stream, &rejection);
         return;
     }
     if (!stream->input_ended)
@@ -227,9 +228,9 @@ static void start_request(struct h2_stream *stream)
     struct slice body = slice_of(evbuffer_pullup(stream->input, -1), stream->delivered);
     require_memory(body.size == 0 || body.data != NULL);
     stream->request =
-        request_new(stream->h2->connection, stream->method, header(stream, ":path"), &refusal);
-    if (refusal.status != 0)
-        refuse_request(stream, &refusal);
+        request_new(stream->h2->connection, stream->method, header(stream, ":path"), &rejection);
+    if (rejection.status != 0)
+        refuse_request(stream, &rejection);
     else
         h2_stream_call_handler(stream, stream->request, body);
 }

@@ -14,7 +14,7 @@
 enum { SIZE_DIGITS_MAX = 8 };
 
 static bool take_size_byte(struct chunk_scanner *scanner, unsigned char c, size_t body_max,
-                           struct refusal *refusal)
+                           struct rejection *rejection)
 {
     int digit = hex_digit_value(c);
     if (c == '\r' && scanner->digits > 0) {
@@ -22,52 +22,53 @@ static bool take_size_byte(struct chunk_scanner *scanner, unsigned char c, size_
         return true;
     }
     if (digit < 0)
-        return refusal_bad(refusal, "a chunk size must contain only hex digits");
+        return refusal_bad(rejection, "a chunk size must contain only hex digits");
     scanner->digits++;
     if (scanner->digits > SIZE_DIGITS_MAX)
-        return refusal_bad(refusal, "the size of a chunk has more than 8 digits");
+        return refusal_bad(rejection, "the size of a chunk has more than 8 digits");
     scanner->left = scanner->left * 16 + (uint64_t)digit;
     if (scanner->total + scanner->left > body_max)
-        return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
+        return rejection_set(rejection, 413, "too_large", "the body is limited to %zu bytes",
+                             body_max);
     return true;
 }
 
 static bool expect_byte(struct chunk_scanner *scanner, unsigned char c, unsigned char wanted,
-                        enum chunk_state next, struct refusal *refusal)
+                        enum chunk_state next, struct rejection *rejection)
 {
     if (c != wanted)
-        return refusal_bad(refusal, scanner->state >= CHUNK_LAST_CR
-                                        ? "a chunked body may not have trailers"
-                                        : "a chunk does not match its declared size");
+        return refusal_bad(rejection, scanner->state >= CHUNK_LAST_CR
+                                          ? "a chunked body may not have trailers"
+                                          : "a chunk does not match its declared size");
     scanner->state = next;
     return true;
 }
 
 static bool take_byte(struct chunk_scanner *scanner, unsigned char c, size_t body_max,
-                      struct refusal *refusal)
+                      struct rejection *rejection)
 {
     switch (scanner->state) {
     case CHUNK_SIZE:
-        return take_size_byte(scanner, c, body_max, refusal);
+        return take_size_byte(scanner, c, body_max, rejection);
     case CHUNK_SIZE_LF:
         scanner->total += scanner->left;
         scanner->digits = 0;
         return expect_byte(scanner, c, '\n', scanner->left > 0 ? CHUNK_DATA : CHUNK_LAST_CR,
-                           refusal);
+                           rejection);
     case CHUNK_DATA_CR:
-        return expect_byte(scanner, c, '\r', CHUNK_DATA_LF, refusal);
+        return expect_byte(scanner, c, '\r', CHUNK_DATA_LF, rejection);
     case CHUNK_DATA_LF:
-        return expect_byte(scanner, c, '\n', CHUNK_SIZE, refusal);
+        return expect_byte(scanner, c, '\n', CHUNK_SIZE, rejection);
     case CHUNK_LAST_CR:
-        return expect_byte(scanner, c, '\r', CHUNK_LAST_LF, refusal);
+        return expect_byte(scanner, c, '\r', CHUNK_LAST_LF, rejection);
     /* Only CHUNK_LAST_LF is left, because chunk_scan handles CHUNK_DATA and CHUNK_END itself. */
     default:
-        return expect_byte(scanner, c, '\n', CHUNK_END, refusal);
+        return expect_byte(scanner, c, '\n', CHUNK_END, rejection);
     }
 }
 
 bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
-                size_t body_max, size_t *used, struct refusal *refusal)
+                size_t body_max, size_t *used, struct rejection *rejection)
 {
     size_t at = 0;
     while (at < size && scanner->state != CHUNK_END) {
@@ -78,7 +79,7 @@ bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t
             if (scanner->left == 0)
                 scanner->state = CHUNK_DATA_CR;
         } else {
-            if (!take_byte(scanner, data[at], body_max, refusal))
+            if (!take_byte(scanner, data[at], body_max, rejection))
                 return false;
             at++;
         }

@@ -26,8 +26,8 @@ struct chunk_scanner {
 
 /* Validates the next `size` bytes of a chunked body, and sets *used to the number of bytes that
  * belong to the body.  At the end of the body, stops and sets `scanner->state` to CHUNK_END.
- * Returns false and fills `refusal` if the body is invalid or exceeds `body_max`. */
+ * Returns false and fills `rejection` if the body is invalid or exceeds `body_max`. */
 bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
-                size_t body_max, size_t *used, struct refusal *refusal);
+                size_t body_max, size_t *used, struct rejection *rejection);
 
 #endif

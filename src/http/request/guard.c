@@ -21,20 +21,21 @@ enum {
     METHOD_SIZE_MIN = 3,
 };
 
-bool refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
+bool rejection_set(struct rejection *rejection, int status, const char *code, const char *format,
+                   ...)
 {
     va_list arguments;
-    refusal->status = status;
-    refusal->code = code;
+    rejection->status = status;
+    rejection->code = code;
     va_start(arguments, format);
-    vsnprintf(refusal->message, sizeof refusal->message, format, arguments);
+    vsnprintf(rejection->message, sizeof rejection->message, format, arguments);
     va_end(arguments);
     return false;
 }
 
-bool refusal_bad(struct refusal *refusal, const char *sentence)
+bool refusal_bad(struct rejection *rejection, const char *sentence)
 {
-    return refusal_set(refusal, 400, "bad_request", "%s", sentence);
+    return rejection_set(rejection, 400, "bad_request", "%s", sentence);
 }
 
 /* ---- finding the empty line that ends the headers */
@@ -50,43 +51,44 @@ static bool is_token_character(unsigned char c)
     return tokens[c] > ' ';
 }
 
-static bool refuse_long_target(struct refusal *refusal)
+static bool refuse_long_target(struct rejection *rejection)
 {
-    return refusal_set(refusal, 414, "uri_too_long", "the path and query are limited to %d bytes",
-                       TARGET_SIZE_MAX);
+    return rejection_set(rejection, 414, "uri_too_long",
+                         "the path and query are limited to %d bytes", TARGET_SIZE_MAX);
 }
 
 /* Checks the request line and the headers against their separate size limits.  data[0..size) is the
  * part of the request that has been scanned so far. */
 static bool check_size(const unsigned char *data, size_t size, size_t headers_max,
-                       struct refusal *refusal)
+                       struct rejection *rejection)
 {
     if (size <= headers_max)
         return true;
     const unsigned char *line_end = memchr(data, '\n', size);
     size_t line = line_end != NULL ? (size_t)(line_end - data) + 1 : size;
     if (line > REQUEST_LINE_MAX)
-        return refuse_long_target(refusal);
+        return refuse_long_target(rejection);
     if (size - line <= headers_max)
         return true;
-    return refusal_set(refusal, 431, "headers_too_large", "the headers are limited to %zu bytes",
-                       headers_max);
+    return rejection_set(rejection, 431, "headers_too_large",
+                         "the headers are limited to %zu bytes", headers_max);
 }
 
 bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max, size_t *end,
-               struct refusal *refusal)
+               struct rejection *rejection)
 {
     *end = 0;
     if (size > 0 && !is_token_character(data[0]))
-        return refusal_bad(refusal, "this is not an HTTP request; this port speaks plain HTTP/1.1");
+        return refusal_bad(rejection,
+                           "this is not an HTTP request; this port speaks plain HTTP/1.1");
     for (size_t at = seen; at < size && *end == 0;) {
         const unsigned char *line_feed = memchr(data + at, '\n', size - at);
         size_t next = line_feed != NULL ? (size_t)(line_feed - data) + 1 : size;
         if (memchr(data + at, '\0', next - at) != NULL)
-            return refusal_bad(refusal, "there is a NUL byte in the headers");
+            return refusal_bad(rejection, "there is a NUL byte in the headers");
         if (line_feed != NULL && line_feed[-1] != '\r')
-            return refusal_bad(refusal, "a header line ends without a carriage return");
-        if (!check_size(data, next, headers_max, refusal))
+            return refusal_bad(rejection, "a header line ends without a carriage return");
+        if (!check_size(data, next, headers_max, rejection))
             return false;
         /* The bytes "\n\r\n" end the headers.  Reading line_feed[-2] is safe: line_feed[-1] is a
          * CR, and this function has already refused `data` that begins with a CR. */
@@ -127,43 +129,43 @@ static void note_method(struct slice name, struct head *head)
                               !slice_equal(name, slice_text("PATCH"));
 }
 
-static bool check_target(struct slice target, struct refusal *refusal)
+static bool check_target(struct slice target, struct rejection *rejection)
 {
     const unsigned char *at = target.data;
     if (target.size == 0 || at[0] != '/')
-        return refusal_bad(refusal,
+        return refusal_bad(rejection,
                            "the target must be a path that begins with '/', as in /kv/hello");
     if (target.size > 1 && at[1] == '/')
-        return refusal_bad(refusal, "the path begins with two slashes");
+        return refusal_bad(rejection, "the path begins with two slashes");
     if (target.size > TARGET_SIZE_MAX)
-        return refuse_long_target(refusal);
+        return refuse_long_target(rejection);
     for (size_t i = 0; i < target.size; i++)
         if (at[i] < 0x21 || at[i] == 0x7f || at[i] == '#')
-            return refusal_bad(refusal,
+            return refusal_bad(rejection,
                                "the path or query contains a byte that must be percent-encoded");
     return true;
 }
 
-static bool check_request_line(struct slice line, struct head *head, struct refusal *refusal)
+static bool check_request_line(struct slice line, struct head *head, struct rejection *rejection)
 {
     const char *begin = line.data, *stop = begin + line.size;
     const char *first = memchr(begin, ' ', line.size);
     const char *second = first != NULL ? memchr(first + 1, ' ', (size_t)(stop - first - 1)) : NULL;
     if (second == NULL)
-        return refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
+        return refusal_bad(rejection, "the request line must be 'METHOD /path HTTP/1.1'");
     struct slice method = slice_of(begin, (size_t)(first - begin));
     struct slice version = slice_of(second + 1, (size_t)(stop - second - 1));
     if (!is_token(method) || method.size < METHOD_SIZE_MIN)
-        return refusal_bad(refusal, "the method must be a token of at least three characters");
+        return refusal_bad(rejection, "the method must be a token of at least three characters");
     note_method(method, head);
     head->http10 = slice_equal(version, slice_text("HTTP/1.0"));
     if (!head->http10 && !slice_equal(version, slice_text("HTTP/1.1"))) {
         if (version.size == 8 && memcmp(version.data, "HTTP/", 5) == 0)
-            return refusal_set(refusal, 505, "http_version",
-                               "only HTTP/1.1 and HTTP/1.0 are supported");
-        return refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
+            return rejection_set(rejection, 505, "http_version",
+                                 "only HTTP/1.1 and HTTP/1.0 are supported");
+        return refusal_bad(rejection, "the request line must be 'METHOD /path HTTP/1.1'");
     }
-    return check_target(slice_of(first + 1, (size_t)(second - first - 1)), refusal);
+    return check_target(slice_of(first + 1, (size_t)(second - first - 1)), rejection);
 }
 
 /* ---- headers */
@@ -185,32 +187,33 @@ static struct slice trim(struct slice text)
     return text;
 }
 
-static bool check_once(bool *seen, const char *name, struct refusal *refusal)
+static bool check_once(bool *seen, const char *name, struct rejection *rejection)
 {
     if (*seen)
-        return refusal_set(refusal, 400, "bad_request", "%s is given twice", name);
+        return rejection_set(rejection, 400, "bad_request", "%s is given twice", name);
     *seen = true;
     return true;
 }
 
-static bool check_content_length(struct slice value, struct head *head, struct refusal *refusal)
+static bool check_content_length(struct slice value, struct head *head, struct rejection *rejection)
 {
     if (value.size > CONTENT_LENGTH_DIGITS_MAX || !slice_number(value, &head->content_length))
-        return refusal_bad(refusal, "Content-Length is not a number of bytes");
+        return refusal_bad(rejection, "Content-Length is not a number of bytes");
     return true;
 }
 
-static bool check_transfer_encoding(struct slice value, struct head *head, struct refusal *refusal)
+static bool check_transfer_encoding(struct slice value, struct head *head,
+                                    struct rejection *rejection)
 {
     if (!is_word(value, "chunked"))
-        return refusal_bad(refusal, "the only supported Transfer-Encoding is chunked");
+        return refusal_bad(rejection, "the only supported Transfer-Encoding is chunked");
     if (head->http10)
-        return refusal_bad(refusal, "HTTP/1.0 does not support Transfer-Encoding");
+        return refusal_bad(rejection, "HTTP/1.0 does not support Transfer-Encoding");
     head->chunked = true;
     return true;
 }
 
-static bool check_expect(struct slice line, struct slice value, struct refusal *refusal)
+static bool check_expect(struct slice line, struct slice value, struct rejection *rejection)
 {
     /* If a tab precedes the value, evhttp treats the tab as part of the value, and answers with its
      * own HTML error page.  So refuse the request here, before evhttp sees it. */
@@ -218,18 +221,18 @@ static bool check_expect(struct slice line, struct slice value, struct refusal *
     bool has_leading_tab = memchr(line.data, '\t', value_offset) != NULL;
     if (is_word(value, "100-continue") && !has_leading_tab)
         return true;
-    return refusal_set(refusal, 417, "expectation_failed",
-                       "the only supported Expect value is 100-continue");
+    return rejection_set(rejection, 417, "expectation_failed",
+                         "the only supported Expect value is 100-continue");
 }
 
-static bool check_host(struct slice value, struct refusal *refusal)
+static bool check_host(struct slice value, struct rejection *rejection)
 {
     static const bool forbidden[0x7f] = { [','] = 1,  ['/'] = 1, ['?'] = 1, ['#'] = 1, ['@'] = 1,
                                           ['\\'] = 1, ['"'] = 1, ['<'] = 1, ['>'] = 1 };
     const unsigned char *at = value.data;
     for (size_t i = 0; i < value.size; i++)
         if (at[i] <= ' ' || at[i] >= 0x7f || forbidden[at[i]])
-            return refusal_bad(refusal, "Host is not a valid name and port");
+            return refusal_bad(rejection, "Host is not a valid name and port");
     return true;
 }
 
@@ -255,35 +258,36 @@ static void note_connection(struct slice value, struct seen *seen, struct head *
 }
 
 static bool check_header(struct slice line, struct seen *seen, struct head *head,
-                         struct refusal *refusal)
+                         struct rejection *rejection)
 {
     const char *begin = line.data;
     const char *colon = memchr(begin, ':', line.size);
     if (begin[0] == ' ' || begin[0] == '\t')
-        return refusal_bad(refusal, "a header is folded over two lines");
+        return refusal_bad(rejection, "a header is folded over two lines");
     if (colon == NULL)
-        return refusal_bad(refusal, "a header has no colon");
+        return refusal_bad(rejection, "a header has no colon");
     struct slice name = slice_of(begin, (size_t)(colon - begin));
     struct slice value = trim(slice_of(colon + 1, line.size - name.size - 1));
     const unsigned char *at = value.data;
     if (!is_token(name))
-        return refusal_bad(refusal, "a header name is invalid");
+        return refusal_bad(rejection, "a header name is invalid");
     head->name_sizes |= UINT64_C(1) << (name.size % 64);
     for (size_t i = 0; i < value.size; i++)
         if ((at[i] < ' ' && at[i] != '\t') || at[i] == 0x7f)
-            return refusal_bad(refusal, "a header contains a control character");
+            return refusal_bad(rejection, "a header contains a control character");
     if (is_word(name, "Host"))
-        return check_once(&seen->host, "Host", refusal) && check_host(value, refusal);
+        return check_once(&seen->host, "Host", rejection) && check_host(value, rejection);
     if (is_word(name, "Content-Length"))
-        return check_once(&seen->length, "Content-Length", refusal) &&
-               check_content_length(value, head, refusal);
+        return check_once(&seen->length, "Content-Length", rejection) &&
+               check_content_length(value, head, rejection);
     if (is_word(name, "Authorization"))
-        return check_once(&seen->authorization, "Authorization", refusal);
+        return check_once(&seen->authorization, "Authorization", rejection);
     if (is_word(name, "Transfer-Encoding"))
-        return check_once(&seen->coding, "Transfer-Encoding", refusal) &&
-               check_transfer_encoding(value, head, refusal);
+        return check_once(&seen->coding, "Transfer-Encoding", rejection) &&
+               check_transfer_encoding(value, head, rejection);
     if (is_word(name, "Expect"))
-        return check_once(&seen->expect, "Expect", refusal) && check_expect(line, value, refusal);
+        return check_once(&seen->expect, "Expect", rejection) &&
+               check_expect(line, value, rejection);
     if (is_word(name, "Connection"))
         note_connection(value, seen, head);
     return true;
@@ -292,25 +296,26 @@ static bool check_header(struct slice line, struct seen *seen, struct head *head
 /* ---- the request line and the headers together */
 
 static bool check_combination(const struct seen *seen, size_t body_max, struct head *head,
-                              struct refusal *refusal)
+                              struct rejection *rejection)
 {
     if (!seen->host && !head->http10)
-        return refusal_bad(refusal, "the Host header is missing");
+        return refusal_bad(rejection, "the Host header is missing");
     if (seen->length && seen->coding)
-        return refusal_bad(refusal, "Content-Length and Transfer-Encoding cannot be combined");
+        return refusal_bad(rejection, "Content-Length and Transfer-Encoding cannot be combined");
     /* A request without a length has no body.  That is fine for a POST, but a PUT would store an
      * empty value by mistake. */
     if (head->method == HTTP_PUT && !seen->length && !seen->coding)
-        return refusal_set(refusal, 411, "length_required", "PUT needs a Content-Length");
+        return rejection_set(rejection, 411, "length_required", "PUT needs a Content-Length");
     if (head->content_length > body_max)
-        return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
+        return rejection_set(rejection, 413, "too_large", "the body is limited to %zu bytes",
+                             body_max);
     head->has_body = head->chunked || head->content_length > 0;
     head->close = head->close || (head->http10 && !seen->keep_alive);
     return true;
 }
 
 bool head_check(const unsigned char *data, size_t size, size_t body_max, struct head *head,
-                struct refusal *refusal)
+                struct rejection *rejection)
 {
     struct seen seen = { 0 };
     /* `stop` excludes the final empty line, which is the two bytes CR and LF. */
@@ -318,15 +323,15 @@ bool head_check(const unsigned char *data, size_t size, size_t body_max, struct 
     *head = (struct head){ .size = size };
     for (unsigned n = 0; at < stop; n++) {
         if (n > HEADER_COUNT_MAX)
-            return refusal_set(refusal, 431, "headers_too_large",
-                               "a request is limited to %d headers", HEADER_COUNT_MAX);
+            return rejection_set(rejection, 431, "headers_too_large",
+                                 "a request is limited to %d headers", HEADER_COUNT_MAX);
         const unsigned char *line_feed = memchr(at, '\n', (size_t)(stop - at));
         struct slice line = slice_of(at, (size_t)(line_feed - at) - 1);
-        bool fine = at == data ? check_request_line(line, head, refusal)
-                               : check_header(line, &seen, head, refusal);
+        bool fine = at == data ? check_request_line(line, head, rejection)
+                               : check_header(line, &seen, head, rejection);
         if (!fine)
             return false;
         at = line_feed + 1;
     }
-    return check_combination(&seen, body_max, head, refusal);
+    return check_combination(&seen, body_max, head, rejection);
 }

@@ -19,18 +19,18 @@ enum {
 
 /* The error response for a request that the server refuses.  A `status` of 0 means that the request
  * is not refused. */
-struct refusal {
+struct rejection {
     int status;
     const char *code;
     char message[HTTP_MESSAGE_MAX];
 };
 
-/* Fills `refusal`.  Always returns false, so that a check can end with `return
- * refusal_set(...)`. */
-bool refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
-/* Sets `refusal` to status 400 with the code bad_request.  Always returns false. */
-bool refusal_bad(struct refusal *refusal, const char *sentence);
+/* Fills `rejection`.  Always returns false, so that a check can end with `return
+ * rejection_set(...)`. */
+bool rejection_set(struct rejection *rejection, int status, const char *code, const char *format,
+                   ...) __attribute__((format(printf, 4, 5)));
+/* Sets `rejection` to status 400 with the code bad_request.  Always returns false. */
+bool refusal_bad(struct rejection *rejection, const char *sentence);
 
 /* What the request line and the headers say about a request.  The server needs these facts for its
  * limits and timeouts before evhttp has parsed the whole request. */
@@ -58,15 +58,15 @@ struct head {
  * searched the first `seen` bytes.  Sets *end to the offset after the empty line, or to 0 if that
  * line has not arrived yet.
  *
- * Returns false and fills `refusal` if it finds a NUL, a line feed without a carriage return, or a
- * request line or headers that are too long. */
+ * Returns false and fills `rejection` if it finds a NUL, a line feed without a carriage return, or
+ * a request line or headers that are too long. */
 bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max, size_t *end,
-               struct refusal *refusal);
+               struct rejection *rejection);
 
 /* Validates the request line and the headers in data[0..size), which head_scan has accepted and
- * which end with the empty line.  Fills `head` and returns true, or fills `refusal` and returns
+ * which end with the empty line.  Fills `head` and returns true, or fills `rejection` and returns
  * false. */
 bool head_check(const unsigned char *data, size_t size, size_t body_max, struct head *head,
-                struct refusal *refusal);
+                struct rejection *rejection);
 
 #endif

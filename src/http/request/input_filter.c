@@ -24,20 +24,20 @@
 
 /* Counts the `size` bytes of the current request against the server's memory limit, unless the
  * request is small.  `size` is the total so far, not an increment.  Returns false and fills
- * `refusal` if the bytes do not fit. */
-static bool count_input(struct connection *connection, size_t size, struct refusal *refusal)
+ * `rejection` if the bytes do not fit. */
+static bool count_input(struct connection *connection, size_t size, struct rejection *rejection)
 {
     if (size <= SMALL_BODY_MAX || size <= connection->buffered)
         return true;
     if (!evict_for_bytes(connection, size - connection->buffered))
-        return refusal_overloaded(refusal, connection->server);
+        return refusal_overloaded(rejection, connection->server);
     connection_set_buffered(connection, size);
     return true;
 }
 
 /* Counts `added` more bytes of a body against the server's memory limit.  Returns false and fills
- * `refusal` if the body does not fit. */
-static bool count_body(struct connection *connection, size_t added, struct refusal *refusal)
+ * `rejection` if the body does not fit. */
+static bool count_body(struct connection *connection, size_t added, struct rejection *rejection)
 {
     uint64_t announced = connection->request_size + connection->body_left;
     bool passes_a_multiple = connection->request_size % SMALL_BODY_MAX + added >= SMALL_BODY_MAX;
@@ -48,10 +48,10 @@ static bool count_body(struct connection *connection, size_t added, struct refus
         return true;
     /* Reserve memory for the whole Content-Length in advance.  Otherwise many half-received bodies
      * could use up the memory limit, and none of them could finish. */
-    return count_input(connection, (size_t)MAX(connection->request_size, announced), refusal);
+    return count_input(connection, (size_t)MAX(connection->request_size, announced), rejection);
 }
 
-static bool scan_chunks(struct connection *connection, size_t added, struct refusal *refusal)
+static bool scan_chunks(struct connection *connection, size_t added, struct rejection *rejection)
 {
     struct evbuffer *input = bufferevent_get_input(connection->bev);
     struct evbuffer_ptr at;
@@ -61,7 +61,7 @@ static bool scan_chunks(struct connection *connection, size_t added, struct refu
         evbuffer_ptr_set(input, &at, evbuffer_get_length(input) - added, EVBUFFER_PTR_SET);
         evbuffer_peek(input, -1, &at, &part, 1);
         if (!chunk_scan(&connection->chunks, part.iov_base, part.iov_len,
-                        connection->server->config.body_max, &used, refusal))
+                        connection->server->config.body_max, &used, rejection))
             return false;
         added -= used;
     }
@@ -71,11 +71,11 @@ static bool scan_chunks(struct connection *connection, size_t added, struct refu
 /* Processes new input while a body is arriving.  The argument `added` is the number of new bytes.
  * All of them count against the memory limit, even any that belong to the next request.  A chunked
  * body is also validated, up to its end. */
-static bool filter_body(struct connection *connection, size_t added, struct refusal *refusal)
+static bool filter_body(struct connection *connection, size_t added, struct rejection *rejection)
 {
     bool chunked = connection->head.chunked;
-    if (!count_body(connection, added, refusal) ||
-        (chunked && !scan_chunks(connection, added, refusal)))
+    if (!count_body(connection, added, rejection) ||
+        (chunked && !scan_chunks(connection, added, rejection)))
         return false;
     if (chunked) {
         /* Do not let evhttp read until the CRLF after a chunk's data starts to arrive.  libevent
@@ -94,7 +94,7 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
 
 /* Lets evhttp parse the validated request line and headers, and prepares for the body.  `rest` is
  * the number of input bytes that follow the headers. */
-static bool pass_head(struct connection *connection, size_t rest, struct refusal *refusal)
+static bool pass_head(struct connection *connection, size_t rest, struct rejection *rejection)
 {
     struct head *head = &connection->head;
     connection_let_evhttp_read(connection, true);
@@ -112,10 +112,10 @@ static bool pass_head(struct connection *connection, size_t rest, struct refusal
     size_t counted_header_bytes = connection->buffered;
     connection->request_size = counted_header_bytes;
     connection_set_phase(connection, PHASE_BODY);
-    return filter_body(connection, rest, refusal);
+    return filter_body(connection, rest, rejection);
 }
 
-static bool filter_head(struct connection *connection, size_t added, struct refusal *refusal)
+static bool filter_head(struct connection *connection, size_t added, struct rejection *rejection)
 {
     struct evbuffer *input = bufferevent_get_input(connection->bev);
     const struct http_config *config = &connection->server->config;
@@ -124,13 +124,13 @@ static bool filter_head(struct connection *connection, size_t added, struct refu
     require_memory(data != NULL);
     if (connection->phase == PHASE_IDLE)
         connection_set_phase(connection, PHASE_HEAD);
-    if (!head_scan(data, size, size - added, config->headers_max, &end, refusal) ||
-        !count_input(connection, end > 0 ? end : size, refusal))
+    if (!head_scan(data, size, size - added, config->headers_max, &end, rejection) ||
+        !count_input(connection, end > 0 ? end : size, rejection))
         return false;
     if (end == 0 || h2_start_if_preface(connection, slice_of(data, end)))
         return true;
-    return head_check(data, end, config->body_max, &connection->head, refusal) &&
-           pass_head(connection, size - end, refusal);
+    return head_check(data, end, config->body_max, &connection->head, rejection) &&
+           pass_head(connection, size - end, rejection);
 }
 
 /* Validates the last `added` bytes of the input, if they belong to a request's headers or body.
@@ -138,18 +138,18 @@ static bool filter_head(struct connection *connection, size_t added, struct refu
  * validates them after the response has been sent. */
 static void filter_input(struct connection *connection, size_t added)
 {
-    struct refusal refusal;
+    struct rejection rejection;
     bool valid = true;
     if (connection->phase == PHASE_IDLE || connection->phase == PHASE_HEAD)
-        valid = filter_head(connection, added, &refusal);
+        valid = filter_head(connection, added, &rejection);
     else if (connection->phase == PHASE_BODY)
-        valid = filter_body(connection, added, &refusal);
+        valid = filter_body(connection, added, &rejection);
     else if (connection->phase == PHASE_TUNNEL)
         connection->since_ms = connection->server->now_ms;
     else if (connection->phase == PHASE_CLOSING)
         connection_drain(connection);
     if (!valid)
-        refuse(connection, &refusal);
+        refuse(connection, &rejection);
 }
 
 static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *arg)

@@ -16,16 +16,16 @@
 #include <event2/keyvalq_struct.h>
 #include <string.h>
 
-static void decode_target(struct http_request *request, struct refusal *refusal)
+static void decode_target(struct http_request *request, struct rejection *rejection)
 {
     const char *target = request->target.data;
     const char *question_mark = memchr(target, '?', request->target.size);
     size_t path_size =
         question_mark != NULL ? (size_t)(question_mark - target) : request->target.size;
     size_t size;
-    refusal->status = 0;
+    rejection->status = 0;
     if (!percent_decode(slice_of(target, path_size), false, request->space, &size)) {
-        refusal_bad(refusal, "a percent sign in the path must be followed by two hex digits");
+        refusal_bad(rejection, "a percent sign in the path must be followed by two hex digits");
         return;
     }
     request->path = slice_of(request->space, size);
@@ -35,17 +35,17 @@ static void decode_target(struct http_request *request, struct refusal *refusal)
         query_parse(slice_of(question_mark + 1, request->target.size - path_size - 1),
                     &request->query, request->space + size);
     if (wrong != NULL)
-        refusal_bad(refusal, wrong);
+        refusal_bad(rejection, wrong);
 }
 
 struct http_request *request_new(struct connection *connection, enum http_method method,
-                                 const char *target, struct refusal *refusal)
+                                 const char *target, struct rejection *rejection)
 {
     /* To save time, do not zero the large array of query parameters at the end of the struct.  A
-     * caller that passes NULL as `refusal` wants no query decoded (gRPC calls have none).  The
+     * caller that passes NULL as `rejection` wants no query decoded (gRPC calls have none).  The
      * array is then not even allocated. */
     const size_t zeroed = offsetof(struct http_request, query.parameters);
-    bool is_decoded = refusal != NULL;
+    bool is_decoded = rejection != NULL;
     size_t size = is_decoded ? sizeof(struct http_request) + strlen(target) + 1 : zeroed;
     struct http_request *request = memory_grow(NULL, 1, size);
     memset(request, 0, zeroed);
@@ -62,7 +62,7 @@ struct http_request *request_new(struct connection *connection, enum http_method
     evhttp_connection_get_peer(connection->evcon, &address, &(ev_uint16_t){ 0 });
     *stpncpy(request->peer, address, sizeof request->peer - 1) = '\0';
     if (is_decoded)
-        decode_target(request, refusal);
+        decode_target(request, rejection);
     return request;
 }
 

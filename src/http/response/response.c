@@ -36,15 +36,15 @@ const char *response_reason(int status)
     return (unsigned)status < 600 ? reasons[status] : NULL;
 }
 
-bool refusal_overloaded(struct refusal *refusal, const struct http_server *server)
+bool refusal_overloaded(struct rejection *rejection, const struct http_server *server)
 {
-    return refusal_set(
-        refusal, 429, "overloaded",
+    return rejection_set(
+        rejection, 429, "overloaded",
         "large requests and responses in flight have reached the memory limit of %zu bytes",
         server->config.buffered_max);
 }
 
-void refusal_build_response(const struct connection *connection, const struct refusal *refusal,
+void refusal_build_response(const struct connection *connection, const struct rejection *rejection,
                             struct error_response *out)
 {
     struct http_server *server = connection->server;
@@ -52,23 +52,23 @@ void refusal_build_response(const struct connection *connection, const struct re
     size_t n = 0, size = 0;
     server->stats.rejected_requests++;
     if (server->error_body != NULL)
-        size = server->error_body(server->arg, refusal->status, refusal->code, refusal->message,
-                                  out->text, sizeof out->text);
+        size = server->error_body(server->arg, rejection->status, rejection->code,
+                                  rejection->message, out->text, sizeof out->text);
     if (server->config.error_headers != NULL)
         n = server->config.error_headers(server->arg, connection->secure, headers,
                                          HTTP_HEADERS_MAX - 1);
-    if (refusal->status == 429)
+    if (rejection->status == 429)
         headers[n++] = (struct http_header){ "Retry-After", "1" };
     out->body = slice_of(out->text, size);
-    response_init(&out->response, refusal->status, "application/json", size, headers, n);
+    response_init(&out->response, rejection->status, "application/json", size, headers, n);
 }
 
 /* Returns true if a refused request should get no response, only a closed connection or stream.  A
  * browser's EventSource reconnects after a close, but gives up for good after an error status. */
-bool refusal_omits_response(const struct refusal *refusal, struct slice headers)
+bool refusal_omits_response(const struct rejection *rejection, struct slice headers)
 {
     static const char type[] = "text/event-stream";
-    bool is_temporary = refusal->status == 408 || refusal->status == 429;
+    bool is_temporary = rejection->status == 408 || rejection->status == 429;
     if (!is_temporary || headers.size == 0)
         return false;
     bool is_from_event_source = memmem(headers.data, headers.size, type, sizeof type - 1) != NULL;
@@ -86,7 +86,7 @@ static void write_head(struct evbuffer *out, const char *date, const struct resp
     require_memory(evbuffer_add_printf(out, "Connection: close\r\n\r\n") > 0);
 }
 
-void refuse(struct connection *connection, const struct refusal *refusal)
+void refuse(struct connection *connection, const struct rejection *rejection)
 {
     struct evbuffer *in = bufferevent_get_input(connection->bev);
     struct evbuffer *out = bufferevent_get_output(connection->bev);
@@ -99,8 +99,8 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     /* The response to a HEAD request must have no body.  Testing for HEAD only while reading
      * headers misses nothing, because the server never reads such a request's body. */
     bool is_head_request = is_reading_headers && slice_has_prefix(unparsed, slice_text("HEAD "));
-    refusal_build_response(connection, refusal, &error);
-    if (!refusal_omits_response(refusal, unparsed)) {
+    refusal_build_response(connection, rejection, &error);
+    if (!refusal_omits_response(rejection, unparsed)) {
         write_head(out, connection->server->date, &error.response);
         size_t body_size = is_head_request ? 0 : error.body.size;
         require_memory(evbuffer_add(out, error.body.data, body_size) == 0);

@@ -42,12 +42,12 @@ void response_init(struct response *response, int status, const char *content_ty
  * must have a phrase here. */
 const char *response_reason(int status);
 
-/* Sets `refusal` to the status 429, with a message that the memory limit `buffered_max` is reached.
- * Always returns false. */
-bool refusal_overloaded(struct refusal *refusal, const struct http_server *server);
-/* Builds the error response for `refusal` in `out`, and counts the request as rejected.  Nothing is
- * sent yet. */
-void refusal_build_response(const struct connection *connection, const struct refusal *refusal,
+/* Sets `rejection` to the status 429, with a message that the memory limit `buffered_max` is
+ * reached. Always returns false. */
+bool refusal_overloaded(struct rejection *rejection, const struct http_server *server);
+/* Builds the error response for `rejection` in `out`, and counts the request as rejected.  Nothing
+ * is sent yet. */
+void refusal_build_response(const struct connection *connection, const struct rejection *rejection,
                             struct error_response *out);
 /* Returns true if the server should refuse the request by closing its connection or stream, without
  * a response.  That is the case for a temporary error (408 or 429) if the client is a browser's
@@ -56,9 +56,9 @@ void refusal_build_response(const struct connection *connection, const struct re
  *
  * `headers` is only searched for "text/event-stream", so pass either all raw headers or just the
  * value of Accept. */
-bool refusal_omits_response(const struct refusal *refusal, struct slice headers);
+bool refusal_omits_response(const struct rejection *rejection, struct slice headers);
 /* Answers the current HTTP/1 request with an error and closes the connection.  Use it for a request
  * that evhttp has not yet passed to us. */
-void refuse(struct connection *connection, const struct refusal *refusal);
+void refuse(struct connection *connection, const struct rejection *rejection);
 
 #endif

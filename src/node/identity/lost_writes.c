@@ -105,12 +105,13 @@ static raft_index highest_known_index(const struct node *node, raft_term term)
 
 static void stop(struct node *node, const char *what)
 {
-    char why[REFUSAL_MAX];
-    snprintf(why, sizeof why,
-             "%.512s: this is an old copy of the data directory, or the disk has lost writes; it "
-             "must not vote again: move the directory aside, and replace the member",
-             what);
-    node->host.refused(node->host.arg, why);
+    struct refusal refusal;
+    refusal_set(
+        &refusal, REFUSED_REPLACED,
+        "%.512s: this is an old copy of the data directory, or the disk has lost writes; it "
+        "must not vote again: move the directory aside, and replace the member",
+        what);
+    node->host.refused(node->host.arg, &refusal);
 }
 
 /* Loads the secret key with which this node signs its acknowledgements.  Creates the key if the

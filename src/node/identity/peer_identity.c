@@ -10,6 +10,7 @@
  * the refused node reacts. */
 #include <node/identity/peer_identity.h>
 
+#include <base/encoding/text.h>
 #include <base/log.h>
 #include <node/identity/refusals.h>
 #include <node/identity/split_guard.h>
@@ -27,21 +28,16 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A *refusal* is the text that explains to a peer why its message was rejected.  These prefixes
- * mark the kinds of refusal. */
-static const char REPLACED[] = REFUSAL_REPLACED, RECOVERED[] = "recovered",
-                  STILL_LISTED[] = REFUSAL_STILL_LISTED;
-
-/* Writes to `why` the reason for refusing a peer that belongs to this node's former cluster.  This
- * node left that cluster through `holdfast recover`.  The text also appears in the peer's log, so
- * it calls this node by name. */
-static void refuse_former(struct node *node, const struct envelope *envelope, char *why)
+/* Refuses a member of the cluster that this node has left through `holdfast recover`.  The peer
+ * logs the sentence, so the sentence calls this node by name. */
+static void refuse_former(struct node *node, const struct envelope *envelope,
+                          struct refusal *refusal)
 {
     const struct identity *own = &node->config.identity;
-    snprintf(why, REFUSAL_MAX,
-             "%s: node %s has left the cluster %016" PRIx64 " by holdfast recover and formed the "
-             "cluster %016" PRIx64,
-             RECOVERED, own->name, own->recovered_from, own->cluster);
+    refusal_set(refusal, REFUSED_MAY_JOIN,
+                "node %s has left the cluster %016" PRIx64 " by holdfast recover and formed the "
+                "cluster %016" PRIx64,
+                own->name, own->recovered_from, own->cluster);
     if (peers_may_log(node, NULL))
         log_recurring(
             LOG_LEVEL_WARN,
@@ -104,12 +100,13 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
     return peer;
 }
 
-static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
+static void refuse_cluster(struct node *node, const struct envelope *envelope,
+                           struct refusal *refusal)
 {
     const struct identity *own = &node->config.identity;
     /* If this node has founded a cluster alone, that may be an accident: it may be a member of the
      * sender's cluster that has lost its disk.  To find out, both branches greet the sender with an
-     * empty message.  The sender will refuse it, and the text of the refusal says whether the
+     * empty message.  The sender will refuse it, and the refusal says whether the
      * sender's cluster still lists this node. */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
@@ -119,39 +116,40 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
      * data directory.  Answer STILL_LISTED if either sign of that is present:
      *   - The sender has a member's id, but not that member's recorded data directory.
      *   - The sender runs at the address of one of our voters.
-     * The sender will log `why`, so "this node" in that text means the sender. */
+     * The sender will log the sentence, so "this node" in it means the sender. */
     if (has_other_incarnation(node, envelope) ||
         (!configs_bootstrapping(node) &&
          is_logged_address_of_other_voter(node, envelope->raft_addr))) {
-        snprintf(why, REFUSAL_MAX,
-                 "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
-                 "expected only after holdfast recover or restore",
-                 STILL_LISTED, own->cluster);
+        refusal_set(refusal, REFUSED_STILL_LISTED,
+                    "the cluster %016" PRIx64 " still lists this node as a member; that is "
+                    "expected only after holdfast recover or restore",
+                    own->cluster);
         return;
     }
     if (own->recovered_from != 0 && envelope->cluster == own->recovered_from) {
-        refuse_former(node, envelope, why);
+        refuse_former(node, envelope, refusal);
         return;
     }
     char members[REFUSAL_MAX / 2];
     list_members(node, members, sizeof members);
-    int used = snprintf(why, REFUSAL_MAX,
-                        "node %s is in cluster %016" PRIx64
-                        " with the members %s; the refused node is in %016" PRIx64 ": ",
-                        own->name, own->cluster, members, envelope->cluster);
-    if (configs_bootstrapping(node) && refusals_is_fresh_cluster_id(node, envelope->cluster))
-        snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "this cluster started from a backup: the refused node must restore the same file "
-                 "too, into an empty data directory (holdfast restore FILE, then its flags); a "
-                 "witness needs only an empty data directory");
-    else if (node->leader != 0) /* Advise joining only if this cluster is known to work. */
-        snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "it can join with an empty data directory and --join=%s instead of --peers",
-                 own->raft_addr);
-    else
-        snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "one of the two has another cluster's data, or was "
-                 "started with other --peers");
+    refusal_set(refusal, REFUSED_OTHER,
+                "node %s is in cluster %016" PRIx64
+                " with the members %s; the refused node is in %016" PRIx64,
+                own->name, own->cluster, members, envelope->cluster);
+    if (configs_bootstrapping(node) && refusals_is_fresh_cluster_id(node, envelope->cluster)) {
+        text_append(refusal->why, REFUSAL_MAX, ": ",
+                    "this cluster started from a backup: the refused node must restore the same "
+                    "file too, into an empty data directory (holdfast restore FILE, then its "
+                    "flags); a witness needs only an empty data directory");
+    } else if (node->leader != 0) { /* Advise joining only if this cluster is known to work. */
+        refusal->kind = REFUSED_MAY_JOIN;
+        text_append(refusal->why, REFUSAL_MAX,
+                    ": it can join with an empty data directory and --join=", own->raft_addr);
+        text_append(refusal->why, REFUSAL_MAX, " ", "instead of --peers");
+    } else {
+        text_append(refusal->why, REFUSAL_MAX, ": ",
+                    "one of the two has another cluster's data, or was started with other --peers");
+    }
     if (peers_may_log(node, peers_find(node, envelope->from)))
         log_recurring(LOG_LEVEL_ERROR, "rejected a node that belongs to another cluster",
                       "from=%016" PRIx64 " its_cluster=%016" PRIx64 " own_cluster=%016" PRIx64
@@ -170,9 +168,9 @@ static bool may_be_forgotten(const struct node *node, const struct envelope *env
            !is_logged_address_of_other_voter(node, envelope->raft_addr);
 }
 
-/* If the message's sender was removed from the cluster, writes the reason for refusing it to `why`
- * and returns true. */
-static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
+/* If the sender was removed from the cluster, fills `refusal` and returns true. */
+static bool refuse_removed(struct node *node, const struct envelope *envelope,
+                           struct refusal *refusal)
 {
     const struct peer *peer = peers_find(node, envelope->from);
     if (peer != NULL && peer->member)
@@ -187,31 +185,33 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
      * REMOVED. */
     bool may_be_wiped_voter = is_logged_address_of_other_voter(node, envelope->raft_addr);
     if (may_be_wiped_voter)
-        snprintf(why, REFUSAL_MAX,
-                 "%s: the cluster knows the node at %s with another data directory", REPLACED,
-                 envelope->raft_addr);
+        refusal_set(refusal, REFUSED_REPLACED,
+                    "the cluster knows the node at %s with another data directory",
+                    envelope->raft_addr);
     else
-        refusals_write_removal(node, cause, why);
+        refusals_of_removal(node, cause, refusal);
     return true;
 }
 
-/* If the sender runs a Holdfast release that is too old for the cluster version, writes the refusal
- * to `why` and returns true.  Such a release could not apply the log.
+/* If the sender runs a Holdfast release that is too old for the cluster version, fills `refusal`
+ * and returns true.  Such a release could not apply the log.
  *
  * The check uses the cluster version of the applied configuration, not the latest one in the log.
  * An entry that raises the version may still be uncommitted, and a leader that runs the older
  * release must be able to overwrite that entry. */
-static bool refuse_outdated(const struct node *node, const struct envelope *envelope, char *why)
+static bool refuse_outdated(const struct node *node, const struct envelope *envelope,
+                            struct refusal *refusal)
 {
     const struct config_at *applied = &node->configs->at[0];
     uint16_t version =
         applied->index != 0 ? applied->configuration.members.version : CLUSTER_VERSION_FIRST;
     if (envelope->cluster_version >= version)
         return false;
-    snprintf(why, REFUSAL_MAX,
-             "the cluster version is %u, and the sender supports only %u: install the version that "
-             "node %s runs, " PACKAGE_VERSION,
-             version, envelope->cluster_version, node->config.identity.name);
+    refusal_set(
+        refusal, REFUSED_OUTDATED,
+        "the cluster version is %u, and the sender supports only %u: install the version that "
+        "node %s runs, " PACKAGE_VERSION,
+        version, envelope->cluster_version, node->config.identity.name);
     return true;
 }
 
@@ -233,26 +233,27 @@ static bool is_predecessor(const struct node *node, raft_id id)
     return statemachine_was_removed(node->sm, id);
 }
 
-enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why)
+enum verdict identity_check(struct node *node, const struct envelope *envelope,
+                            struct refusal *refusal)
 {
     const struct identity *own = &node->config.identity;
     if (envelope->cluster != own->cluster) {
-        refuse_cluster(node, envelope, why);
-        split_refuse(node, envelope, why);
+        refuse_cluster(node, envelope, refusal);
+        split_refuse(node, envelope, refusal);
         return VERDICT_REFUSED;
     }
     /* This check must come before the check of `envelope->to`.  A sender that was removed long ago
      * may use the id of an earlier member at this node's address, and must still learn of its
      * removal. */
-    if (refuse_removed(node, envelope, why))
+    if (refuse_removed(node, envelope, refusal))
         return VERDICT_REFUSED;
     if (envelope->to != own->id) {
-        snprintf(why, REFUSAL_MAX, "this is node %s (%016" PRIx64 "), not %016" PRIx64, own->name,
-                 own->id, envelope->to);
+        refusal_set(refusal, REFUSED_OTHER, "this is node %s (%016" PRIx64 "), not %016" PRIx64,
+                    own->name, own->id, envelope->to);
         return is_predecessor(node, envelope->to) ? VERDICT_RETRY_LATER : VERDICT_REFUSED;
     }
     if (envelope->from == own->id) {
-        snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
+        refusal_set(refusal, REFUSED_OTHER, "the sender has the id of this node");
         return VERDICT_REFUSED;
     }
     /* Accept a sender even if it is missing from our configuration.  The sender may be the leader
@@ -262,18 +263,18 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
     if (peer == NULL)
         peer = add_unknown_peer(node, envelope);
     if (peer == NULL) {
-        snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is not a member", envelope->from);
+        refusal_set(refusal, REFUSED_OTHER, "node %016" PRIx64 " is not a member", envelope->from);
         return envelope->raft_addr == NULL ? VERDICT_REFUSED : VERDICT_RETRY_LATER;
     }
     peer->last_ms = node_now(node);
     peer->cluster_version = envelope->cluster_version;
-    if (refuse_outdated(node, envelope, why))
+    if (refuse_outdated(node, envelope, refusal))
         return VERDICT_REFUSED;
     if (has_other_incarnation(node, envelope)) {
-        snprintf(why, REFUSAL_MAX,
-                 "%s: the cluster knows the node at %s with another data directory; with an empty "
-                 "one it could vote twice",
-                 REPLACED, peer->raft_addr);
+        refusal_set(refusal, REFUSED_REPLACED,
+                    "the cluster knows the node at %s with another data directory; with an empty "
+                    "one it could vote twice",
+                    peer->raft_addr);
         if (peers_may_log(node, peer))
             log_recurring(LOG_LEVEL_ERROR,
                           "a peer came back with another data directory and is refused",

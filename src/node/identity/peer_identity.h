@@ -8,7 +8,8 @@
 #include <wire/frame/envelope.h>
 
 /* Decides whether to accept a message, judging by its header `envelope`. Unless the result is
- * VERDICT_ACCEPTED, writes the reason to `why`, which must have REFUSAL_MAX bytes. */
-enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
+ * VERDICT_ACCEPTED, fills `refusal`. */
+enum verdict identity_check(struct node *node, const struct envelope *envelope,
+                            struct refusal *refusal);
 
 #endif

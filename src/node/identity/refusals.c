@@ -21,8 +21,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char REMOVED_PREFIX[] = "removed: ", VOTERS_FIELD[] = "; voters ";
-
 bool refusals_is_lone_founder(const struct node *node)
 {
     const struct identity *own = &node->config.identity;
@@ -154,21 +152,14 @@ enum removal refusals_removal(const struct node *node)
     return cause;
 }
 
-void refusals_write_removal(const struct node *node, enum removal cause, char *why)
+void refusals_of_removal(const struct node *node, enum removal cause, struct refusal *refusal)
 {
-    bool is_voter = configs_is_voter(node, node->config.identity.id);
-    snprintf(why, REFUSAL_MAX, "%s%s: this node was removed from the cluster %016" PRIx64 "%s%u",
-             REMOVED_PREFIX, removal_name(cause), node->config.identity.cluster, VOTERS_FIELD,
-             is_voter ? configs_voters(configs_current(node)) : 0);
-}
-
-static uint32_t parse_voters(const char *why)
-{
-    const char *field = strstr(why, VOTERS_FIELD);
-    uint64_t voters;
-    if (field == NULL || !text_read_number(slice_text(field + strlen(VOTERS_FIELD)), &voters))
-        return 0;
-    return voters <= VOTERS_MAX ? (uint32_t)voters : 0;
+    refusal_set(refusal, REFUSED_REMOVED,
+                "this node was removed from the cluster %016" PRIx64 " (%s)",
+                node->config.identity.cluster, removal_name(cause));
+    refusal->cause = cause;
+    if (configs_is_voter(node, node->config.identity.id))
+        refusal->voters = configs_voters(configs_current(node));
 }
 
 static void dispute(struct node *node, const struct peer *peer, const char *why)
@@ -181,38 +172,29 @@ static void dispute(struct node *node, const struct peer *peer, const char *why)
     node_wake(node);
 }
 
-static bool begins_with(const char *why, const char *word)
-{
-    return slice_has_prefix(slice_text(why), slice_text(word));
-}
-
-enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char *why)
+enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const struct refusal *refusal)
 {
     struct peer *peer = peers_find(node, by);
     bool is_founder = refusals_is_lone_founder(node);
     bool is_empty = has_no_data(node);
-    bool says_removed = begins_with(why, REMOVED_PREFIX);
-    bool says_other_directory = begins_with(why, REFUSAL_REPLACED);
-    bool says_still_listed = begins_with(why, REFUSAL_STILL_LISTED);
+    bool says_removed = refusal->kind == REFUSED_REMOVED;
     /* A node that loses its disk restarts with no data (`is_empty`).  If its command line names no
      * other members, it also creates a new one-node cluster (`is_founder`). */
     bool may_have_lost_disk = is_founder || is_empty;
-    /* The refusal STILL_LISTED means: "You run in another cluster, but mine still lists you as a
-     * member."  That is expected after `holdfast recover` or `restore`.  But a lost disk has the
-     * same effect, so a node that may have lost its disk treats this refusal like
-     * REFUSAL_REPLACED. */
-    bool says_replaced = says_other_directory || (says_still_listed && may_have_lost_disk);
+    /* REFUSED_STILL_LISTED is expected after `holdfast recover` or `restore`.  But a lost disk has
+     * the same effect. */
+    bool says_replaced = refusal->kind == REFUSED_REPLACED ||
+                         (refusal->kind == REFUSED_STILL_LISTED && may_have_lost_disk);
     if (peer == NULL || !(says_removed || says_replaced))
         return REFUSAL_IGNORED;
     peer->refused_ms = node_now(node);
-    peer->refused_cause =
-        says_removed ? removal_parse(why + strlen(REMOVED_PREFIX)) : REMOVAL_REPLACED;
-    peer->refused_voters = says_removed ? parse_voters(why) : 0;
+    peer->refused_cause = says_removed ? refusal->cause : REMOVAL_REPLACED;
+    peer->refused_voters = says_removed ? refusal->voters : 0;
     if (is_empty || is_refused_by_majority(node))
         return says_removed ? REFUSAL_PROVES_REMOVAL : REFUSAL_PROVES_REPLACEMENT;
     if (!is_founder)
         return REFUSAL_IGNORED;
-    dispute(node, peer, why);
+    dispute(node, peer, refusal->why);
     return REFUSAL_DISPUTES;
 }
 

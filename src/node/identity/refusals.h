@@ -21,13 +21,9 @@
 #define NODE_MEMBERSHIP_REFUSALS_H
 
 #include <node/shared/node_private.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <wire/configuration.h>
-
-/* The first word of a refusal that means: "The refused node now runs in a different cluster, but
- * the refusing node's cluster still lists it as a member."  That happens, for example, after
- * `holdfast recover` was run on the refused node. */
-#define REFUSAL_STILL_LISTED "known"
 
 enum refusal_outcome {
     REFUSAL_IGNORED,
@@ -36,14 +32,15 @@ enum refusal_outcome {
     REFUSAL_PROVES_REPLACEMENT
 };
 
-/* Call when the peer `by` has rejected this node as a member.  `why` is the peer's explanation.
+/* Call when the peer `by` has rejected this node as a member.
  * One peer may be faulty, so the result also takes the recent rejections by other peers into
  * account (see the list at the top of this file). */
-enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char *why);
+enum refusal_outcome refusals_evaluate(struct node *node, raft_id by,
+                                       const struct refusal *refusal);
 /* Returns the cause of this node's removal.  Call after REFUSAL_PROVES_REMOVAL. */
 enum removal refusals_removal(const struct node *node);
-/* Writes the refusal of a removed member to `why`, which has REFUSAL_MAX bytes. */
-void refusals_write_removal(const struct node *node, enum removal cause, char *why);
+/* Fills `refusal` for a member that was removed. */
+void refusals_of_removal(const struct node *node, enum removal cause, struct refusal *refusal);
 /* Ends `modes.disputed` when its cause has gone.  Call at least once a second.
  *
  * A disputed node serves no clients, because a peer has refused it (see the top of this file).

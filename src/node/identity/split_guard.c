@@ -27,8 +27,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char LINEAGE_WORD[] = "; lineage ", ADDRESS_WORD[] = "; at ";
-
 struct split {
     /* The time at which this node last resumed serving after being fenced (split_guard.h), or else
      * the time at which the process started.  When the node measures how long it has had no leader,
@@ -84,20 +82,15 @@ const struct other_cluster *split_other_cluster(const struct node *node)
 
 /* ---- on a member of the new cluster */
 
-/* Appends "; at ADDRESS; lineage ORIGIN/FOUNDED" to the refusal.
- *
- * Nothing is appended while our cluster still waits for its initial members.  Our cluster cannot
+/* Nothing is added while our cluster still waits for its initial members.  Our cluster cannot
  * serve yet, so the old cluster has no reason to stop. */
-void split_refuse(struct node *node, const struct envelope *envelope, char *why)
+void split_refuse(struct node *node, const struct envelope *envelope, struct refusal *refusal)
 {
     const struct lineage *lineage = &node->config.identity.lineage;
     if (lineage->founded_ms == 0 || configs_bootstrapping(node))
         return;
-    const char *own_addr = node->config.identity.raft_addr;
-    size_t added = sizeof ADDRESS_WORD + strlen(own_addr) + sizeof LINEAGE_WORD + LINEAGE_TEXT_MAX;
-    char *end = why + min_u64(strlen(why), REFUSAL_MAX - added);
-    end = stpcpy(stpcpy(end, ADDRESS_WORD), own_addr);
-    lineage_text(*lineage, stpcpy(end, LINEAGE_WORD));
+    refusal->lineage = *lineage;
+    snprintf(refusal->raft_addr, sizeof refusal->raft_addr, "%s", node->config.identity.raft_addr);
     const struct other_cluster *known = split_other_cluster(node);
     if (envelope->raft_addr != NULL && (known == NULL || !known->is_newer))
         note_other(node, envelope->raft_addr, false);
@@ -121,32 +114,13 @@ static bool is_voter_at_configured_address(const struct node *node, const struct
     return strcmp(current->raft_addr[configuration_slot(current, peer->id)], peer->raft_addr) == 0;
 }
 
-static bool read_lineage(const char *why, struct lineage *out)
-{
-    const char *last = strrchr(why, ';');
-    return last != NULL && slice_has_prefix(slice_text(last), slice_text(LINEAGE_WORD)) &&
-           lineage_parse(last + strlen(LINEAGE_WORD), out);
-}
-
-/* Returns true if the sender of the refusal `why`, which has a lineage, names `raft_addr` as its
- * own address.  Anyone can relay a port to a copy elsewhere, but cannot change what the copy says.
- */
-static bool is_sender_at(const char *why, const char *raft_addr)
-{
-    char expected[sizeof ADDRESS_WORD + ADDRESS_MAX];
-    size_t size = (size_t)snprintf(expected, sizeof expected, "%s%s", ADDRESS_WORD, raft_addr);
-    const char *end = strrchr(why, ';');
-    return (size_t)(end - why) >= size && memcmp(end - size, expected, size) == 0;
-}
-
-void split_on_refused(struct node *node, raft_id by, const char *why)
+void split_on_refused(struct node *node, raft_id by, const struct refusal *refusal)
 {
     struct split *split = node->split;
     const struct peer *peer = peers_find(node, by);
-    struct lineage theirs;
     if (peer == NULL || configs_bootstrapping(node) ||
-        !is_voter_at_configured_address(node, peer) || !read_lineage(why, &theirs) ||
-        !lineage_supersedes(theirs, identity_lineage(&node->config.identity)))
+        !is_voter_at_configured_address(node, peer) ||
+        !lineage_supersedes(refusal->lineage, identity_lineage(&node->config.identity)))
         return;
     const struct other_cluster *known = split_other_cluster(node);
     if (known == NULL || !known->is_newer)
@@ -155,7 +129,9 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
             "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
     split->is_logged = true;
     note_other(node, peer->raft_addr, true);
-    if (!is_sender_at(why, peer->raft_addr))
+    /* Anyone can relay a port to a copy elsewhere, but cannot change the address that the copy
+     * names as its own. */
+    if (strcmp(refusal->raft_addr, peer->raft_addr) != 0)
         return;
     split->newer_last_heard_us = node_now_us(node);
     if (node->modes.fenced)

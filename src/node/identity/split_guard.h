@@ -28,6 +28,7 @@
 
 #include <node/node.h>
 #include <node/shared/node_private.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <wire/frame/envelope.h>
 
@@ -40,18 +41,13 @@ void split_start(struct node *node);
  * second. */
 void split_run(struct node *node);
 
-/* Call when we refuse a peer because the peer belongs to another cluster.  `why` is the message for
- * the peer, in a buffer of REFUSAL_MAX bytes.
- *
- * If `holdfast recover` or `holdfast restore` created our cluster, appends to `why` our address,
- * when our cluster was created, and the id of the cluster that our data first came from.  The peer
- * can then determine whether our cluster replaces the peer's. */
-void split_refuse(struct node *node, const struct envelope *envelope, char *why);
-/* Call when the peer `by` has refused a message of this node.  `why` is the text of the refusal.
- *
- * The text may reveal that the peer's cluster was recovered or restored from our cluster's data.
- * The function then logs and records that fact, and may stop this node from serving. */
-void split_on_refused(struct node *node, raft_id by, const char *why);
+/* Call when we refuse a peer that belongs to another cluster.  If `holdfast recover` or `restore`
+ * created our cluster, adds our lineage and address to `refusal`.  The peer can then determine
+ * whether our cluster replaces its own. */
+void split_refuse(struct node *node, const struct envelope *envelope, struct refusal *refusal);
+/* Call when the peer `by` has refused this node.  If the refusal shows that the peer's cluster was
+ * made from our cluster's data, records that fact, and may fence this node. */
+void split_on_refused(struct node *node, raft_id by, const struct refusal *refusal);
 
 /* Returns true if this node has a leader, and has had one for longer than an election takes.  The
  * node includes the result in the status reports that it sends to its peers. */

@@ -138,7 +138,7 @@ static bool read_response(struct process *process, struct slice text)
 /* The reason why a request to join has failed.  `code`, `message` and `hint` come from the member's
  * error response; `code` and `hint` are "" if it had none.  If no response arrived, `failure` says
  * why. */
-struct refusal {
+struct join_error {
     char code[64], message[320], hint[240];
     enum http_client_failure failure;
 };
@@ -149,7 +149,7 @@ static void copy_text(const cJSON *object, const char *name, char *out, size_t s
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
-static void read_refusal(const struct http_client_response *response, struct refusal *out)
+static void read_error(const struct http_client_response *response, struct join_error *out)
 {
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
     const cJSON *error = tree_get(json, "error");
@@ -169,69 +169,69 @@ static void read_refusal(const struct http_client_response *response, struct ref
  * The error "no_such_member" means that the answering node does not know the member named in
  * --replace.  That node may merely be lagging, so this error is final only after
  * NO_SUCH_MEMBER_RETRIES retries.  *no_such_member_count counts its occurrences. */
-static bool is_final(const struct refusal *refusal, unsigned *no_such_member_count)
+static bool is_final(const struct join_error *error, unsigned *no_such_member_count)
 {
     static const char *const codes[] = { "bad_request", "member_exists", "too_large",
                                          "unsupported_media_type", "method_not_allowed" };
-    if (strcmp(refusal->code, "no_such_member") == 0) {
+    if (strcmp(error->code, "no_such_member") == 0) {
         *no_such_member_count += 1;
         return *no_such_member_count > NO_SUCH_MEMBER_RETRIES;
     }
     for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++)
-        if (strcmp(refusal->code, codes[i]) == 0)
+        if (strcmp(error->code, codes[i]) == 0)
             return true;
     return false;
 }
 
-static const char *what_to_check(const struct refusal *refusal)
+static const char *what_to_check(const struct join_error *error)
 {
-    if (strcmp(refusal->code, "no_such_member") == 0)
+    if (strcmp(error->code, "no_such_member") == 0)
         return "does --replace name a member shown by holdfast member list";
-    if (refusal->failure == HTTP_CLIENT_RESOLVE)
+    if (error->failure == HTTP_CLIENT_RESOLVE)
         return "does getent hosts find that name on this machine";
-    if (refusal->failure == HTTP_CLIENT_UNTRUSTED)
+    if (error->failure == HTTP_CLIENT_UNTRUSTED)
         return "do both nodes have the same cluster key, or valid certificates of one CA that "
                "name their hosts";
-    if (refusal->failure == HTTP_CLIENT_HANDSHAKE)
+    if (error->failure == HTTP_CLIENT_HANDSHAKE)
         return "are these raft addresses, do both nodes have the same cluster key or CA";
     return "are these raft addresses, is a node listening there, is there a leader; if this node "
            "cannot dial out, was its raft address given to holdfast member add";
 }
 
-static void log_waiting(const struct refusal *refusal, const char *asked, uint64_t *logged_ms)
+static void log_waiting(const struct join_error *error, const char *asked, uint64_t *logged_ms)
 {
     uint64_t now = clock_monotonic_ms();
     if (*logged_ms != 0 && now - *logged_ms < LOG_AGAIN_MS)
         return;
     *logged_ms = now;
     log_warn("waiting to join the cluster", "asked=%s why=\"%s\" check=\"%s\"", asked,
-             refusal->message, what_to_check(refusal));
+             error->message, what_to_check(error));
 }
 
 enum joining { JOINING_RETRY, JOINING_DONE, JOINING_REFUSED, JOINING_GIVEN_UP };
 
 static enum joining judge_response(struct process *process, const char *address,
                                    const struct http_client_response *response,
-                                   struct refusal *refusal, unsigned *no_such_member_count,
+                                   struct join_error *error, unsigned *no_such_member_count,
                                    char *why)
 {
     if (response->status == 200 && read_response(process, blob_slice(response->body)))
         return JOINING_DONE;
-    read_refusal(response, refusal);
+    read_error(response, error);
     if (response->status == 200) {
         reject(why, "the response from %.200s is not from a Holdfast node", address);
-    } else if (strcmp(refusal->code, "tls_required") == 0) {
+    } else if (strcmp(error->code, "tls_required") == 0) {
         reject(why, "this cluster accepts only authenticated nodes: copy the cluster key from "
                     "another node and add --cluster-key-file=FILE, or add --peer-cert, "
                     "--peer-key and --peer-ca if the others have them");
-    } else if (is_final(refusal, no_such_member_count)) {
+    } else if (is_final(error, no_such_member_count)) {
         if (process->must_discover && !process->options.rejoin &&
-            strstr(refusal->message, "--replace") != NULL)
+            strcmp(error->code, "member_exists") == 0)
             log_info("with --rejoin, a node that has lost its data replaces the member of its "
                      "own name and address by itself",
                      "");
-        reject(why, "the cluster refuses this node: %s%s%s", refusal->message,
-               refusal->hint[0] != '\0' ? "; " : "", refusal->hint);
+        reject(why, "the cluster refuses this node: %s%s%s", error->message,
+               error->hint[0] != '\0' ? "; " : "", error->hint);
     } else {
         return JOINING_RETRY;
     }
@@ -260,7 +260,7 @@ static enum joining ask_members(struct process *process, struct question *questi
     unsigned no_such_member_count = 0, tries = 0;
     for (uint32_t i = 0;; i = (i + 1) % join->n) {
         struct http_client_response response;
-        struct refusal refusal;
+        struct join_error error;
         if (strcmp(join->at[i], process->options.raft_addr) == 0)
             continue;
         /* --cluster-key-file may hold two keys, and the members may accept only one of them.  So
@@ -273,11 +273,11 @@ static enum joining ask_members(struct process *process, struct question *questi
         question->join = json_slice(body);
         question_ask(question, key, join->at[i], &response);
         enum joining result =
-            judge_response(process, join->at[i], &response, &refusal, &no_such_member_count, why);
+            judge_response(process, join->at[i], &response, &error, &no_such_member_count, why);
         blob_unref(response.body);
         if (result != JOINING_RETRY)
             return result;
-        log_waiting(&refusal, join->at[i], &logged_ms);
+        log_waiting(&error, join->at[i], &logged_ms);
         question_pause(question, RETRY_MS);
         const struct join_attempt attempt = { join->n, tries, no_such_member_count,
                                               clock_monotonic_ms() - began_ms };
@@ -346,7 +346,7 @@ void server_ask_cluster_id(struct process *process)
     for (unsigned tries = 0;; tries++) {
         const char *address = peers->at[tries % peers->n];
         struct http_client_response response;
-        struct refusal refusal;
+        struct join_error error;
         question_ask(&question, tries / peers->n, address, &response);
         cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
         /* read_cluster adopts the peer's cluster id.  Do that only if the peer is still
@@ -355,13 +355,13 @@ void server_ask_cluster_id(struct process *process)
         if (answer_id(json, "cluster_id", &cluster) && cluster != 0 &&
             awaits_same_members(json, identity))
             read_cluster(json, identity);
-        read_refusal(&response, &refusal);
+        read_error(&response, &error);
         cJSON_Delete(json);
         blob_unref(response.body);
         if (cluster == 0 && clock_monotonic_ms() >= log_ms) {
             log_ms = clock_monotonic_ms() + LOG_AGAIN_MS;
             log_info("a new witness waits for a node with data to start", "asked=%s why=\"%s\"",
-                     address, refusal.message);
+                     address, error.message);
         }
         if (cluster != 0)
             break;

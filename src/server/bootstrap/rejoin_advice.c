@@ -202,26 +202,26 @@ static void advise_new_volume(const struct process *process)
                   process->options.id, process->options.id, process->options.id);
 }
 
-void server_refused(const struct process *process, const char *why)
+void server_refused(const struct process *process, const struct refusal *refusal)
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
     /* If the refusal says that this node is a duplicate, another process runs on a copy of this
      * data directory.  Do not suggest --replace then, because it would remove that working member
      * from the cluster. */
-    if (slice_has_prefix(slice_text(why), slice_text(REFUSAL_DUPLICATE)))
+    if (refusal->kind == REFUSED_DUPLICATE)
         panic(
             EXIT_STATUS_REFUSED,
             "the cluster refuses this node: %s; keep only one of the two directories, and start a "
             "further member with an empty one, its own --id and --raft-addr, and --join=%s",
-            why, by != NULL ? by : "ADDRESS");
+            refusal->why, by != NULL ? by : "ADDRESS");
     advise_new_volume(process);
     log_and_free_command(
         process->options.witness
             ? "run this to replace the witness"
             : "to rejoin the cluster and fetch all data from the other members, run this",
         server_rejoin_command(process, by, process->options.id));
-    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
+    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why);
 }
 
 void server_advise_on_fence(const struct process *process, const char *raft_addr)

@@ -3,6 +3,8 @@
 #ifndef SERVER_REJOIN_ADVICE_H
 #define SERVER_REJOIN_ADVICE_H
 
+#include <peer/refusal.h>
+
 #include <stdbool.h>
 
 struct process;
@@ -15,7 +17,7 @@ char *server_rejoin_command(const struct process *process, const char *join, con
 
 /* Call this when the cluster has permanently refused this node.  `why` is the reason.  Logs how to
  * rejoin the cluster, and exits with EXIT_STATUS_REFUSED. */
-_Noreturn void server_refused(const struct process *process, const char *why);
+_Noreturn void server_refused(const struct process *process, const struct refusal *refusal);
 
 /* Call this when the node has stopped serving ("is fenced") because a newer cluster runs at
  * `raft_addr`.  The newer cluster was restored or recovered from the data of this node's cluster.

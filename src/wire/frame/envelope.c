@@ -14,6 +14,11 @@ enum { CHECKSUM_SIZE = 8, CHECKED_SIZE = ENVELOPE_SIZE - CHECKSUM_SIZE, MAGIC_SI
 
 static const char magic[MAGIC_SIZE] = { 'H', 'O', 'L', 'D', 'F', 'A', 'S', 'T' };
 
+bool envelope_has_magic(struct slice bytes)
+{
+    return slice_has_prefix(bytes, slice_of(magic, MAGIC_SIZE));
+}
+
 void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE])
 {
     struct writer writer = writer_of(out, ENVELOPE_SIZE);

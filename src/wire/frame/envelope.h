@@ -36,5 +36,7 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
  * have no version of the frame format in common.  `why` then points to a static string that says
  * what is wrong. */
 MUST_CHECK enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why);
+/* Returns true if `bytes` begin like the envelope of any release. */
+bool envelope_has_magic(struct slice bytes);
 
 #endif

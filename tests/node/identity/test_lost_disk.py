@@ -96,7 +96,7 @@ class LostDisk(unittest.TestCase):
         response = connection.request("POST", "/raft/control", head, {
             "Content-Type": "application/octet-stream", "Holdfast-Raft-Addr": lost.raft_addr})
         connection.close()
-        self.assertEqual((response.status, response.body[:9]), (409, b"replaced:"), response)
+        self.assertEqual((response.status, response.code()), (409, "replaced"), response)
 
     def test_a_wiped_initial_member_cannot_lose_a_write(self):
         with Cluster(3) as cluster:

@@ -3,6 +3,7 @@
 import contextlib
 import http.server
 import itertools
+import json
 import threading
 import time
 import unittest
@@ -11,8 +12,8 @@ from support.cluster import STABLE_LEADER, Cluster, ask, main, wait_for
 from support.members import Joiner, health_code, settle, wait_fenced
 from support.witness import wait_redundant
 
-CLAIMS = ["duplicate: another process runs as this member", "removed: you are no member", "removed",
-          "replaced: you have another data directory", "known: we list you", "recovered: we have left you"]
+CLAIMS = [{"code": code} for code in ("duplicate", "removed", "replaced", "still_listed", "may_join")]
+CLAIMS += [{"code": "removed", "cause": "dead", "voters": 1}]
 
 
 @contextlib.contextmanager
@@ -27,7 +28,7 @@ def liar_at(node, refusals):
         def do_POST(self):
             self.rfile.read(int(self.headers["Content-Length"]))
             sender = self.headers["Holdfast-Raft-Addr"]
-            why = next(turns.setdefault(sender, itertools.cycle(refusals))).encode()
+            why = json.dumps({"error": next(turns.setdefault(sender, itertools.cycle(refusals)))}).encode()
             self.send_response(409)
             self.send_header("Content-Length", str(len(why)))
             # A claim that names the right rival and outranks everything, but has no valid signature.
@@ -76,7 +77,8 @@ class LyingPeer(unittest.TestCase):
     def test_a_false_successor_fences_nodes_without_a_leader_until_the_member_is_back(self):
         with Cluster(3) as cluster:
             faulty, *others = settle(cluster)
-            successor = f"no; at {faulty.raft_addr}; lineage {faulty.status()['cluster_id']}/{int(time.time() * 1000)}"
+            lineage = f"{faulty.status()['cluster_id']}/{int(time.time() * 1000)}"
+            successor = {"code": "refused", "raft_addr": faulty.raft_addr, "lineage": lineage}
             for node in cluster.nodes:
                 node.stop()
             with liar_at(faulty, [successor]):

@@ -386,7 +386,7 @@ uint64_t real_local_ms(const struct real_node *m);
 void real_turn(struct real_world *w, uint32_t i);
 void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope,
                struct blob *body);
-void real_refusal(struct real_world *w, uint32_t i, raft_id by, const char *why);
+void real_refusal(struct real_world *w, uint32_t i, raft_id by, const struct refusal *refusal);
 void real_unreachable(struct real_world *w, uint32_t i, raft_id peer, enum lane lane,
                       const struct blob *unsent);
 void real_submit(struct real_world *w, struct real_op *op);
@@ -490,7 +490,7 @@ void real_versions_heal(struct real_world *w);
 uint16_t real_versions_supported(uint32_t i);
 void real_versions_turn(struct real_world *w, uint32_t i);
 void real_versions_committed(struct real_world *w, const struct record *record);
-void real_versions_refusal(const char *why);
+void real_versions_refusal(const struct refusal *refusal);
 
 /* real_clocks.c */
 uint64_t real_wall_ms(const struct real_node *m);

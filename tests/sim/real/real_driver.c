@@ -50,11 +50,11 @@ static void storage_wake(void *arg)
     ((struct real_node *)arg)->storage_woken = true;
 }
 
-static void on_refused(void *arg, const char *why)
+static void on_refused(void *arg, const struct refusal *refusal)
 {
     struct real_node *m = arg;
     MUST(m->replaced, "n%u is refused by its cluster though nothing is wrong with it: %s",
-         m->self + 1, why);
+         m->self + 1, refusal->why);
     m->refused = m->gone = true;
 }
 
@@ -187,7 +187,7 @@ struct body {
     const struct envelope *envelope;
     struct blob *bytes;
     enum verdict verdict;
-    char why[REFUSAL_MAX];
+    struct refusal refusal;
 };
 
 static void take_body(struct real_world *w, struct real_node *m, void *arg)
@@ -197,41 +197,41 @@ static void take_body(struct real_world *w, struct real_node *m, void *arg)
     struct slice frames =
         slice_of(body->bytes->data + ENVELOPE_SIZE, body->bytes->size - ENVELOPE_SIZE);
     body->verdict =
-        m->events.on_body(m->events.arg, body->envelope, body->bytes, frames, body->why);
+        m->events.on_body(m->events.arg, body->envelope, body->bytes, frames, &body->refusal);
 }
 
-struct refusal {
+struct refused {
     raft_id by;
-    const char *why;
+    const struct refusal *refusal;
 };
 
 static void take_refusal(struct real_world *w, struct real_node *m, void *arg)
 {
-    const struct refusal *refusal = arg;
+    const struct refused *refused = arg;
     (void)w;
-    m->events.on_refused(m->events.arg, refusal->by, refusal->why);
+    m->events.on_refused(m->events.arg, refused->by, refused->refusal);
 }
 
-void real_refusal(struct real_world *w, uint32_t i, raft_id by, const char *why)
+void real_refusal(struct real_world *w, uint32_t i, raft_id by, const struct refusal *refusal)
 {
-    guarded(w, i, &(struct call){ take_refusal, &(struct refusal){ by, why } });
+    guarded(w, i, &(struct call){ take_refusal, &(struct refused){ by, refusal } });
     real_turn(w, i);
 }
 
 void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope,
                struct blob *bytes)
 {
-    struct body body = { envelope, bytes, VERDICT_RETRY_LATER, "" };
+    struct body body = { .envelope = envelope, .bytes = bytes, .verdict = VERDICT_RETRY_LATER };
     uint32_t from = real_slot(w, envelope->from);
     guarded(w, i, &(struct call){ take_body, &body });
     real_turn(w, i);
-    real_versions_refusal(body.why);
+    real_versions_refusal(&body.refusal);
     /* A late message from a lost disk: the refusal reaches no node. */
     bool gone =
         memcmp(envelope->incarnation, w->node[from].identity.incarnation, INCARNATION_SIZE) != 0;
     if (body.verdict != VERDICT_REFUSED || gone || !real_is_up(w, from) || w->node[from].paused)
         return;
-    real_refusal(w, from, w->peers[i].id, body.why);
+    real_refusal(w, from, w->peers[i].id, &body.refusal);
 }
 
 struct loss {

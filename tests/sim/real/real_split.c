@@ -217,7 +217,7 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
 {
     struct envelope envelope;
     const char *error;
-    char why[REFUSAL_MAX];
+    struct refusal refusal;
     if (second.node == NULL || packet->to != second.slot || w->cut[packet->from][packet->to])
         return false;
     const struct node *sender = w->node[packet->from].node;
@@ -225,7 +225,7 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
     MUST(envelope_decode(blob_slice(packet->body), &envelope, &error) == OK, "a bad envelope: %s",
          error);
     envelope.raft_addr = w->peers[packet->from].raft_addr;
-    MUST(events.on_body(events.arg, &envelope, packet->body, slice_of("", 0), why) ==
+    MUST(events.on_body(events.arg, &envelope, packet->body, slice_of("", 0), &refusal) ==
              VERDICT_REFUSED,
          "I28: the second cluster accepts n%u", packet->from + 1);
     if (sender == NULL)
@@ -233,7 +233,7 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
     struct member_view *view = &second.old[packet->from];
     if (second.scene == SCENE_LOST && !view->abstains)
         *view = (struct member_view){ true, sender->term, sender->vote };
-    real_refusal(w, packet->from, w->peers[second.slot].id, why);
+    real_refusal(w, packet->from, w->peers[second.slot].id, &refusal);
     return true;
 }
 

@@ -169,8 +169,8 @@ void real_versions_committed(struct real_world *w, const struct record *record)
     w->coverage[REAL_NEXT_COMMITTED]++;
 }
 
-void real_versions_refusal(const char *why)
+void real_versions_refusal(const struct refusal *refusal)
 {
-    MUST(strstr(why, "the cluster version is") == NULL || versions.committed,
+    MUST(refusal->kind != REFUSED_OUTDATED || versions.committed,
          "I29: an old program is refused for a version that is not committed");
 }

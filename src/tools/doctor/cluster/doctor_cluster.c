@@ -69,6 +69,7 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
         copy_text(item, "step", link->step, sizeof link->step);
         copy_text(item, "why", link->why, sizeof link->why);
         copy_text(item, "raft_addr", link->raft_addr, sizeof link->raft_addr);
+        link->refusal = refusal_kind_of(tree_text(item, "refusal"));
         link->calls_back = tree_is_true(item, "calls_back");
     }
 }

@@ -20,8 +20,7 @@ bool doctor_directory_was_replaced(const struct observed_cluster *cluster, const
         for (uint32_t j = 0; has_cluster_id(cluster, node) && j < node->n_unreachable; j++) {
             const struct observed_link *link = &node->unreachable[j];
             if (strcmp(link->id, id) == 0 && strcmp(link->step, "rejected") == 0 &&
-                !link->calls_back &&
-                strncmp(link->why, REFUSAL_REPLACED, strlen(REFUSAL_REPLACED)) == 0)
+                !link->calls_back && link->refusal == REFUSED_REPLACED)
                 return true;
         }
     }

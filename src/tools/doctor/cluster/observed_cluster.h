@@ -24,6 +24,7 @@
  * failed, such as "resolve", "connect" or "tls". */
 struct observed_link {
     char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
+    enum refusal_kind refusal;
     /* True if the reporting node and the member can communicate anyway, because the member has
      * opened a connection in the other direction. */
     bool calls_back;
