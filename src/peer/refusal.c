@@ -88,7 +88,9 @@ static void read_fields(const cJSON *error, struct refusal *out)
 
 bool refusal_decode(struct slice body, struct refusal *out)
 {
-    cJSON *json = cJSON_ParseWithLength((const char *)body.data, body.size);
+    cJSON *json = body.size <= REFUSAL_BODY_MAX
+                      ? cJSON_ParseWithLength((const char *)body.data, body.size)
+                      : NULL;
     const cJSON *error = tree_get(json, "error");
     bool is_error = tree_text(error, "code") != NULL;
     read_fields(error, out);

@@ -12,6 +12,8 @@
 #include <wire/node_identity.h>
 
 enum { REFUSAL_MAX = 1024 };
+/* JSON may need six bytes for each byte of the sentence.  A larger body is not parsed. */
+enum { REFUSAL_BODY_MAX = 8 * 1024 };
 
 /* What is wrong with the refused node. */
 enum refusal_kind {

@@ -272,8 +272,7 @@ static int open_lmdb(struct process *process, struct storage_options *options)
      * the node: it answers health probes, and pings systemd's watchdog. */
     struct stand_in *stand_in = NULL;
     if (process->check == CHECK_REQUESTED)
-        stand_in = stand_in_start(&process->options, process->client_tls,
-                                  "this node is checking its data directory");
+        stand_in = stand_in_start(&process->options, process->client_tls, PHASE_CHECKING);
     enum err err = data_directory_open(path, &process->config.identity, process->check,
                                        &process->directory, message);
     stand_in_stop(stand_in);
@@ -615,7 +614,7 @@ static int find_cluster(struct process *process)
         return EXIT_STATUS_OK;
     exit_on_signal_begin();
     struct stand_in *stand_in =
-        stand_in_start(&process->options, process->client_tls, SERVER_NOT_JOINED);
+        stand_in_start(&process->options, process->client_tls, PHASE_JOINING);
     int status = ask_for_cluster(process);
     data_directory_close(process->directory);
     process->directory = NULL;

@@ -15,9 +15,4 @@ int server_command(int argc, char **argv);
  * with a message in `why` (WHY_MAX bytes). */
 bool server_first_members(const struct options *options, struct node_config *config, char *why);
 
-/* The message with which a node refuses clients while it looks for its cluster. */
-#define SERVER_NOT_JOINED "this node has not joined a cluster yet"
-/* The message of a node that waits to be stopped after its removal. */
-#define SERVER_REMOVED "this node was removed from the cluster"
-
 #endif

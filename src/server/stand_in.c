@@ -32,8 +32,26 @@ enum {
     CLIENT_TIMEOUT_MS = 2000,
 };
 
+/* Anyone who can connect sees these texts. */
+static const struct {
+    const char *name, *message;
+} phases[PHASES] = {
+    [PHASE_JOINING] = { "joining", "this node has not joined a cluster yet" },
+    [PHASE_CHECKING] = { "checking", "this node is checking its data directory" },
+    [PHASE_HANDED_OVER] = { "handed_over", "this node is being recovered or restored" },
+    [PHASE_REMOVED] = { "removed", "this node was removed from the cluster" },
+};
+
+enum stand_in_phase stand_in_phase_of(const char *name)
+{
+    for (enum stand_in_phase phase = PHASE_NONE + 1; name != NULL && phase < PHASES; phase++)
+        if (strcmp(name, phases[phase].name) == 0)
+            return phase;
+    return PHASE_NONE;
+}
+
 struct stand_in {
-    const char *why;
+    enum stand_in_phase phase;
     struct event_base *base;
     /* The servers on --http-listen and --http-plain.  Each is NULL if it is not configured or could
      * not listen. */
@@ -47,13 +65,14 @@ struct stand_in {
 
 /* Answers a request with 503.  The error's outcome is "not_applied", so clients know that they can
  * safely retry on another node. */
-static void refuse(struct http_request *request, const char *why)
+static void refuse(struct http_request *request, enum stand_in_phase phase)
 {
     struct json json;
     json_init_object(&json);
     json_open(&json, "error", '{');
     json_text(&json, "code", err_name(ERR_SHUTTING_DOWN));
-    json_text(&json, "message", why);
+    json_text(&json, "message", phases[phase].message);
+    json_text(&json, "phase", phases[phase].name);
     json_text(&json, "hint", "use another node; the log of this one has the details");
     json_bool(&json, "retryable", true);
     json_text(&json, "outcome", "not_applied");
@@ -70,7 +89,7 @@ static void on_request(void *arg, struct http_request *request)
     if (slice_equal(path, slice_text("/livez")) || slice_has_prefix(path, slice_text("/livez/")))
         http_reply(request, 200, "text/plain; charset=utf-8", NULL, 0, slice_text("ok\n"));
     else
-        refuse(request, stand_in->why);
+        refuse(request, stand_in->phase);
 }
 
 /* Starts an HTTP server on `address`.  If that fails, logs a warning and returns NULL.  The failure
@@ -123,14 +142,14 @@ static void *run_stand_in(void *base)
 }
 
 struct stand_in *stand_in_start(const struct options *options, struct tls *client_tls,
-                                const char *why)
+                                enum stand_in_phase phase)
 {
     struct stand_in *stand_in = memory_new(sizeof *stand_in);
     struct event_base *base = event_base_new();
     stand_in->base = base;
     if (base == NULL || pipe2(stand_in->stop_pipe, O_CLOEXEC) != 0)
         panic(EXIT_STATUS_IO, "cannot create the event loop that answers probes");
-    stand_in->why = why;
+    stand_in->phase = phase;
     /* This server refuses all writes with 503, but it must still accept
      * bodies as large as the node would.  With a lower limit, a valid write would be rejected as
      * too large, and the client would not retry it on another node. */
@@ -144,7 +163,7 @@ struct stand_in *stand_in_start(const struct options *options, struct tls *clien
     event_add(stand_in->stop_event, NULL);
     if (!thread_start(&stand_in->thread, "stand-in", run_stand_in, base))
         panic(EXIT_STATUS_IO, "cannot start the thread that answers probes");
-    systemd_status(why);
+    systemd_status(phases[phase].message);
     return stand_in;
 }
 

@@ -12,12 +12,22 @@
 #include <server/options/options.h>
 #include <tls/tls.h>
 
-/* Starts a thread that answers on the client port while the process has no running node.  `why` is
- * the reason that clients are given, such as "this node has not joined a cluster yet".  Anyone who
- * can connect sees that text.  `client_tls` is NULL if the client port has no TLS.  All three
- * arguments must stay valid until stand_in_stop. */
+enum stand_in_phase {
+    PHASE_NONE,
+    PHASE_JOINING,
+    PHASE_CHECKING,
+    PHASE_HANDED_OVER, /* `holdfast recover` or `restore` works on the data directory. */
+    PHASE_REMOVED,
+    PHASES
+};
+
+/* Returns the phase that the member "phase" of an error names.  `name` may be NULL. */
+enum stand_in_phase stand_in_phase_of(const char *name);
+
+/* Starts the thread.  `client_tls` is NULL if the client port has no TLS.  It and `options` must
+ * stay valid until stand_in_stop. */
 struct stand_in *stand_in_start(const struct options *options, struct tls *client_tls,
-                                const char *why);
+                                enum stand_in_phase phase);
 /* Ends the thread, closes its ports so that the node can listen on them, and frees `stand_in`.
  * Does nothing if `stand_in` is NULL. */
 void stand_in_stop(struct stand_in *stand_in);

@@ -58,3 +58,15 @@ TEST(the_answers_of_other_programs_are_no_refusals)
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++)
         ck_assert_msg(!refusal_decode(slice_text(bodies[i]), &received), "%s", bodies[i]);
 }
+
+TEST(a_body_above_the_limit_is_not_parsed)
+{
+    static const char error[] = "{\"error\":{\"code\":\"removed\"}}";
+    char body[REFUSAL_BODY_MAX + 1];
+    struct refusal received;
+    memset(body, ' ', sizeof body);
+    memcpy(body, error, strlen(error));
+    ck_assert(refusal_decode(slice_of(body, REFUSAL_BODY_MAX), &received));
+    ck_assert(!refusal_decode(slice_of(body, REFUSAL_BODY_MAX + 1), &received));
+    ck_assert_int_eq(received.kind, REFUSED_OTHER);
+}

@@ -68,6 +68,12 @@ static void take_down(unsigned i)
     cluster.members[i].health = HEALTH_DOWN;
 }
 
+static void raise_alarm(unsigned node, const char *name)
+{
+    struct observed_names *alarms = &cluster.nodes[node].alarms;
+    strcpy(alarms->at[alarms->n++], name);
+}
+
 TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
 TEST(a_healthy_cluster_has_no_findings)
@@ -149,7 +155,7 @@ LOOP_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0,
     strcpy(cluster.id, "c");
     cluster.nodes[1].last = RECOVERIES[_i].n2;
     cluster.nodes[2].last = RECOVERIES[_i].n3;
-    strcpy(cluster.nodes[2].alarms, RECOVERIES[_i].alarm);
+    raise_alarm(2, RECOVERIES[_i].alarm);
     for (unsigned i = 1; i < 3; i++)
         strcpy(cluster.nodes[i].waits_for, "n1");
     doctor_diagnose(&report, &cluster);
@@ -221,7 +227,7 @@ static void fail_link(unsigned from, struct observed_link link)
 TEST(a_failed_link_between_followers_is_reported_with_its_step)
 {
     fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host",
-                                         "new:9003", false });
+                                         "new:9003", false, REFUSED_OTHER });
     ck_assert(!doctor_views_agree(&cluster));
     expect(1, 0,
            "problem  n3: answers here, but n2 cannot reach it at new:9003: cannot resolve the "
@@ -237,7 +243,8 @@ TEST(a_voter_that_only_the_leader_cannot_reach_is_up)
 
 TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
 {
-    fail_link(1, (struct observed_link){ "3", "connect", "timed out", "h:9003", true });
+    fail_link(1,
+              (struct observed_link){ "3", "connect", "timed out", "h:9003", true, REFUSED_OTHER });
     ck_assert(doctor_views_agree(&cluster));
     expect(0, 0,
            "note     n3: n2 cannot dial it at h:9003 (timed out); the link works, because it calls "
@@ -248,8 +255,8 @@ TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
 
 TEST(another_program_at_a_raft_address_is_reported)
 {
-    fail_link(
-        1, (struct observed_link){ "3", "protocol", "another program answers", "h:9003", false });
+    fail_link(1, (struct observed_link){ "3", "protocol", "another program answers", "h:9003",
+                                         false, REFUSED_OTHER });
     cluster.n_nodes = 2;
     expect(1, 1,
            "n3: n2 cannot reach it at h:9003: another program answers; check its --raft-addr");
@@ -262,7 +269,7 @@ LOOP_TEST(a_hung_disk_is_one_problem, 0, 2)
     cluster.may_fail = 0;
     cluster.members[1].stuck = true;
     if (_i == 1)
-        strcpy(cluster.nodes[1].alarms, "disk_stalled");
+        raise_alarm(1, "disk_stalled");
     expect(1, 1, _i == 1 ? "n2: alarm disk_stalled" : "n2: is 1 entry behind");
 }
 
@@ -279,7 +286,7 @@ TEST(refused_connections_to_a_node_that_is_down_are_no_further_finding)
 {
     take_down(1);
     fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused",
-                                         "h:9002", false });
+                                         "h:9002", false, REFUSED_OTHER });
     ck_assert(doctor_views_agree(&cluster));
     expect(1, 1, "problem  n2: does not answer at h:8002");
 }
@@ -488,14 +495,16 @@ TEST(a_founder_that_refuses_the_others_is_reported_with_its_reason)
 {
     set_bootstrapping();
     take_down(2);
-    fail_link(0, (struct observed_link){ "3", "refused", "another cluster", "h:9003", false });
+    fail_link(0, (struct observed_link){ "3", "refused", "another cluster", "h:9003", false,
+                                         REFUSED_OTHER });
     expect(2, 0, "n3: is running, but refuses: another cluster\n");
     ck_assert_ptr_nonnull(strstr(text, "some run in another cluster"));
 }
 
 TEST(a_link_that_cannot_connect_points_to_the_firewall)
 {
-    fail_link(1, (struct observed_link){ "3", "connect", "timed out", "h:9003", false });
+    fail_link(
+        1, (struct observed_link){ "3", "connect", "timed out", "h:9003", false, REFUSED_OTHER });
     expect(1, 0, "n2 cannot reach it at h:9003: timed out; check the firewall");
 }
 
@@ -533,13 +542,23 @@ TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
 TEST(different_state_digests_and_alarms_are_reported)
 {
     strcpy(cluster.nodes[2].digest, "e");
-    strcpy(cluster.nodes[2].alarms, "state_differs,odd,no_space,quota");
+    raise_alarm(2, "state_differs");
+    raise_alarm(2, "odd");
+    raise_alarm(2, "no_space");
+    raise_alarm(2, "quota");
     expect(5, 0, "problem  n3: has different data from n1 after entry 90");
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm state_differs: its data differs"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm quota: its data is at the quota"));
     ck_assert_ptr_null(strstr(text, "no_space"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm odd: see holdfast-api(7)"));
     ck_assert_ptr_null(strstr(text, "have the same digest"));
+}
+
+TEST(an_alarm_of_a_newer_node_is_not_taken_for_one_with_a_part_of_its_name)
+{
+    raise_alarm(2, "no_space");
+    raise_alarm(2, "watch_quota");
+    expect(2, 0, "problem  n3: alarm no_space");
 }
 
 TEST(state_digests_after_different_entries_are_not_compared)
@@ -607,7 +626,7 @@ TEST(status_and_info_responses_are_parsed)
         "\"health\":\"hung\"}]}";
     struct observed_node node = { 0 };
     ck_assert(doctor_read_status(holdfast_text(status), 10000, 10100, &node));
-    ck_assert_str_eq(node.alarms, "a,b");
+    ck_assert(node.alarms.n == 2 && observed_has(&node.alarms, "b"));
     ck_assert(node.clock_known && node.clock_offset_ms == 450 && node.clock_error_ms == 51);
     ck_assert(!node.fetching && node.term == 7 && node.applied == UINT64_MAX);
     doctor_read_info(holdfast_text(info), &cluster);
@@ -677,7 +696,7 @@ TEST(a_recovery_is_needed_only_without_a_leader_and_without_a_majority_that_can_
 {
     take_down(2);
     cluster.nodes[0].can_vote = cluster.nodes[1].can_vote = true;
-    strcpy(cluster.nodes[1].alarms, "certificate_expires");
+    raise_alarm(1, "certificate_expires");
     cluster.nodes[0].leader[0] = '\0';
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_LEADER);
     cluster.nodes[1].leader[0] = '\0';

@@ -170,7 +170,7 @@ static int stay_out(const struct process *process, enum removal cause)
 {
     waiting_begin();
     struct stand_in *stand_in =
-        stand_in_start(&process->options, process->client_tls, SERVER_REMOVED);
+        stand_in_start(&process->options, process->client_tls, PHASE_REMOVED);
     char *command = server_aside_command(process->path);
     if (cause == REMOVAL_UNTIL_RESTART)
         log_info("waiting to be stopped; at its next start this node joins as a new member", "");

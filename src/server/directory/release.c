@@ -57,8 +57,8 @@ int release_wait_and_restart(const struct process *process)
 {
     bool is_stopped = false;
     waiting_begin();
-    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
-                                               "this node is being recovered or restored");
+    struct stand_in *stand_in =
+        stand_in_start(&process->options, process->client_tls, PHASE_HANDED_OVER);
     log_info("pausing, because holdfast recover or restore has asked for the data directory", "");
     while (!is_stopped && directory_release_is_pending(process->path))
         is_stopped = waiting_sleep_or_stop();

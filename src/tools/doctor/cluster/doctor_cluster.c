@@ -56,6 +56,18 @@ static void join_texts(const cJSON *list, const char *separator, char *out, size
     }
 }
 
+static struct observed_names read_names(const cJSON *list)
+{
+    const cJSON *item;
+    struct observed_names names = { 0 };
+    cJSON_ArrayForEach(item, list)
+    {
+        if (cJSON_IsString(item) && names.n < OBSERVED_NAMES_MAX)
+            snprintf(names.at[names.n++], sizeof names.at[0], "%s", item->valuestring);
+    }
+    return names;
+}
+
 static void read_unreachable(const cJSON *list, struct observed_node *out)
 {
     const cJSON *item;
@@ -165,14 +177,13 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
     copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
-    char obstacles[256] = "";
-    join_texts(tree_get(json, "not_ready"), ",", obstacles, sizeof obstacles);
-    out->is_fenced = strstr(obstacles, "fenced") != NULL;
+    struct observed_names obstacles = read_names(tree_get(json, "not_ready"));
+    out->is_fenced = observed_has(&obstacles, "fenced");
     copy_text(json, "state", out->state, sizeof out->state);
     copy_text(json, "leader", out->leader, sizeof out->leader);
     copy_text(json, "digest", out->digest, sizeof out->digest);
     copy_text(json, "version", out->version, sizeof out->version);
-    join_texts(tree_get(json, "alarms"), ",", out->alarms, sizeof out->alarms);
+    out->alarms = read_names(tree_get(json, "alarms"));
     read_unreachable(tree_get(json, "unreachable"), out);
     read_narrow_links(tree_get(json, "narrow_links"), out);
     read_limits(tree_get(json, "limits_reached"), out->turned_away);
@@ -297,6 +308,14 @@ static bool seen_already(const struct observed_cluster *cluster, const char *id)
     return false;
 }
 
+static void read_failure(const struct holdfast_result *result, struct observed_node *out)
+{
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    snprintf(out->why, sizeof out->why, "%s", result->message);
+    out->phase = stand_in_phase_of(tree_text(tree_get(json, "error"), "phase"));
+    cJSON_Delete(json);
+}
+
 static void query_node(struct holdfast *db, const char *url, struct observed_cluster *out)
 {
     const struct holdfast_call call = { .size = sizeof call, .node = url };
@@ -305,7 +324,7 @@ static void query_node(struct holdfast *db, const char *url, struct observed_clu
     uint64_t before_ms = clock_wall_ms();
     struct holdfast_result *result = holdfast_status(db, &call);
     if (result->error != HOLDFAST_OK)
-        snprintf(node.why, sizeof node.why, "%s", result->message);
+        read_failure(result, &node);
     else if (!doctor_read_status(result->json, before_ms, clock_wall_ms(), &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
     else
@@ -471,10 +490,10 @@ static bool any_responds(const struct observed_cluster *cluster)
     return false;
 }
 
-static bool any_says(const struct observed_cluster *cluster, const char *reason)
+static bool any_is_in(const struct observed_cluster *cluster, enum stand_in_phase phase)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        if (strstr(cluster->nodes[i].why, reason) != NULL)
+        if (cluster->nodes[i].phase == phase)
             return true;
     return false;
 }
@@ -501,13 +520,13 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
         doctor_diagnose(report, cluster);
     else if (cluster->refused[0] != '\0')
         problem(report, "cluster", cluster->hint, "%s", cluster->refused);
-    else if (any_says(cluster, SERVER_REMOVED))
+    else if (any_is_in(cluster, PHASE_REMOVED))
         problem(report, "cluster",
                 "stop it; or, if it was removed with --until-restart and is still wanted, restart "
                 "it (on Kubernetes: kubectl delete pod NAME); in other cases its log says how to "
                 "bring it back",
                 "the node at %s was removed from its cluster, but still runs", connect->endpoints);
-    else if (any_says(cluster, SERVER_NOT_JOINED))
+    else if (any_is_in(cluster, PHASE_JOINING))
         problem(report, "cluster",
                 "its log says what it waits for; if all nodes have lost their data, stop them and "
                 "restore a backup; nodes that wait because of --bootstrap-marker need no stop, "

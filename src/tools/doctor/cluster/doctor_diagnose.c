@@ -733,7 +733,7 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
     const char *name = member_label(member);
     if (!is_reachable(cluster, member) || member->lag == UINT64_MAX)
         return;
-    if ((node != NULL && strstr(node->alarms, "disk_stalled") != NULL) ||
+    if ((node != NULL && observed_has(&node->alarms, "disk_stalled")) ||
         is_blocked_from_leader(cluster, node))
         return; /* The stalled disk or the blocked link has its own finding. */
     bool lacks_space_for_snapshot =

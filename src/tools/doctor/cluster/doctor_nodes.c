@@ -75,13 +75,12 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
         { "importing", "an import from etcd is not finished: it serves no keys",
           "cut over with holdfast etcd-import URL, or undo it with holdfast etcd-import --abort" },
     };
-    char alarms[sizeof node->alarms], *save, *alarm;
-    memcpy(alarms, node->alarms, sizeof alarms);
-    for (alarm = strtok_r(alarms, ",", &save); alarm != NULL; alarm = strtok_r(NULL, ",", &save)) {
+    for (uint32_t n = 0; n < node->alarms.n; n++) {
+        const char *alarm = node->alarms.at[n];
         const char *what = "see holdfast-api(7)", *advice = "";
         /* A full quota raises both "no_space" and "quota".  Report only "quota", which has the
          * better advice. */
-        if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
+        if (strcmp(alarm, "no_space") == 0 && observed_has(&node->alarms, "quota"))
             continue;
         if (strcmp(alarm, "split") == 0)
             continue; /* doctor_check_split_alarms reports this alarm. */

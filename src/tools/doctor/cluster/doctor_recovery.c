@@ -22,8 +22,8 @@ bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, stru
 static bool has_sound_data(const struct observed_node *node)
 {
     return !node->witness && !node->bootstrapping &&
-           strstr(node->alarms, "state_damaged") == NULL &&
-           strstr(node->alarms, "state_differs") == NULL;
+           !observed_has(&node->alarms, "state_damaged") &&
+           !observed_has(&node->alarms, "state_differs");
 }
 
 const struct observed_node *doctor_node_to_recover(const struct observed_cluster *cluster)

@@ -22,7 +22,7 @@ static void report_figures(struct report *report, const struct observed_node *no
                            const char *label)
 {
     const struct observed_space *space = &node->space;
-    const char *low = strstr(node->alarms, "no_space") == NULL ? space->low : "";
+    const char *low = !observed_has(&node->alarms, "no_space") ? space->low : "";
     char figures[5 * TEXT_SIZE_MAX + 64];
     snprintf(figures, sizeof figures, "data %s, history %s, reusable %s, free %s, quota %s",
              SIZE_TEXT(space->data), SIZE_TEXT(space->history), SIZE_TEXT(space->reusable),

@@ -157,11 +157,11 @@ bool doctor_node_differs_from_leader(const struct observed_cluster *cluster,
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *other = &cluster->nodes[i];
-        if (strcmp(other->state, "leader") == 0 && strstr(other->alarms, "state_undecided") != NULL)
+        if (strcmp(other->state, "leader") == 0 && observed_has(&other->alarms, "state_undecided"))
             return false;
     }
     return cluster->from_leader && strcmp(node->cluster, cluster->id) == 0 &&
-           strstr(node->alarms, "state_undecided") != NULL;
+           observed_has(&node->alarms, "state_undecided");
 }
 
 void doctor_report_divergence(struct report *report, const struct observed_node *node)

@@ -15,6 +15,7 @@
 #include <holdfast/client.h>
 #include <node/node.h>
 #include <raft/raft.h>
+#include <server/stand_in.h>
 #include <wire/member_report.h>
 #include <wire/node_identity.h>
 
@@ -24,10 +25,10 @@
  * failed, such as "resolve", "connect" or "tls". */
 struct observed_link {
     char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
-    enum refusal_kind refusal;
     /* True if the reporting node and the member can communicate anyway, because the member has
      * opened a connection in the other direction. */
     bool calls_back;
+    enum refusal_kind refusal;
 };
 
 /* A link on which large packets get lost, as with a wrong MTU.  The link leads from the observed
@@ -67,13 +68,32 @@ struct observed_optional {
     char last_from[64];
 };
 
+/* A list of short names in /status, such as the alarms.  A newer node may send names that this
+ * program does not know. */
+enum { OBSERVED_NAMES_MAX = 32 };
+struct observed_names {
+    uint32_t n;
+    char at[OBSERVED_NAMES_MAX][32];
+};
+
+static inline bool observed_has(const struct observed_names *names, const char *name)
+{
+    for (uint32_t i = 0; i < names->n; i++)
+        if (strcmp(names->at[i], name) == 0)
+            return true;
+    return false;
+}
+
 /* Holds the /status response of the node at `url`. */
 struct observed_node {
     char url[HOLDFAST_URL_MAX];
     bool responds;
     char why[HOLDFAST_MESSAGE_MAX]; /* The error message, if the node does not respond. */
+    /* If a process answers without a running node, its phase (server/stand_in.h). */
+    enum stand_in_phase phase;
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
-        version[32], alarms[256];
+        version[32];
+    struct observed_names alarms;
 
     /* The Raft address of a node in a newer cluster, which `holdfast recover` or `holdfast restore`
      * has made from this cluster's data.  It is "" if the node has found no such cluster. */
