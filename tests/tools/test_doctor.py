@@ -171,7 +171,7 @@ class Directory(unittest.TestCase):
                          {"index": last + 3, "kind": "missing", "up_to": last + 5, "damaged": True})
         *_, entry, gap = self.inspect_log(f"--last={last + 4}", expect=1)
         self.assertRegex(entry, f"^{last + 2} .* a leader's first entry$")
-        self.assertRegex(gap, f"^{last + 3} +missing up to {last + 4}$")
+        self.assertRegex(gap, f"^{last + 3} +missing up_to={last + 4} damaged$")
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_impossible_terms_and_unknown_entries_are_reported(self):

@@ -74,13 +74,13 @@ class StoppedNode(NodeWithKeys):
         self.assertEqual((damaged["index"], damaged["kind"]), (index, "damaged"))
         self.assertGreaterEqual(len(entries), len(before), "it goes on behind it")
         shown = holdfast("inspect", "state", f"--data-dir={copy}", expect=1)
-        self.assertIn('"key3"  damaged', shown)
-        self.assertIn('"key4"  revision', shown)
+        self.assertRegex(shown, r'key="key3" revision=\d+ damaged')
+        self.assertRegex(shown, r'key="key4" revision=\d+ create_revision')
         self.assertIn("1 damaged", shown)
         item, = lines("inspect", "state", f"--data-dir={copy}", "--prefix=key3", expect=1)
         self.assertEqual((item["damaged"], item.get("value")), (True, None))
         flip(os.path.join(copy, "state", "data.mdb"), self.node.http_addr.encode())
-        self.assertIn("damaged: the checksum does not match",
+        self.assertIn(" damaged\n",
                       holdfast("inspect", "state", f"--data-dir={copy}", "--table=members", expect=1))
 
 
@@ -154,9 +154,9 @@ class Inspect(NodeWithKeys):
 
     def test_the_log_is_printed_as_text(self):
         shown = holdfast("inspect", "log", self.where, f"--id={self.node.name}")
-        self.assertIn('set "key4" = 10 B "value-0004"', shown)
-        self.assertIn('set "\\x00\\xff\\"key" = 2 B "\\xfe\\x00"', shown)
-        self.assertIn(f'is "{self.node.name}", raft {self.node.raft_addr}', shown)
+        self.assertIn('set key="key4" value="value-0004"', shown)
+        self.assertIn('set key="\\x00\\xff\\"key" value="\\xfe\\x00"', shown)
+        self.assertIn(f'name="{self.node.name}" raft_addr="{self.node.raft_addr}"', shown)
 
     def test_index_ranges_select_entries(self):
         last = self.status["log_last_index"]
@@ -181,10 +181,10 @@ class Inspect(NodeWithKeys):
         member, = lines("inspect", "state", self.where, "--table=members")
         self.assertEqual((member["id"], member["name"]), (self.status["id"], self.node.name))
         self.assertEqual(holdfast("inspect", "state", self.where, "--table=members"),
-                         f'{member["id"]}  "node1"  raft {self.node.raft_addr}  http {self.node.http_addr}\n')
+                         f'id={member["id"]} name="node1" raft_addr="{self.node.raft_addr}" http_addr="{self.node.http_addr}"\n')
         self.assertIn({"table": "meta", "key": "keys", "text": str(len(items))},
                       lines("inspect", "state", self.where, "--table=meta"))
-        self.assertIn('"key2"  revision', holdfast("inspect", "state", self.where))
+        self.assertIn('key="key2" revision', holdfast("inspect", "state", self.where))
         self.assertIn("one of", holdfast("inspect", "state", self.where, "--table=x", expect=2))
 
     def test_meta_command_shows_both_lmdb_environments(self):

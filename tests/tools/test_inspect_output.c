@@ -110,10 +110,10 @@ TEST(conditions_are_shown)
     struct blob *command = command_encode_program(ops, 4);
     struct slice payload = blob_slice(command);
     write_entry(false, 12, RAFT_DATA, payload);
-    expect("12        term 7    program   2026-11-24T02:51:54.009Z       93 B  set \"new\" = 1 B "
-           "\"v\" if "
-           "absent; set \"old\" = 1 B \"v\" if at revision 5; delete \"there\" if it exists; "
-           "delete-prefix \"all/\"\n");
+    expect(
+        "12        term 7    program   2026-11-24T02:51:54.009Z       93 B  ops=[set key="
+        "\"new\" value=\"v\" if_revision=0; set key=\"old\" value=\"v\" if_revision=5; delete key"
+        "=\"there\" if_exists; delete-prefix prefix=\"all/\"]\n");
     write_entry(true, 12, RAFT_DATA, payload);
     expect("{\"index\":12,\"kind\":\"program\",\"size\":93,\"term\":7,\"time_ms\":1795488714009,"
            "\"time\":\"2026-11-24T02:51:54.009Z\",\"ops\":[{\"op\":\"set\",\"key\":\"new\","
@@ -146,11 +146,10 @@ TEST(transactions_are_shown_with_both_branches)
     };
     struct blob *command = command_encode_txn(ops, 3, 1, 1);
     write_entry(false, 12, RAFT_DATA, blob_slice(command));
-    expect("12        term 7    program   2026-11-24T02:51:54.009Z      135 B  skip 4 unless "
-           "\"lock\" is absent; "
-           "skip 3 unless each \"app/\" revision <= 60; skip 2 unless \"b\" value != \"x\"; add "
-           "\"n\" -1; "
-           "skip 1; list \"l/\"\n");
+    expect("12        term 7    program   2026-11-24T02:51:54.009Z      135 B  ops=[guard ke"
+           "y=\"lock\" skip=4 aspect=exists = number=0; guard prefix=\"app/\" skip=3 aspect=revi"
+           "sion <= number=60; guard key=\"b\" skip=2 aspect=value != value=\"x\"; add key=\"n\" b"
+           "y=-1; skip skip=1; list prefix=\"l/\" limit=9]\n");
     write_entry(true, 12, RAFT_DATA, blob_slice(command));
     expect("{\"index\":12,\"kind\":\"program\",\"size\":135,\"term\":7,\"time_ms\":1795488714009,"
            "\"time\":\"2026-11-24T02:51:54.009Z\",\"ops\":["
@@ -179,21 +178,19 @@ TEST(configurations_are_shown_with_pending_changes)
     struct blob *blob = configuration_encode(&c);
     write_entry(false, 1, RAFT_MEMBERS, blob_slice(blob));
     fflush(out);
-    ck_assert_ptr_nonnull(strstr(text,
-                                 "joint: 0000000000000001 n1:9001 voter old-voter, "
-                                 "0000000000000002 n2:9001 leaving old-voter, "
-                                 "0000000000000003 n3:9001 learner replaces 0000000000000001\n"));
+    ck_assert_ptr_nonnull(strstr(
+        text, "joint members=[id=0000000000000001 raft_addr=\"n1:9001\" voter old_voter; "
+              "id=0000000000000002 raft_addr=\"n2:9001\" leaving old_voter; "
+              "id=0000000000000003 raft_addr=\"n3:9001\" learner replaces=0000000000000001]\n"));
     blob_unref(blob);
 }
 
 TEST(corrupt_and_unknown_records_are_marked)
 {
     write_entry(false, 13, RAFT_DATA, slice_text("?"));
-    expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unknown "
-           "to this "
-           "version; it changes nothing\n"
-           "13        term -    damaged   -                              33 B  does not match its "
-           "checksum\n");
+    expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unk"
+           "nown to this version\n13        term -    damaged   -                            "
+           "  33 B  damaged (does not match its checksum)\n");
     write_entry(true, 13, RAFT_NOOP, slice_of(NULL, 0));
     expect("{\"index\":13,\"kind\":\"noop\",\"size\":32,\"term\":7,\"time_ms\":1795488714009,"
            "\"time\":\"2026-11-24T02:51:54.009Z\"}\n"
@@ -225,9 +222,9 @@ TEST(roles_and_tokens_are_shown_without_secrets)
     struct blob *made[] = { command_encode_role(&role), command_encode_token(&token) };
     struct blob *as = command_encode_as_user(7, 0, blob_slice(made[1]));
     write_entry(false, 1, RAFT_DATA, blob_slice(as));
-    expect("1         term 7    auth      2026-11-24T02:51:54.009Z      113 B  by token "
-           "0000000000000007: set "
-           "token 00000000000000ab billing: app  expires 2026-11-24T02:51:54.009Z\n");
+    expect("1         term 7    auth      2026-11-24T02:51:54.009Z      113 B  by_token=0000"
+           "000000000007 id=00000000000000ab name=\"billing\" roles=[\"app\"] expires=2026-11-24"
+           "T02:51:54.009Z\n");
     const struct readonly_item items[] = {
         { .table = TABLE_AUTH, .key = slice_text("rapp"), .content = blob_slice(made[0]) },
         { .table = TABLE_AUTH, .key = slice_text("t12345678"), .content = blob_slice(made[1]) },
@@ -236,7 +233,8 @@ TEST(roles_and_tokens_are_shown_without_secrets)
           .content = slice_of("\0\0\1\xa2\x0a\x91\x15\x19", 8) },
     };
     inspect_write_item(out, false, &items[0]);
-    expect("role app: read prefix \"app/\"; write key \"n\"; admin members,backup\n");
+    expect("role=\"app\" permissions=[prefix=\"app/\" access=read; key=\"n\" access=write; admin=["
+           "members backup]]\n");
     inspect_write_item(out, true, &items[0]);
     expect("{\"table\":\"auth\",\"role\":\"app\",\"permissions\":[{\"prefix\":\"app/"
            "\",\"access\":\"read\"},"
@@ -247,7 +245,7 @@ TEST(roles_and_tokens_are_shown_without_secrets)
            "\"roles\":[\"app\"],\"expires\":\"2026-11-24T02:51:54.009Z\"}\n");
     inspect_write_item(out, false, &items[2]);
     fflush(out);
-    ck_assert_int_eq(strncmp(text, "clock 2026-11-2", 15), 0);
+    ck_assert_int_eq(strncmp(text, "clock=2026-11-2", 15), 0);
     for (int i = 0; i < 2; i++)
         blob_unref(made[i]);
     blob_unref(as);
@@ -294,36 +292,36 @@ static void expect_command(struct blob *command, const char *kind, const char *d
 
 static void expect_op(struct kv_op op, const char *description, const char *members)
 {
-    char list_end[200];
+    char text_end[200], list_end[200];
+    snprintf(text_end, sizeof text_end, "%s]", description);
     op.key = slice_text("k");
     snprintf(list_end, sizeof list_end, "%s}]", members);
-    expect_command(command_encode_program(&op, 1), "program", description, list_end);
+    expect_command(command_encode_program(&op, 1), "program", text_end, list_end);
 }
 
 TEST(the_options_of_operations_are_shown)
 {
     expect_op((struct kv_op){ KV_DELETE, SCOPE_RANGE, .end = slice_text("m") },
-              "delete-range \"k\"..\"m\"", "\"key\":\"k\",\"end\":\"m\"");
+              "delete-range key=\"k\" end=\"m\"", "\"key\":\"k\",\"end\":\"m\"");
     expect_op((struct kv_op){ KV_ADD, .number = 2, .has_min = true, .min = -5, .has_max = true,
                               .max = 9 },
-              "add \"k\" +2 min -5 max 9", "\"by\":2,\"min\":-5,\"max\":9");
+              "add key=\"k\" by=2 min=-5 max=9", "\"by\":2,\"min\":-5,\"max\":9");
     expect_op((struct kv_op){ KV_GET, SCOPE_PREFIX, .number = 1, .delimiter = slice_text("/") },
-              "list \"k\" delimiter \"/\"", "\"delimiter\":\"/\"");
+              "list prefix=\"k\" limit=1 delimiter=\"/\"", "\"delimiter\":\"/\"");
     expect_op((struct kv_op){ KV_GET, SCOPE_PREFIX, .number = 1, .match = slice_text("k*") },
-              "list \"k\" match \"k*\"", "\"match\":\"k*\"");
+              "limit=1 match=\"k*\"", "\"match\":\"k*\"");
     expect_op((struct kv_op){ KV_REVERT, .as_of = 4, .revision = 8 },
-              "revert \"k\" to revision 4 if unchanged since revision 8",
+              "revert key=\"k\" revision=4 if_unchanged_since=8",
               "\"revision\":4,\"if_unchanged_since\":8");
     expect_op((struct kv_op){ KV_SET, .condition = CONDITION_EXISTS, .keep_value = true },
-              "keeping its value if it exists", "\"keep_value\":true,\"if_exists\":true");
-    expect_op((struct kv_op){ KV_SET, .keep_lease = true }, "keeping its lease",
-              "\"keep_lease\":true");
+              "keep_value if_exists", "\"keep_value\":true,\"if_exists\":true");
+    expect_op((struct kv_op){ KV_SET, .keep_lease = true }, "keep_lease", "\"keep_lease\":true");
     expect_op((struct kv_op){ KV_SET, .condition = CONDITION_EXISTS, .keep_value = true,
                               .keep_lease = true },
-              "keeping its value and lease if it exists",
+              "keep_value keep_lease if_exists",
               "\"keep_value\":true,\"keep_lease\":true,\"if_exists\":true");
     expect_op((struct kv_op){ KV_SET, .lease = 10, .ttl_ms = 5000 },
-              "with lease 000000000000000a of 5000 ms",
+              "lease=000000000000000a ttl_ms=5000",
               "\"lease\":\"000000000000000a\",\"ttl_ms\":5000");
 }
 
@@ -332,19 +330,17 @@ TEST(commands_without_keys_are_shown)
     const char *only_time = "54.009Z\"";
     const struct import_step step = { .action = IMPORT_BEGIN, .session = 1, .source = 1 };
     const struct lease_info lease = { .id = 10, .ttl_ms = 5000, .owner = 11 };
-    expect_command(command_encode_compact(5), "compact", "compact at revision 5", "\"compact\":5");
-    expect_command(command_encode_jump(6), "jump", "revision jumps, to at least 6",
-                   "\"min_revision\":6");
-    expect_command(command_encode_import(&step), "import", "step of an import, 0 bytes",
-                   "\"import_bytes\":0");
+    expect_command(command_encode_compact(5), "compact", "compact=5", "\"compact\":5");
+    expect_command(command_encode_jump(6), "jump", "min_revision=6", "\"min_revision\":6");
+    expect_command(command_encode_import(&step), "import", "import_bytes=0", "\"import_bytes\":0");
     expect_command(command_encode_time(), "time", "clock update for token expiry", only_time);
     expect_command(command_encode_backup_verified(), "backup", "a backup was verified", only_time);
     expect_command(command_encode_renew_lease(10), "lease", "a keepalive that must be logged",
                    only_time);
     expect_command(command_encode_lease(&lease), "lease",
-                   "set lease 000000000000000a of 5000 ms, token 000000000000000b",
+                   "lease=000000000000000a ttl_ms=5000 token=000000000000000b",
                    "\"ttl_ms\":5000,\"single\":false,\"token\":\"000000000000000b\"");
-    expect_command(command_encode_end_lease(10), "lease", "end lease 000000000000000a",
+    expect_command(command_encode_end_lease(10), "lease", "lease=000000000000000a ends",
                    "\"lease\":\"000000000000000a\",\"ends\":true");
 }
 
@@ -356,13 +352,13 @@ TEST(changes_to_users_and_roles_are_shown_without_secrets)
         EDIT_GRANT_PERMISSION, .role = slice_text("app"),
         .permission = { GRANT_RANGE, ACCESS_READ, .key = slice_text("a"), .end = slice_text("m") }
     };
-    expect_command(command_encode_edit(&password), "auth", "set password, user ann",
+    expect_command(command_encode_edit(&password), "auth", "set password user=\"ann\"",
                    "\"edit\":\"set password\",\"user\":\"ann\"");
     expect_command(command_encode_edit(&grant), "auth",
-                   "grant permission, role app: read start \"a\" end \"m\"",
+                   "grant permission role=\"app\" start=\"a\" end=\"m\" access=read",
                    "\"role\":\"app\",\"start\":\"a\",\"end\":\"m\",\"access\":\"read\"");
-    expect_command(command_encode_delete_role(slice_text("app")), "auth", "delete role app",
+    expect_command(command_encode_delete_role(slice_text("app")), "auth", "delete_role=\"app\"",
                    "\"delete_role\":\"app\"");
-    expect_command(command_encode_delete_token(slice_text("ann")), "auth", "delete token ann",
+    expect_command(command_encode_delete_token(slice_text("ann")), "auth", "delete_token=\"ann\"",
                    "\"delete_token\":\"ann\"");
 }

@@ -1,6 +1,5 @@
 /* inspect_auth.c - formats the logged commands that concern roles, tokens, users and leases, for
- * `holdfast inspect`.  Each kind of command has one function for text and one for JSON.  The hashes
- * of secrets are never printed. */
+ * `holdfast inspect`. */
 #include <tools/inspect/inspect_auth.h>
 
 #include <auth/auth.h>
@@ -13,91 +12,45 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static void write_areas(FILE *out, uint32_t areas)
-{
-    const char *sign = " ";
-    fputs("admin", out);
-    for (uint32_t area = 1; area < AREA_ALL; area <<= 1)
-        if ((areas & area) != 0) {
-            fprintf(out, "%s%s", sign, auth_area_name(area));
-            sign = ",";
-        }
-}
-
-static void write_permission(FILE *out, const struct auth_permission *permission)
+static void write_permission(struct inspect_line *line, const struct auth_permission *permission)
 {
     if (permission->scope == GRANT_ADMIN) {
-        write_areas(out, permission->areas);
-        return;
-    }
-    fprintf(out, "%s %s ", auth_access_name(permission->access),
-            auth_scope_name(permission->scope));
-    text_quote(out, permission->key, KEY_SHOWN_MAX);
-    if (permission->end.size > 0) {
-        fputs(" end ", out);
-        text_quote(out, permission->end, KEY_SHOWN_MAX);
-    }
-}
-
-static void write_permission_json(struct json *json, const struct auth_permission *permission)
-{
-    if (permission->scope == GRANT_ADMIN) {
-        json_open(json, "admin", '[');
+        line_begin_list(line, "admin");
         for (uint32_t area = 1; area < AREA_ALL; area <<= 1)
             if ((permission->areas & area) != 0)
-                json_text(json, NULL, auth_area_name(area));
-        json_close(json, ']');
+                line_text(line, NULL, auth_area_name(area));
+        line_end_list(line);
         return;
     }
-    json_bytes(json, auth_scope_name(permission->scope), permission->key);
+    line_bytes(line, auth_scope_name(permission->scope), permission->key);
     if (permission->end.size > 0)
-        json_bytes(json, "end", permission->end);
-    json_text(json, "access", auth_access_name(permission->access));
+        line_bytes(line, "end", permission->end);
+    line_text(line, "access", auth_access_name(permission->access));
 }
 
-static void write_role(FILE *out, const struct auth_role *role)
+static void write_role(struct inspect_line *line, const struct auth_role *role)
 {
-    fprintf(out, "role %.*s:", (int)role->name.size, (const char *)role->name.data);
+    line_bytes(line, "role", role->name);
+    line_begin_list(line, "permissions");
     for (uint32_t i = 0; i < role->n; i++) {
-        fputs(i > 0 ? "; " : " ", out);
-        write_permission(out, &role->permissions[i]);
+        line_begin_item(line);
+        write_permission(line, &role->permissions[i]);
+        line_end_item(line);
     }
+    line_end_list(line);
 }
 
-static void write_role_json(struct json *json, const struct auth_role *role)
+static void write_token(struct inspect_line *line, const struct auth_token *token)
 {
-    json_string(json, "role", role->name);
-    json_open(json, "permissions", '[');
-    for (uint32_t i = 0; i < role->n; i++) {
-        json_open(json, NULL, '{');
-        write_permission_json(json, &role->permissions[i]);
-        json_close(json, '}');
-    }
-    json_close(json, ']');
-}
-
-static void write_token(FILE *out, const struct auth_token *token)
-{
-    fprintf(out, "%s %016" PRIx64 " %.*s:", token->certificate ? "certificate" : "token", token->id,
-            (int)token->name.size, (const char *)token->name.data);
+    line_id(line, "id", token->id);
+    line_bytes(line, "name", token->name);
+    line_bool(line, "certificate", token->certificate);
+    line_begin_list(line, "roles");
     for (uint32_t i = 0; i < token->n_roles; i++)
-        fprintf(out, "%s%.*s", i > 0 ? "," : " ", (int)token->roles[i].size,
-                (const char *)token->roles[i].data);
+        line_bytes(line, NULL, token->roles[i]);
+    line_end_list(line);
     if (token->expires_ms != 0)
-        fprintf(out, "  expires %s", TIME_TEXT(token->expires_ms));
-}
-
-static void write_token_json(struct json *json, const struct auth_token *token)
-{
-    json_id(json, "id", token->id);
-    json_string(json, "name", token->name);
-    json_bool(json, "certificate", token->certificate);
-    json_open(json, "roles", '[');
-    for (uint32_t i = 0; i < token->n_roles; i++)
-        json_string(json, NULL, token->roles[i]);
-    json_close(json, ']');
-    if (token->expires_ms != 0)
-        json_text(json, "expires", TIME_TEXT(token->expires_ms));
+        line_text(line, "expires", TIME_TEXT(token->expires_ms));
 }
 
 /* ---- Changes to single users and roles, as etcd's API makes them */
@@ -113,79 +66,44 @@ static const char *const edit_names[] = {
     [EDIT_REVOKE_PERMISSION] = "revoke permission",
 };
 
-static void write_edit(FILE *out, const struct auth_edit *edit)
+static void write_edit(struct inspect_line *line, const struct auth_edit *edit)
 {
-    fputs(edit_names[edit->kind], out);
+    line_word(line, "edit", edit_names[edit->kind]);
     if (edit->user.size > 0)
-        fprintf(out, ", user %.*s", (int)edit->user.size, (const char *)edit->user.data);
+        line_bytes(line, "user", edit->user);
     if (edit->role.size > 0)
-        fprintf(out, ", role %.*s", (int)edit->role.size, (const char *)edit->role.data);
-    if (auth_edit_has_permission(edit->kind)) {
-        fputs(": ", out);
-        write_permission(out, &edit->permission);
-    }
-}
-
-static void write_edit_json(struct json *json, const struct auth_edit *edit)
-{
-    json_text(json, "edit", edit_names[edit->kind]);
-    if (edit->user.size > 0)
-        json_string(json, "user", edit->user);
-    if (edit->role.size > 0)
-        json_string(json, "role", edit->role);
+        line_bytes(line, "role", edit->role);
     if (auth_edit_has_permission(edit->kind))
-        write_permission_json(json, &edit->permission);
+        write_permission(line, &edit->permission);
 }
 
 /* ---- Leases.  A command that ends a lease carries only the id, so its `ttl_ms` is 0. */
 
-static void write_lease(FILE *out, const struct lease_info *lease)
+static void write_lease(struct inspect_line *line, const struct lease_info *lease)
 {
-    fprintf(out, "lease %016" PRIx64, lease->id);
-    if (lease->ttl_ms != 0)
-        fprintf(out, " of %" PRIu64 " ms%s", lease->ttl_ms, lease->single ? " for one key" : "");
-    if (lease->owner != 0)
-        fprintf(out, ", token %016" PRIx64, lease->owner);
-}
-
-static void write_lease_json(struct json *json, const struct lease_info *lease)
-{
-    json_id(json, "lease", lease->id);
+    line_id(line, "lease", lease->id);
     if (lease->ttl_ms == 0) {
-        json_bool(json, "ends", true);
+        line_bool(line, "ends", true);
         return;
     }
-    json_u64(json, "ttl_ms", lease->ttl_ms);
-    json_bool(json, "single", lease->single);
+    line_u64(line, "ttl_ms", lease->ttl_ms);
+    line_bool(line, "single", lease->single);
     if (lease->owner != 0)
-        json_id(json, "token", lease->owner);
+        line_id(line, "token", lease->owner);
 }
 
-void inspect_write_auth(FILE *out, struct json *json, const struct command *command)
+void inspect_write_auth(struct inspect_line *line, const struct command *command)
 {
     struct auth_role role;
     struct auth_token token;
     struct auth_edit edit;
 
-    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role)) {
-        if (json != NULL)
-            write_role_json(json, &role);
-        else
-            write_role(out, &role);
-    } else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token)) {
-        if (json != NULL)
-            write_token_json(json, &token);
-        else
-            write_token(out, &token);
-    } else if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit)) {
-        if (json != NULL)
-            write_edit_json(json, &edit);
-        else
-            write_edit(out, &edit);
-    } else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE) {
-        if (json != NULL)
-            write_lease_json(json, &command->lease);
-        else
-            write_lease(out, &command->lease);
-    }
+    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role))
+        write_role(line, &role);
+    else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token))
+        write_token(line, &token);
+    else if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
+        write_edit(line, &edit);
+    else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
+        write_lease(line, &command->lease);
 }

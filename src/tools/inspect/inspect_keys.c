@@ -22,11 +22,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { PREVIEW_MAX = 64 };
-
 struct keys_walk {
     struct inspect *inspect;
-    struct json json; /* With --output=json, the output line is built here. */
+    struct inspect_line line;
     /* The key after which the listing of the current lease's keys continues, or NULL if that lease
      * has no more keys. */
     struct blob *after;
@@ -42,67 +40,45 @@ static bool wants_more(const struct keys_walk *walk)
     return walk->inspect->shown < walk->inspect->limit;
 }
 
-/* Starts an output line.  Returns the JSON object to fill in, or NULL if the output is text. */
-static struct json *begin_line(struct keys_walk *walk)
+static struct inspect_line *begin_line(struct keys_walk *walk)
 {
-    if (!walk->inspect->json)
-        return NULL;
-    json_init_object(&walk->json);
-    json_text(&walk->json, "table", inspect_table_names[walk->inspect->table]);
-    return &walk->json;
+    const struct inspect *inspect = walk->inspect;
+    line_begin(&walk->line, inspect->out, inspect->json, KEY_SHOWN_MAX);
+    if (inspect->json)
+        line_text(&walk->line, "table", inspect_table_names[inspect->table]);
+    return &walk->line;
 }
 
 static void end_line(struct keys_walk *walk)
 {
-    if (walk->inspect->json)
-        json_print_object(&walk->json, walk->inspect->out);
-    else
-        fputc('\n', walk->inspect->out);
+    line_end(&walk->line);
     walk->inspect->shown++;
 }
 
-static void write_item(FILE *out, const struct kv_item *item)
+static void write_item(struct inspect_line *line, const struct kv_item *item)
 {
-    fprintf(out, "  created %" PRIu64 "  version %" PRIu64 "  %s  ", item->create_revision,
-            item->version, SIZE_TEXT(item->value.size));
-    text_quote(out, item->value, PREVIEW_MAX);
+    line_u64(line, "create_revision", item->create_revision);
+    line_u64(line, "version", item->version);
+    line_u64(line, "size", item->value.size);
+    line_bytes(line, "value", item->value);
     if (item->lease != 0)
-        fprintf(out, "  lease %016" PRIx64, item->lease);
-}
-
-static void write_item_json(struct json *json, const struct kv_item *item)
-{
-    json_u64(json, "create_revision", item->create_revision);
-    json_u64(json, "version", item->version);
-    json_u64(json, "size", item->value.size);
-    json_bytes(json, "value", item->value);
-    if (item->lease != 0)
-        json_id(json, "lease", item->lease);
+        line_id(line, "lease", item->lease);
 }
 
 static bool show_key(void *arg, const struct kv_item *item, struct key_lease lease, bool is_damaged)
 {
     (void)lease;
     struct keys_walk *walk = arg;
-    FILE *out = walk->inspect->out;
-    struct json *json = begin_line(walk);
-    if (json != NULL) {
-        json_bytes(json, "key", item->key);
-        json_u64(json, "revision", item->revision);
-        if (is_damaged)
-            json_bool(json, "damaged", true);
-        else
-            write_item_json(json, item);
+    struct inspect_line *line = begin_line(walk);
+    line_bytes(line, "key", item->key);
+    line_u64(line, "revision", item->revision);
+    if (is_damaged) {
+        line_bool(line, "damaged", true);
+        walk->inspect->damaged++;
     } else {
-        text_quote(out, item->key, KEY_SHOWN_MAX);
-        fputs(is_damaged ? "  damaged: cannot read the value of" : " ", out);
-        fprintf(out, " revision %" PRIu64, item->revision);
-        if (!is_damaged)
-            write_item(out, item);
+        write_item(line, item);
     }
     end_line(walk);
-    if (is_damaged)
-        walk->inspect->damaged++;
     return wants_more(walk);
 }
 
@@ -112,7 +88,7 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
                        bool is_damaged)
 {
     struct keys_walk *walk = arg;
-    struct json *json = &walk->json;
+    struct json json;
     if (is_damaged) {
         fputs("holdfast: skipping the damaged key ", stderr);
         text_quote(stderr, item->key, KEY_SHOWN_MAX);
@@ -120,35 +96,26 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
         walk->inspect->damaged++;
         return true;
     }
-    json_init_object(json);
-    json_bytes(json, "key", item->key);
-    json_bytes(json, "value", item->value);
+    json_init_object(&json);
+    json_bytes(&json, "key", item->key);
+    json_bytes(&json, "value", item->value);
     if (lease.ttl_ms != 0)
-        json_u64(json, "ttl_ms", lease.ttl_ms);
+        json_u64(&json, "ttl_ms", lease.ttl_ms);
     if (lease.ttl_ms != 0 && !lease.single)
-        json_id(json, "lease", item->lease);
-    json_print_object(json, walk->inspect->out);
+        json_id(&json, "lease", item->lease);
+    json_print_object(&json, walk->inspect->out);
     walk->inspect->shown++;
     return wants_more(walk);
 }
 
 static void show_change(struct keys_walk *walk, const struct kv_change *change)
 {
-    const char *type = change->deleted ? "delete" : "put";
-    FILE *out = walk->inspect->out;
-    struct json *json = begin_line(walk);
-    if (json != NULL) {
-        json_u64(json, "revision", change->item.revision);
-        json_text(json, "type", type);
-        json_bytes(json, "key", change->item.key);
-        if (!change->deleted)
-            write_item_json(json, &change->item);
-    } else {
-        fprintf(out, "revision %" PRIu64 "  %s ", change->item.revision, type);
-        text_quote(out, change->item.key, KEY_SHOWN_MAX);
-        if (!change->deleted)
-            write_item(out, &change->item);
-    }
+    struct inspect_line *line = begin_line(walk);
+    line_u64(line, "revision", change->item.revision);
+    line_word(line, "type", change->deleted ? "delete" : "put");
+    line_bytes(line, "key", change->item.key);
+    if (!change->deleted)
+        write_item(line, &change->item);
     end_line(walk);
 }
 
@@ -180,14 +147,9 @@ static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
 
 static void show_leased_key(struct keys_walk *walk, struct slice key)
 {
-    struct json *json = begin_line(walk);
-    if (json != NULL) {
-        json_id(json, "lease", walk->lease);
-        json_bytes(json, "key", key);
-    } else {
-        fprintf(walk->inspect->out, "lease %016" PRIx64 " has key ", walk->lease);
-        text_quote(walk->inspect->out, key, KEY_SHOWN_MAX);
-    }
+    struct inspect_line *line = begin_line(walk);
+    line_id(line, "lease", walk->lease);
+    line_bytes(line, "key", key);
     end_line(walk);
 }
 
@@ -226,7 +188,7 @@ static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
             }
             walk->lease = lease.info.id;
             const struct command grant = { .type = COMMAND_SET_LEASE, .lease = lease.info };
-            inspect_write_auth(walk->inspect->out, begin_line(walk), &grant);
+            inspect_write_auth(begin_line(walk), &grant);
             end_line(walk);
         }
         err = show_leased_keys(walk, sm);

@@ -54,131 +54,51 @@ static const char *const relations[] = {
     [RELATION_LTE] = "<=", [RELATION_GT] = ">",  [RELATION_GTE] = ">="
 };
 
-static void write_keys(FILE *out, const struct kv_op *op)
+static void write_op(struct inspect_line *line, const struct kv_op *op)
 {
-    text_quote(out, op->key, PREVIEW_MAX);
-    if (op->scope == SCOPE_RANGE)
-        fputs("..", out);
-    else if (op->to.size > 0)
-        fputs(kv_op_is_list(op) ? " delimiter " : " to ", out);
-    if (op->end.size > 0)
-        text_quote(out, op->end, PREVIEW_MAX);
-}
-
-static void write_comparison(FILE *out, const struct kv_op *op)
-{
-    fputs(op->scope != SCOPE_KEY && op->aspect != ASPECT_COUNT ? "each " : "", out);
-    write_keys(out, op);
-    if (op->aspect == ASPECT_EXISTS) {
-        fputs(op->number != 0 ? " exists" : " is absent", out);
-        return;
-    }
-    fprintf(out, " %s %s ", aspects[op->aspect], relations[op->relation]);
-    if (op->aspect == ASPECT_VALUE)
-        text_quote(out, op->value, PREVIEW_MAX);
-    else
-        fprintf(out, "%" PRId64, (int64_t)op->number);
-}
-
-static void write_op(FILE *out, const struct kv_op *op)
-{
-    if (op->type == KV_GUARD || op->type == KV_SKIP)
-        fprintf(out, op->type == KV_GUARD ? "skip %u unless " : "skip %u", op->skip);
-    if (op->type == KV_SKIP)
-        return;
-    if (op->aspect != 0) {
-        write_comparison(out, op);
-        return;
-    }
-    fprintf(out, "%s ", op_name(op));
-    write_keys(out, op);
-    if (op->type == KV_ADD)
-        fprintf(out, " %+" PRId64, (int64_t)op->number);
-    if (op->has_min)
-        fprintf(out, " min %" PRId64, op->min);
-    if (op->has_max)
-        fprintf(out, " max %" PRId64, op->max);
-    if (kv_op_is_list(op) && op->match.size > 0) {
-        fputs(" match ", out);
-        text_quote(out, op->match, PREVIEW_MAX);
-    } else if (op->type == KV_SET || op->value.size > 0) {
-        fprintf(out, " = %s ", SIZE_TEXT(op->value.size));
-        text_quote(out, op->value, PREVIEW_MAX);
-    }
-    if (op->as_of != 0)
-        fprintf(out, " %s revision %" PRIu64, op->type == KV_REVERT ? "to" : "at", op->as_of);
-    if (op->type == KV_REVERT && op->revision != 0)
-        fprintf(out, " if unchanged since revision %" PRIu64, op->revision);
-    if (op->keep_value && op->keep_lease)
-        fputs(" keeping its value and lease", out);
-    else if (op->keep_value)
-        fputs(" keeping its value", out);
-    else if (op->keep_lease)
-        fputs(" keeping its lease", out);
-    if (op->lease != 0)
-        fprintf(out, " with lease %016" PRIx64, op->lease);
-    if (op->ttl_ms != 0)
-        fprintf(out, " %s %" PRIu64 " ms", op->lease != 0 ? "of" : "for", op->ttl_ms);
-    if (op->condition == CONDITION_EXISTS)
-        fputs(" if it exists", out);
-    else if (op->condition == CONDITION_REVISION && op->revision == 0)
-        fputs(" if absent", out);
-    else if (op->condition == CONDITION_REVISION)
-        fprintf(out, " if at revision %" PRIu64, op->revision);
-}
-
-static void write_signed(struct json *json, const char *name, uint64_t number)
-{
-    char digits[24];
-    snprintf(digits, sizeof digits, "%" PRId64, (int64_t)number);
-    json_digits(json, name, slice_text(digits));
-}
-
-static void write_op_json(struct json *json, const struct kv_op *op)
-{
-    json_open(json, NULL, '{');
-    json_text(json, "op", op_name(op));
+    line_begin_item(line);
+    line_word(line, "op", op_name(op));
     if (op->type != KV_SKIP)
-        json_bytes(json, op->scope == SCOPE_PREFIX ? "prefix" : "key", op->key);
+        line_bytes(line, op->scope == SCOPE_PREFIX ? "prefix" : "key", op->key);
     if (op->type == KV_ADD)
-        write_signed(json, "by", op->number);
+        line_i64(line, "by", (int64_t)op->number);
     if (op->has_min)
-        write_signed(json, "min", (uint64_t)op->min);
+        line_i64(line, "min", op->min);
     if (op->has_max)
-        write_signed(json, "max", (uint64_t)op->max);
+        line_i64(line, "max", op->max);
     if (op->type == KV_GET && op->number != 0)
-        json_u64(json, "limit", op->number);
+        line_u64(line, "limit", op->number);
     if (op->as_of != 0)
-        json_u64(json, "revision", op->as_of);
+        line_u64(line, "revision", op->as_of);
     if (op->type == KV_REVERT && op->revision != 0)
-        json_u64(json, "if_unchanged_since", op->revision);
+        line_u64(line, "if_unchanged_since", op->revision);
     if (op->scope == SCOPE_RANGE)
-        json_bytes(json, "end", op->end);
+        line_bytes(line, "end", op->end);
     else if (op->to.size > 0)
-        json_bytes(json, kv_op_is_list(op) ? "delimiter" : "to", op->to);
+        line_bytes(line, kv_op_is_list(op) ? "delimiter" : "to", op->to);
     if (op->type == KV_GUARD || op->type == KV_SKIP)
-        json_u64(json, "skip", op->skip);
+        line_u64(line, "skip", op->skip);
     if (op->aspect != 0) {
-        json_text(json, "aspect", aspects[op->aspect]);
-        json_text(json, "relation", relations[op->relation]);
+        line_text(line, "aspect", aspects[op->aspect]);
+        line_word(line, "relation", relations[op->relation]);
         if (op->aspect != ASPECT_VALUE)
-            write_signed(json, "number", op->number);
+            line_i64(line, "number", (int64_t)op->number);
     }
     if (op->type == KV_SET || op->aspect == ASPECT_VALUE || op->value.size > 0)
-        json_bytes(json, kv_op_is_list(op) ? "match" : "value", op->value);
+        line_bytes(line, kv_op_is_list(op) ? "match" : "value", op->value);
     if (op->keep_value)
-        json_bool(json, "keep_value", true);
+        line_bool(line, "keep_value", true);
     if (op->keep_lease)
-        json_bool(json, "keep_lease", true);
+        line_bool(line, "keep_lease", true);
     if (op->lease != 0)
-        json_id(json, "lease", op->lease);
+        line_id(line, "lease", op->lease);
     if (op->ttl_ms != 0)
-        json_u64(json, "ttl_ms", op->ttl_ms);
+        line_u64(line, "ttl_ms", op->ttl_ms);
     if (op->condition == CONDITION_REVISION)
-        json_u64(json, "if_revision", op->revision);
+        line_u64(line, "if_revision", op->revision);
     if (op->condition == CONDITION_EXISTS)
-        json_bool(json, "if_exists", true);
-    json_close(json, '}');
+        line_bool(line, "if_exists", true);
+    line_end_item(line);
 }
 
 /* ---- Formatting the cluster's membership */
@@ -192,38 +112,22 @@ static const char *role_of(const struct raft_member *member)
     return member->witness ? "witness" : "voter";
 }
 
-static void write_configuration(FILE *out, const struct configuration *c)
+static void write_configuration(struct inspect_line *line, const struct configuration *c)
 {
-    fputs(c->members.joint ? "joint:" : "members:", out);
+    line_bool(line, "joint", c->members.joint);
+    line_begin_list(line, "members");
     for (uint32_t i = 0; i < c->members.n; i++) {
-        const struct raft_member *member = &c->members.at[i];
-        fprintf(out, "%s %016" PRIx64 " %s %s", i > 0 ? "," : "", member->id, c->raft_addr[i],
-                role_of(member));
-        if (member->old_voter)
-            fputs(" old-voter", out);
-        if (c->stays[i])
-            fputs(" stays-learner", out);
+        line_begin_item(line);
+        line_id(line, "id", c->members.at[i].id);
+        line_bytes(line, "raft_addr", slice_text(c->raft_addr[i]));
+        line_word(line, "role", role_of(&c->members.at[i]));
+        line_bool(line, "old_voter", c->members.at[i].old_voter);
+        line_bool(line, "stays_learner", c->stays[i]);
         if (c->replaces[i] != 0)
-            fprintf(out, " replaces %016" PRIx64, c->replaces[i]);
+            line_id(line, "replaces", c->replaces[i]);
+        line_end_item(line);
     }
-}
-
-static void write_configuration_json(struct json *json, const struct configuration *c)
-{
-    json_bool(json, "joint", c->members.joint);
-    json_open(json, "members", '[');
-    for (uint32_t i = 0; i < c->members.n; i++) {
-        json_open(json, NULL, '{');
-        json_id(json, "id", c->members.at[i].id);
-        json_text(json, "raft_addr", c->raft_addr[i]);
-        json_text(json, "role", role_of(&c->members.at[i]));
-        json_bool(json, "old_voter", c->members.at[i].old_voter);
-        json_bool(json, "stays_learner", c->stays[i]);
-        if (c->replaces[i] != 0)
-            json_id(json, "replaces", c->replaces[i]);
-        json_close(json, '}');
-    }
-    json_close(json, ']');
+    line_end_list(line);
 }
 
 /* ---- Decoding and formatting a whole log entry */
@@ -292,77 +196,55 @@ static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct
     }
 }
 
-static void write_other_command(FILE *out, const struct command *command)
+static void write_other_command(struct inspect_line *line, const struct command *command)
 {
     switch (command->type) {
-    case COMMAND_SET_ROLE:
-    case COMMAND_SET_TOKEN:
-    case COMMAND_SET_LEASE:
-    case COMMAND_END_LEASE:
-        fputs(command->type == COMMAND_END_LEASE ? "end " : "set ", out);
-        /* fall through */
-    case COMMAND_EDIT_AUTH:
-        inspect_write_auth(out, NULL, command);
-        break;
-    case COMMAND_DELETE_ROLE:
-    case COMMAND_DELETE_TOKEN:
-        fprintf(out, "delete %s %.*s", command->type == COMMAND_DELETE_ROLE ? "role" : "token",
-                (int)command->subject.size, (const char *)command->subject.data);
-        break;
-    case COMMAND_JUMP:
-        fprintf(out, "revision jumps, to at least %" PRIu64, command->min_revision);
+    case COMMAND_COMPACT:
+        line_u64(line, "compact", command->revision);
         break;
     case COMMAND_IMPORT:
-        fprintf(out, "step of an import, %s", COUNTED(command->import.items.size, "byte"));
-        break;
-    case COMMAND_COMPACT:
-        fprintf(out, "compact at revision %" PRIu64, command->revision);
+        line_u64(line, "import_bytes", command->import.items.size);
         break;
     case COMMAND_LIMITS:
-        fprintf(out, "charge limit %" PRIu64 ", quota %" PRIu64, command->charge_limit,
-                command->quota);
+        line_u64(line, "charge_limit", command->charge_limit);
+        line_u64(line, "quota", command->quota);
+        break;
+    case COMMAND_JUMP:
+        line_u64(line, "min_revision", command->min_revision);
+        break;
+    case COMMAND_DELETE_ROLE:
+        line_bytes(line, "delete_role", command->subject);
+        break;
+    case COMMAND_DELETE_TOKEN:
+        line_bytes(line, "delete_token", command->subject);
         break;
     case COMMAND_BACKUP_VERIFIED:
-        fputs("a backup was verified", out);
+        line_remark(line, "a backup was verified");
         break;
     case COMMAND_RENEW_LEASE:
-        fputs("a keepalive that must be logged", out);
+        line_remark(line, "a keepalive that must be logged");
         break;
     case COMMAND_EXPIRE:
-        fputs(command->named_keys.size > 0 ? "expiry of named keys"
-                                           : "expiry of the keys that are due",
-              out);
+        line_remark(line, "expiry of %s",
+                    command->named_keys.size > 0 ? "named keys" : "the keys that are due");
+        break;
+    case COMMAND_TIME:
+        line_remark(line, "clock update for token expiry");
         break;
     default:
-        fputs("clock update for token expiry", out);
+        inspect_write_auth(line, command);
     }
 }
 
-static void write_other_command_json(struct json *json, const struct command *command)
+static void write_ops(struct inspect_line *line, const struct command *command)
 {
-    if (command->type == COMMAND_COMPACT)
-        json_u64(json, "compact", command->revision);
-    else if (command->type == COMMAND_IMPORT)
-        json_u64(json, "import_bytes", command->import.items.size);
-    else if (command->type == COMMAND_LIMITS)
-        json_u64(json, "charge_limit", command->charge_limit);
-    else if (command->type == COMMAND_JUMP)
-        json_u64(json, "min_revision", command->min_revision);
-    else if (command->type == COMMAND_DELETE_ROLE || command->type == COMMAND_DELETE_TOKEN)
-        json_bytes(json, command->type == COMMAND_DELETE_ROLE ? "delete_role" : "delete_token",
-                   command->subject);
-    else
-        inspect_write_auth(NULL, json, command);
-}
-
-static void write_ops(FILE *out, const struct command *command)
-{
-    for (uint32_t i = 0; i < command->n && i < OPS_SHOWN_MAX; i++) {
-        fputs(i > 0 ? "; " : "", out);
-        write_op(out, &command->ops[i]);
-    }
-    if (command->n > OPS_SHOWN_MAX)
-        fprintf(out, "; and %" PRIu32 " more", command->n - OPS_SHOWN_MAX);
+    uint32_t shown = line->is_json || command->n < OPS_SHOWN_MAX ? command->n : OPS_SHOWN_MAX;
+    line_begin_list(line, "ops");
+    for (uint32_t i = 0; i < shown; i++)
+        write_op(line, &command->ops[i]);
+    if (shown < command->n)
+        line_remark(line, "and %" PRIu32 " more", command->n - shown);
+    line_end_list(line);
 }
 
 /* Returns true if the entry is a command whose header may name a client's token and an idempotency
@@ -372,117 +254,94 @@ static bool may_have_header(const struct decoded *decoded)
     return decoded->kind == PROGRAM || decoded->kind == OTHER;
 }
 
-static void write_description(FILE *out, const struct decoded *decoded)
+static void write_contents(struct inspect_line *line, const struct decoded *decoded)
 {
     const struct command *command = &decoded->command;
     if (may_have_header(decoded) && command->as != 0)
-        fprintf(out, "by token %016" PRIx64 ": ", command->as);
+        line_id(line, "by_token", command->as);
+    if (may_have_header(decoded) && command->idempotency.done.size > 0)
+        line_bytes(line, "idempotency_done", command->idempotency.done);
+    if (may_have_header(decoded) && command->idempotency.key.size > 0)
+        line_bytes(line, "idempotency_key", command->idempotency.key);
     switch (decoded->kind) {
     case NOOP:
-        fputs("a leader's first entry", out);
+        line_remark(line, "a leader's first entry");
         break;
     case PROGRAM:
-        write_ops(out, command);
+        write_ops(line, command);
         break;
     case ANNOUNCE:
-        fprintf(out, "%016" PRIx64 " is ", command->member.id);
-        text_quote(out, command->member.name, PREVIEW_MAX);
-        fprintf(out, ", raft %.*s, http %.*s", (int)command->member.raft_addr.size,
-                (const char *)command->member.raft_addr.data, (int)command->member.http_addr.size,
-                (const char *)command->member.http_addr.data);
+        inspect_write_member(line, &command->member);
         break;
     case OTHER:
-        write_other_command(out, command);
+        write_other_command(line, command);
         break;
     case CONFIGURATION:
-        write_configuration(out, &decoded->configuration);
+        write_configuration(line, &decoded->configuration);
         break;
     case UNKNOWN:
-        fputs("a command unknown to this version; it changes nothing", out);
+        line_remark(line, "a command unknown to this version");
         break;
     case DAMAGED:
-        fputs("does not match its checksum", out);
+        line_bool(line, "damaged", true);
+        line_remark(line, "(does not match its checksum)");
         break;
     }
-    if (may_have_header(decoded) && command->idempotency.key.size > 0)
-        fprintf(out, "  idempotency key %.*s", (int)command->idempotency.key.size,
-                (const char *)command->idempotency.key.data);
 }
 
-static void write_json(FILE *out, const struct readonly_entry *entry, const struct decoded *decoded)
+/* The fields that all entries have.  In text they are columns. */
+static void write_head(struct inspect_line *line, const struct readonly_entry *entry,
+                       const char *kind)
 {
-    struct json json;
-    json_init_object(&json);
-    json_u64(&json, "index", entry->index);
-    json_text(&json, "kind", kind_name(decoded));
-    json_u64(&json, "size", entry->bytes.size);
-    if (decoded->kind == DAMAGED) {
-        json_bool(&json, "damaged", true);
-    } else {
-        json_u64(&json, "term", entry->record.term);
-        json_u64(&json, "time_ms", entry->record.time_ms);
-        json_text(&json, "time", TIME_TEXT(entry->record.time_ms));
-        if (record_is_step(&entry->record))
-            json_u64(&json, "stepped_from_ms", entry->record.stepped_from_ms);
+    char time[TEXT_TIME_MAX] = "-", term[24] = "-";
+    if (entry->err == OK) {
+        text_time(entry->record.time_ms, time);
+        snprintf(term, sizeof term, "%" PRIu64, entry->record.term);
     }
-    const struct command *command = &decoded->command;
-    if (may_have_header(decoded) && command->as != 0)
-        json_id(&json, "by_token", command->as);
-    if (may_have_header(decoded) && command->idempotency.done.size > 0)
-        json_string(&json, "idempotency_done", command->idempotency.done);
-    if (may_have_header(decoded) && command->idempotency.key.size > 0)
-        json_string(&json, "idempotency_key", command->idempotency.key);
-    if (decoded->kind == PROGRAM) {
-        json_open(&json, "ops", '[');
-        for (uint32_t i = 0; i < command->n; i++)
-            write_op_json(&json, &command->ops[i]);
-        json_close(&json, ']');
-    } else if (decoded->kind == ANNOUNCE) {
-        inspect_write_member_json(&json, &command->member);
-    } else if (decoded->kind == OTHER) {
-        write_other_command_json(&json, &decoded->command);
-    } else if (decoded->kind == CONFIGURATION) {
-        write_configuration_json(&json, &decoded->configuration);
+    if (!line->is_json) {
+        fprintf(line->out, "%-8" PRIu64 "  term %-4s %-8s  %-24s  %9s  ", entry->index, term, kind,
+                time, SIZE_TEXT(entry->bytes.size));
+        return;
     }
-    json_print_object(&json, out);
+    line_u64(line, "index", entry->index);
+    line_text(line, "kind", kind);
+    line_u64(line, "size", entry->bytes.size);
+    if (entry->err == OK) {
+        line_u64(line, "term", entry->record.term);
+        line_u64(line, "time_ms", entry->record.time_ms);
+        line_text(line, "time", time);
+    }
 }
 
 void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entry,
                          struct kv_op *ops)
 {
     struct decoded decoded;
+    struct inspect_line line;
     decode(entry, ops, &decoded);
-    if (json) {
-        write_json(out, entry, &decoded);
-    } else {
-        char time[TEXT_TIME_MAX] = "-", term[24] = "-";
-        if (entry->err == OK) {
-            text_time(entry->record.time_ms, time);
-            snprintf(term, sizeof term, "%" PRIu64, entry->record.term);
-        }
-        fprintf(out, "%-8" PRIu64 "  term %-4s %-8s  %-24s  %9s  ", entry->index, term,
-                kind_name(&decoded), time, SIZE_TEXT(entry->bytes.size));
-        write_description(out, &decoded);
-        fputc('\n', out);
-    }
+    line_begin(&line, out, json, PREVIEW_MAX);
+    write_head(&line, entry, kind_name(&decoded));
+    if (entry->err == OK && record_is_step(&entry->record))
+        line_u64(&line, "stepped_from_ms", entry->record.stepped_from_ms);
+    write_contents(&line, &decoded);
+    line_end(&line);
 }
 
 /* ---- Scanning the log */
 
 static void write_missing(struct inspect *inspect, raft_index from, raft_index to)
 {
-    struct json json;
+    struct inspect_line line;
     inspect->damaged += to - from + 1;
-    if (!inspect->json) {
-        fprintf(inspect->out, "%-8" PRIu64 "  missing up to %" PRIu64 "\n", from, to);
-        return;
-    }
-    json_init_object(&json);
-    json_u64(&json, "index", from);
-    json_text(&json, "kind", "missing");
-    json_u64(&json, "up_to", to);
-    json_bool(&json, "damaged", true);
-    json_print_object(&json, inspect->out);
+    line_begin(&line, inspect->out, inspect->json, PREVIEW_MAX);
+    if (inspect->json)
+        line_u64(&line, "index", from);
+    else
+        fprintf(inspect->out, "%-8" PRIu64 "  ", from);
+    line_word(&line, "kind", "missing");
+    line_u64(&line, "up_to", to);
+    line_bool(&line, "damaged", true);
+    line_end(&line);
 }
 
 static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index expected,

@@ -32,41 +32,25 @@ static bool is_idempotency_row(const struct readonly_item *item)
     return idempotency_row_decode(item->key, item->content, &(struct idempotency_row){ 0 });
 }
 
-static void write_idempotency_clock(FILE *out, struct json *json, struct slice value)
-{
-    struct idempotency_clock clock;
-    idempotency_clock_decode(value, &clock);
-    if (json != NULL)
-        json_u64(json, "idempotency_clock_ms", clock.elapsed_ms);
-    else
-        fprintf(out, "idempotency clock at %" PRIu64 " ms", clock.elapsed_ms);
-}
-
-static void write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item)
+static void write_idempotency_row(struct inspect_line *line, const struct readonly_item *item)
 {
     static struct kv_result results[PROGRAM_OPS_MAX];
     struct command_result result;
     struct idempotency_row row;
     if (!idempotency_row_decode(item->key, item->content, &row)) {
-        write_idempotency_clock(out, json, item->content);
+        struct idempotency_clock clock;
+        idempotency_clock_decode(item->content, &clock);
+        line_u64(line, "idempotency_clock_ms", clock.elapsed_ms);
         return;
     }
     if (result_decode(row.result, results, &result) != OK)
         result = (struct command_result){ .err = ERR_CORRUPT };
-    if (json == NULL) {
-        fprintf(out, "idempotency key %.*s: %s at revision %" PRIu64 ", until %" PRIu64 " ms",
-                (int)row.key.size, (const char *)row.key.data, err_name(result.err),
-                result.revision, row.since_ms + row.window_ms);
-        if (row.owner != 0)
-            fprintf(out, ", token %016" PRIx64, row.owner);
-        return;
-    }
-    json_string(json, "idempotency_key", row.key);
-    json_text(json, "answer", err_name(result.err));
-    json_u64(json, "revision", result.revision);
-    json_u64(json, "until_ms", row.since_ms + row.window_ms);
+    line_bytes(line, "idempotency_key", row.key);
+    line_text(line, "answer", err_name(result.err));
+    line_u64(line, "revision", result.revision);
+    line_u64(line, "until_ms", row.since_ms + row.window_ms);
     if (row.owner != 0)
-        json_id(json, "token", row.owner);
+        line_id(line, "token", row.owner);
 }
 
 /* ---- Decoding and formatting one row */
@@ -78,45 +62,12 @@ static bool is_clock(const struct readonly_item *item)
     return item->table == TABLE_AUTH && slice_equal(item->key, slice_text("c"));
 }
 
-static void write_member(FILE *out, const struct member_info *member)
+void inspect_write_member(struct inspect_line *line, const struct member_info *member)
 {
-    fprintf(out, "%016" PRIx64 "  ", member->id);
-    text_quote(out, member->name, KEY_SHOWN_MAX);
-    fprintf(out, "  raft %.*s  http %.*s", (int)member->raft_addr.size,
-            (const char *)member->raft_addr.data, (int)member->http_addr.size,
-            (const char *)member->http_addr.data);
-}
-
-void inspect_write_member_json(struct json *json, const struct member_info *member)
-{
-    json_id(json, "id", member->id);
-    json_bytes(json, "name", member->name);
-    json_bytes(json, "raft_addr", member->raft_addr);
-    json_bytes(json, "http_addr", member->http_addr);
-}
-
-/* Prints the cluster's clock, against which the expiry of tokens is checked.  `content` holds the
- * time in milliseconds, as eight big-endian bytes. */
-static void write_clock(FILE *out, struct json *json, struct slice content)
-{
-    const char *time = TIME_TEXT(big_endian_get(content.data, 8));
-    if (json != NULL)
-        json_text(json, "clock", time);
-    else
-        fprintf(out, "clock %s", time);
-}
-
-static void write_damaged(FILE *out, struct json *json, const struct readonly_item *item)
-{
-    if (json != NULL) {
-        json_bytes(json, "key", item->key);
-        json_u64(json, "size", item->content.size);
-        json_bool(json, "damaged", true);
-        return;
-    }
-    text_quote(out, item->key, KEY_SHOWN_MAX);
-    fprintf(out, "  damaged: the checksum does not match the %s stored for it",
-            COUNTED(item->content.size, "byte"));
+    line_id(line, "id", member->id);
+    line_bytes(line, "name", member->name);
+    line_bytes(line, "raft_addr", member->raft_addr);
+    line_bytes(line, "http_addr", member->http_addr);
 }
 
 /* Checks that a row can be decoded, and returns false if it is damaged.  Members, roles and tokens
@@ -153,37 +104,30 @@ static const char *name_of(enum state_table table)
     return inspect_table_names[shown];
 }
 
-void inspect_write_item(FILE *out, bool as_json, const struct readonly_item *item)
+void inspect_write_item(FILE *out, bool json, const struct readonly_item *item)
 {
-    struct json object, *json = as_json ? &object : NULL;
+    struct inspect_line line;
     struct command command;
-    if (as_json) {
-        json_init_object(json);
-        json_text(json, "table", name_of(item->table));
-    }
+    line_begin(&line, out, json, item->table == TABLE_META ? META_TEXT_MAX : KEY_SHOWN_MAX);
+    if (json)
+        line_text(&line, "table", name_of(item->table));
     if (!decode(item, &command)) {
-        write_damaged(out, json, item);
-    } else if (item->table == TABLE_META && as_json) {
-        json_bytes(json, "key", item->key);
-        json_bytes(json, "text", item->content);
+        line_bytes(&line, "key", item->key);
+        line_u64(&line, "size", item->content.size);
+        line_bool(&line, "damaged", true);
     } else if (item->table == TABLE_META) {
-        fprintf(out, "%.*s  ", (int)item->key.size, (const char *)item->key.data);
-        text_quote(out, item->content, META_TEXT_MAX);
+        line_bytes(&line, "key", item->key);
+        line_bytes(&line, "text", item->content);
     } else if (item->table == TABLE_IDEMPOTENCY) {
-        write_idempotency_row(out, json, item);
+        write_idempotency_row(&line, item);
     } else if (is_clock(item)) {
-        write_clock(out, json, item->content);
+        line_text(&line, "clock", TIME_TEXT(big_endian_get(item->content.data, 8)));
     } else if (item->table == TABLE_AUTH) {
-        inspect_write_auth(out, json, &command);
-    } else if (as_json) {
-        inspect_write_member_json(json, &command.member);
+        inspect_write_auth(&line, &command);
     } else {
-        write_member(out, &command.member);
+        inspect_write_member(&line, &command.member);
     }
-    if (as_json)
-        json_print_object(json, out);
-    else
-        fputc('\n', out);
+    line_end(&line);
 }
 
 static bool on_item(void *arg, const struct readonly_item *item)

@@ -5,6 +5,7 @@
 #include <base/encoding/json.h>
 #include <storage/readonly.h>
 #include <tools/inspect/inspect.h>
+#include <tools/inspect/inspect_line.h>
 #include <wire/command/command.h>
 
 #include <stdio.h>
@@ -17,7 +18,6 @@ int inspect_state(struct inspect *inspect);
  * as damaged. */
 void inspect_write_item(FILE *out, bool json, const struct readonly_item *item);
 
-/* Adds the member's id, name and addresses to an open JSON object. */
-void inspect_write_member_json(struct json *json, const struct member_info *member);
+void inspect_write_member(struct inspect_line *line, const struct member_info *member);
 
 #endif

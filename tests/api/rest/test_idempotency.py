@@ -144,7 +144,7 @@ class SeparateClusters(unittest.TestCase):
             for each in restored.nodes:
                 output_of("restore", file, *each.flags())
         node = restored.nodes[0]
-        self.assertIn("idempotency key increment: ok",
+        self.assertIn('idempotency_key="increment" answer=ok',
                       output_of("inspect", "state", "--data-dir", node.data, "--table=idempotency"))
         with restored:
             restored.wait_ready()
@@ -158,7 +158,7 @@ class SeparateClusters(unittest.TestCase):
             self.assertEqual(revoked.json()["deleted"], 1)
             wait_for("keys still expire", lambda: ask(node, "GET", "/kv/brief").status == 404)
             node.stop()
-            self.assertIn("idempotency key increment",
+            self.assertIn('idempotency_key="increment"',
                           output_of("inspect", "log", "--data-dir", node.data))
             output_of("doctor", "--data-dir", node.data)
 

@@ -325,7 +325,7 @@ class Import(unittest.TestCase):
         self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded - 1}", *ours), 1, "no longer retained")
         self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded}", *ours), 0, "put 1, deleted 0")
         node.stop()
-        stored = self.check(holdfast("inspect", "state", "--table=history", f"--data-dir={node.data}"), 0, 'put "a"')
+        stored = self.check(holdfast("inspect", "state", "--table=history", f"--data-dir={node.data}"), 0, 'put key="a"')
         self.assertNotIn("delete", stored)
 
     def test_there_is_no_cut_over_while_etcd_is_written_to_and_the_import_can_be_aborted(self):
