@@ -6,6 +6,7 @@
 #include <backup/backup_checksums.h>
 #include <backup/backup_file.h>
 #include <backup/backup_source.h>
+#include <backup/export_format.h>
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
@@ -15,7 +16,6 @@
 #include <base/progress_report.h>
 #include <base/slice.h>
 #include <cli/commands.h>
-#include <cli/export/export_format.h>
 #include <cli/keys/kv_commands.h>
 #include <cli/session/client_flags.h>
 #include <cli/session/output.h>
@@ -181,7 +181,7 @@ int client_export(struct session *session, int argc, char **argv)
                            PATTERN_SIZE_MAX);
     if (flags->run != 0 && flags->backup == NULL)
         return usage_error("--run needs --backup");
-    struct export_writer writer = { .sums = checksums_new() };
+    struct export_writer writer = { .out = stdout, .sums = checksums_new() };
     int status = flags->backup != NULL ? export_backup(flags, &range, &writer)
                                        : export_cluster(session, range, &writer);
     progress_line_clear();

@@ -2,8 +2,8 @@
 #ifndef CLI_EXPORT_IMPORT_BATCHES_H
 #define CLI_EXPORT_IMPORT_BATCHES_H
 
+#include <backup/export_format.h>
 #include <base/blob.h>
-#include <cli/export/export_format.h>
 #include <holdfast/client.h>
 
 /* An import reads the export file twice.  The first pass verifies the file, and collects these

@@ -1,6 +1,7 @@
 /* import_command.c - holdfast import: reads an export twice, first to verify it and then to write
  * its keys.  So a damaged file changes nothing.  A pipe cannot be read twice, so the first pass
  * copies it to an unlinked temporary file, the spool. */
+#include <backup/export_format.h>
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
@@ -10,7 +11,6 @@
 #include <base/shortage.h>
 #include <base/slice.h>
 #include <cli/commands.h>
-#include <cli/export/export_format.h>
 #include <cli/export/import_batches.h>
 #include <cli/session/client_flags.h>
 #include <cli/session/output.h>

@@ -4,6 +4,7 @@
  * read transaction.  If the node is running, later batches may show a later state. */
 #include <tools/inspect/inspect_keys.h>
 
+#include <backup/export_format.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
@@ -88,7 +89,6 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
                        bool is_damaged)
 {
     struct keys_walk *walk = arg;
-    struct json json;
     if (is_damaged) {
         fputs("holdfast: skipping the damaged key ", stderr);
         text_quote(stderr, item->key, KEY_SHOWN_MAX);
@@ -96,14 +96,10 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
         walk->inspect->damaged++;
         return true;
     }
-    json_init_object(&json);
-    json_bytes(&json, "key", item->key);
-    json_bytes(&json, "value", item->value);
-    if (lease.ttl_ms != 0)
-        json_u64(&json, "ttl_ms", lease.ttl_ms);
-    if (lease.ttl_ms != 0 && !lease.single)
-        json_id(&json, "lease", item->lease);
-    json_print_object(&json, walk->inspect->out);
+    bool has_granted_lease = lease.ttl_ms != 0 && !lease.single;
+    export_write_item(&(struct export_writer){ .out = walk->inspect->out },
+                      &(struct export_item){ item->key, item->value, lease.ttl_ms,
+                                             has_granted_lease ? item->lease : 0 });
     walk->inspect->shown++;
     return wants_more(walk);
 }

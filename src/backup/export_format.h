@@ -6,14 +6,15 @@
  *     {"count":3,"revision":58,"sha256":"..."}
  *
  * The last line has the number of keys, and the SHA-256 of all bytes before that line. */
-#ifndef CLI_EXPORT_EXPORT_FORMAT_H
-#define CLI_EXPORT_EXPORT_FORMAT_H
+#ifndef BACKUP_EXPORT_FORMAT_H
+#define BACKUP_EXPORT_FORMAT_H
 
 #include <backup/backup_checksums.h>
 #include <base/config/values.h>
 #include <base/slice.h>
 
 #include <cjson/cJSON.h>
+#include <stdio.h>
 
 struct export_item {
     struct slice key, value;
@@ -24,10 +25,12 @@ struct export_item {
     uint64_t lease;
 };
 
-/* ---- writing, to standard output */
+/* ---- writing */
 
 struct export_writer {
-    /* The running checksum of the output.  The caller creates and frees it. */
+    FILE *out;
+    /* The running checksum of the output, which the caller creates and frees.  It is NULL for an
+     * export that may lack keys, and so gets no last line. */
     struct checksums *sums;
     uint64_t count;
 };

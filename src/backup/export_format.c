@@ -3,7 +3,7 @@
  *
  * The parser refuses unknown JSON members.  If it ignored a misspelled "ttl_ms", an expiring key
  * would be imported as a permanent one. */
-#include <cli/export/export_format.h>
+#include <backup/export_format.h>
 
 #include <base/blob.h>
 #include <base/descriptors.h>
@@ -36,8 +36,9 @@ void export_write_item(struct export_writer *writer, const struct export_item *i
         json_id(&line, "lease", item->lease);
     json_close(&line, '}');
     json_end(&line);
-    checksums_add(writer->sums, line.data, line.size);
-    fwrite(line.data, 1, line.size, stdout);
+    if (writer->sums != NULL)
+        checksums_add(writer->sums, line.data, line.size);
+    fwrite(line.data, 1, line.size, writer->out);
     json_fini(&line);
     writer->count++;
 }
@@ -51,7 +52,7 @@ void export_write_end(struct export_writer *writer, uint64_t revision)
     json_u64(&line, "count", writer->count);
     json_u64(&line, "revision", revision);
     json_text(&line, "sha256", sha256);
-    json_print_object(&line, stdout);
+    json_print_object(&line, writer->out);
 }
 
 /* ---- reading lines */
