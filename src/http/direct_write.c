@@ -1,7 +1,5 @@
 /* direct_write.c - appends to a connection's output, and sends the output without waiting for the
  * event loop. */
-#include <http/direct_write.h>
-
 #include <base/blob.h>
 #include <base/panic.h>
 #include <http/http.h>
@@ -21,28 +19,18 @@ enum {
  * buffer, so this saves a loop iteration and two changes to the epoll set.  With TLS, all pieces of
  * the output go into one SSL_write, which saves TLS records.  Errors are ignored, because
  * libevent's next write or our next read reports them. */
-static void write_now(struct bufferevent *bev, size_t size_max)
+void http_write_now(struct bufferevent *bev)
 {
     struct evbuffer *out = bufferevent_get_output(bev);
     if (tls_is_secure(bev)) {
         tls_write_now(bev);
-    } else if (evbuffer_get_length(out) <= size_max) {
+    } else if (evbuffer_get_length(out) <= DIRECT_WRITE_MAX) {
         evbuffer_unfreeze(out, 1);
         (void)evbuffer_write(out, bufferevent_getfd(bev));
         evbuffer_freeze(out, 1);
     }
     if (evbuffer_get_length(out) > 0)
         bufferevent_enable(bev, EV_WRITE);
-}
-
-void http_write_now(struct bufferevent *bev)
-{
-    write_now(bev, DIRECT_WRITE_MAX);
-}
-
-void direct_write_all(struct bufferevent *bev)
-{
-    write_now(bev, SIZE_MAX);
 }
 
 static void unref(const void *data, size_t size, void *blob)

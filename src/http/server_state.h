@@ -205,10 +205,6 @@ struct http_server {
     uint32_t handshakes_failed;
     /* The bytes that all connections hold in large request bodies and large unsent responses. */
     size_t buffered;
-    /* The number of HTTP/2 connections whose output limit h2.c has raised from OUTPUT_MAX to
-     * LARGE_OUTPUT_MAX.  Their buffered output does not count against the memory limit, so h2.c
-     * caps this number. */
-    unsigned n_large_outputs;
     struct budget connection_budget, default_byte_budget, *byte_budget;
     /* The start of the wait before the server evicts even connections that are in active use.  Set
      * when the server stops accepting new connections, usually at its connection limit.  If that

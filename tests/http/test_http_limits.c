@@ -97,43 +97,16 @@ static struct connection *stall_http2_client(int *fd)
     return newest;
 }
 
-TEST(few_http2_connections_have_a_large_output_outside_the_memory_limit)
+TEST(an_http2_client_that_stops_reading_leaves_little_in_the_output)
 {
-    enum { LARGE_MAX = 4, SMALL = (32 + 17) * 1024, LARGE = (256 + 17) * 1024 };
-    struct connection *stalled[LARGE_MAX + 2];
-    int fds[LARGE_MAX + 2];
+    int fd;
     if (secure_wanted())
         return;
     fixture_restart(HELD);
     server->config.grpc_too_large = "too large";
-    server->config.connections_max = 2 * CONNECTIONS; /* At the limit, it would evict one. */
-    event_del(server->tick);                          /* The test calls h2_tick itself. */
-    for (unsigned i = 0; i <= LARGE_MAX; i++) {
-        stalled[i] = stall_http2_client(&fds[i]);
-        ck_assert_uint_le(connection_unsent(stalled[i]), i < LARGE_MAX ? LARGE : SMALL);
-        ck_assert_uint_eq(server->n_large_outputs, i < LARGE_MAX ? i + 1 : LARGE_MAX);
-    }
-    /* If a large output would exceed the memory limit, the output stays uncounted. */
-    budget_add(server->byte_budget, stalled[0]->client, HELD);
-    h2_tick(stalled[0]);
-    ck_assert_uint_eq(server->n_large_outputs, LARGE_MAX);
-    budget_add(server->byte_budget, stalled[0]->client, -HELD);
-    /* Otherwise it is counted, and another connection can have a large output. */
-    size_t expected = stats().bytes_buffered + connection_unsent(stalled[0]);
-    h2_tick(stalled[0]);
-    ck_assert_uint_eq(stats().bytes_buffered, expected);
-    ck_assert_uint_eq(server->n_large_outputs, LARGE_MAX - 1);
-    stalled[LARGE_MAX + 1] = stall_http2_client(&fds[LARGE_MAX + 1]);
-    ck_assert_uint_eq(server->n_large_outputs, LARGE_MAX);
-    /* A client that reads again is no longer charged for its output. */
-    for (uint64_t end_ms = clock_boot_ms() + WAIT_MS; stalled[0]->buffered > 0;) {
-        ck_assert_uint_lt(clock_boot_ms(), end_ms);
-        tool_read(base, fds[0], got, sizeof got, NULL, 10, NULL);
-    }
-    for (unsigned i = 0; i < LARGE_MAX + 2; i++)
-        close(fds[i]);
+    ck_assert_uint_le(connection_unsent(stall_http2_client(&fd)), (32 + 17) * 1024);
+    close(fd);
     wait_open(0);
-    ck_assert_uint_eq(server->n_large_outputs, 0);
     ck_assert_uint_eq(stats().bytes_buffered, 0);
 }
 

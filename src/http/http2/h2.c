@@ -12,7 +12,6 @@
 #include <base/limits.h>
 #include <base/panic.h>
 #include <http/connection.h>
-#include <http/direct_write.h>
 #include <http/http.h>
 #include <http/http2/h2_state.h>
 #include <http/http2/h2_stream.h>
@@ -29,12 +28,6 @@ enum {
     /* We take about this many bytes from nghttp2 for one write to the socket.  Any further output
      * stays queued in nghttp2, which interleaves the streams fairly. */
     OUTPUT_MAX = 32 * 1024,
-    /* A few connections at a time may use this size instead of OUTPUT_MAX.  Each of them holds a
-     * *large-output slot*.  Fewer, larger writes save processor time. */
-    LARGE_OUTPUT_MAX = 256 * 1024,
-    /* The number of connections per server that may use LARGE_OUTPUT_MAX at a time.  It is small
-     * because output that the socket does not accept stays in memory, outside the memory limit. */
-    LARGE_OUTPUT_SLOTS = 4,
     /* After this many writes in a row, the connection waits for the next loop iteration, so that
      * other connections get their turn. */
     WRITES_MAX = 8,
@@ -81,50 +74,6 @@ static void *allocate(size_t size, void *h2)
 static void *allocate_zeros(size_t n, size_t size, void *h2)
 {
     return memset(allocate(n * size, h2), 0, n * size);
-}
-
-/* ---- the size of a write */
-
-static size_t output_max(const struct h2 *h2)
-{
-    return h2->has_large_output ? LARGE_OUTPUT_MAX : OUTPUT_MAX;
-}
-
-static void try_take_large_output_slot(struct h2 *h2)
-{
-    struct http_server *server = h2->connection->server;
-    /* TLS gains nothing from a large output, because each TLS record is a write of its own. */
-    if (h2->connection->secure)
-        return;
-    if (h2->has_large_output || server->n_large_outputs == LARGE_OUTPUT_SLOTS)
-        return;
-    h2->has_large_output = true;
-    server->n_large_outputs++;
-}
-
-static void release_large_output_slot(struct h2 *h2)
-{
-    if (h2->has_large_output)
-        h2->connection->server->n_large_outputs--;
-    h2->has_large_output = false;
-}
-
-/* Tries to take back the connection's large-output slot: its right to buffer LARGE_OUTPUT_MAX bytes
- * outside the client's memory budget.  Called at each timer tick for every HTTP/2 connection, so
- * that a client that has stopped reading does not tie up one of the few slots. */
-static void reclaim_large_output_slot(struct h2 *h2)
-{
-    struct connection *connection = h2->connection;
-    size_t unsent = evbuffer_get_length(bufferevent_get_output(connection->bev));
-    if (!h2->has_large_output)
-        return;
-    /* While the connection has a slot, its unsent bytes are exempt from the client's memory budget.
-     * Without the slot they count.  So leave the slot with the connection if the budget has no
-     * space for them. */
-    if (!budget_allows(connection->server->byte_budget, connection->client, unsent))
-        return;
-    h2_set_counted_output(h2, unsent);
-    release_large_output_slot(h2);
 }
 
 /* ---- nghttp2's callbacks */
@@ -219,7 +168,7 @@ static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8
     space.iov_len = frame_size;
     evbuffer_commit_space(out, &space, 1);
     /* With NGHTTP2_ERR_PAUSE, nghttp2 takes this frame as sent, and returns before the next one. */
-    return evbuffer_get_length(out) < output_max(h2) ? 0 : NGHTTP2_ERR_PAUSE;
+    return evbuffer_get_length(out) < OUTPUT_MAX ? 0 : NGHTTP2_ERR_PAUSE;
 }
 
 static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error, void *h2)
@@ -247,18 +196,18 @@ static void dispatch_pending(struct h2 *h2)
     h2->connection->is_dispatching = false;
 }
 
-/* Moves frames from nghttp2 to `out`, until `out` holds output_max() bytes.  Returns true if
+/* Moves frames from nghttp2 to `out`, until `out` holds OUTPUT_MAX bytes.  Returns true if
  * nghttp2 may have more frames. */
 static bool fill_output(struct h2 *h2, struct evbuffer *out)
 {
-    while (evbuffer_get_length(out) < output_max(h2)) {
+    while (evbuffer_get_length(out) < OUTPUT_MAX) {
         const uint8_t *bytes;
         ssize_t size = nghttp2_session_mem_send(h2->session, &bytes);
         /* A size of 0 has two meanings.  Either nghttp2 has no more frames, or our callback
          * send_data has filled `out` with DATA frames and has paused nghttp2.  The length of `out`
          * shows which. */
         if (size == 0)
-            return evbuffer_get_length(out) >= output_max(h2);
+            return evbuffer_get_length(out) >= OUTPUT_MAX;
         require_memory(size > 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
     }
     return true;
@@ -272,8 +221,6 @@ void h2_flush(struct connection *connection)
     struct evbuffer *out = bufferevent_get_output(connection->bev);
     bool has_more = true;
     for (int writes = 1; has_more && evbuffer_get_length(out) == 0; writes++) {
-        h2_set_counted_output(connection->h2, 0);
-        try_take_large_output_slot(connection->h2);
         has_more = fill_output(connection->h2, out);
         if (evbuffer_get_length(out) == 0)
             break;
@@ -282,10 +229,8 @@ void h2_flush(struct connection *connection)
         if (has_more && writes == WRITES_MAX)
             bufferevent_enable(connection->bev, EV_WRITE);
         else
-            direct_write_all(connection->bev);
+            http_write_now(connection->bev);
     }
-    if (evbuffer_get_length(out) <= OUTPUT_MAX)
-        release_large_output_slot(connection->h2);
 }
 
 static void run_pending(evutil_socket_t fd, short what, void *arg)
@@ -363,7 +308,6 @@ static void on_close(void *arg)
 {
     struct h2 *h2 = arg;
     struct h2_stream *stream;
-    release_large_output_slot(h2);
     nghttp2_session_del(h2->session);
     event_free(h2->run_event);
     TAILQ_FOREACH (stream, &h2->streams, link) {
@@ -394,7 +338,6 @@ void h2_tick(struct connection *connection)
     struct h2 *h2 = connection->h2;
     struct h2_stream *stream;
     bool may_pause = false;
-    reclaim_large_output_slot(h2);
     connection->streaming = !TAILQ_EMPTY(&h2->streams);
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;

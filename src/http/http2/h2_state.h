@@ -53,11 +53,6 @@ struct h2 {
     /* Dispatches the streams in `pending`, and then writes the connection's output. */
     struct event *run_event;
     bool is_scheduled;
-    /* True while this connection is one of the few that h2.c allows to buffer LARGE_OUTPUT_MAX
-     * bytes for a socket write, instead of OUTPUT_MAX. */
-    bool has_large_output;
-    /* The bytes of the connection's output that count against the memory limit (h2.c). */
-    size_t counted_output;
     /* The memory that nghttp2 holds for the connection, and the part of it that counts against the
      * memory limit. */
     size_t library_bytes, counted_library_bytes;

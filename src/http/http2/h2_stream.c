@@ -61,12 +61,6 @@ static void count_part(struct h2 *h2, size_t *part, size_t bytes)
                             h2->bytes > UNCOUNTED_BYTES ? h2->bytes - UNCOUNTED_BYTES : 0);
 }
 
-void h2_set_counted_output(struct h2 *h2, size_t bytes)
-{
-    if (bytes != h2->counted_output)
-        count_part(h2, &h2->counted_output, bytes);
-}
-
 bool h2_count_library_memory(struct h2 *h2)
 {
     size_t usual = LIBRARY_SESSION_BYTES + (size_t)h2->n_streams * LIBRARY_STREAM_BYTES;

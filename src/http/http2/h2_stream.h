@@ -25,8 +25,6 @@ ssize_t h2_stream_offer_output(const struct h2_stream *stream, size_t size_max, 
 /* Schedules the connection's `run_event`, which dispatches pending streams and writes the
  * output. */
 void h2_wake(struct h2 *h2);
-/* Sets how many bytes of the connection's output count against the server's memory limit. */
-void h2_set_counted_output(struct h2 *h2, size_t bytes);
 /* Counts nghttp2's memory against the server's memory limit, as far as it is more than usual for
  * the number of streams.  Returns false if there is such an excess, and it does not fit. */
 bool h2_count_library_memory(struct h2 *h2);
