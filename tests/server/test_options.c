@@ -314,21 +314,6 @@ TEST(flags_override_the_environment_which_overrides_the_file)
     ck_refused("HOLDFAST_HTTP_ADDR: http-addr:", flag, NULL);
 }
 
-TEST(a_former_name_is_accepted_everywhere)
-{
-    char flag[80];
-    with_config("cache-size = 9MiB\n");
-    snprintf(flag, sizeof flag, "--config=%s", config_path);
-    ck_assert_msg(load(flag, NULL), "%s", why);
-    ck_assert_uint_eq(options.write_buffer_bytes, 9 << 20);
-    setenv("HOLDFAST_CACHE_SIZE", "10MiB", 1);
-    ck_assert_msg(load(flag, NULL), "%s", why);
-    ck_assert_uint_eq(options.write_buffer_bytes, 10 << 20);
-    ck_assert_msg(load(flag, "--cache-size=11MiB", NULL), "%s", why);
-    ck_assert_uint_eq(options.write_buffer_bytes, 11 << 20);
-    unsetenv("HOLDFAST_CACHE_SIZE");
-}
-
 LOOP_TEST(the_join_flag_overrides_lower_priority_peers_and_discover_flags, 0, 2)
 {
     with_config(_i == 0 ? "peers = a:1, b:1\n"

@@ -14,17 +14,13 @@ enum { CURSOR_VERSION = 2, CURSOR_HEAD = 1 + 8 + 8, CURSOR_OVERHEAD = CURSOR_HEA
 
 uint64_t cursor_digest(uint64_t cluster, const struct list_query *query)
 {
-    const struct slice parts[] = { query->prefix, query->start, query->end };
+    const struct slice parts[] = { query->prefix, query->start, query->end, query->delimiter,
+                                   query->match };
     const uint64_t descending_salt = 0x9e3779b97f4a7c15u; /* Any constant but 0 would do. */
     uint64_t digest = cluster ^ (query->descending ? descending_salt : 0);
 
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         digest = checksum(digest + parts[i].size, parts[i].size > 0 ? parts[i] : slice_of("", 0));
-    /* Mix in the delimiter and the pattern only if at least one of them is given.  Nodes that run
-     * an older release do not know these parameters.  For a request that does not use them, those
-     * nodes must compute the same digest as this one. */
-    if (query->delimiter.size > 0 || query->match.size > 0)
-        digest = checksum(checksum(digest + query->delimiter.size, query->delimiter), query->match);
     return digest;
 }
 

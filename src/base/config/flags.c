@@ -155,12 +155,6 @@ static const char *advice_for(const char *command, const char *name)
     return NULL;
 }
 
-bool flag_has_name(const struct flag *flag, struct slice name)
-{
-    return slice_equal(name, slice_text(flag->name)) ||
-           (flag->former_name != NULL && slice_equal(name, slice_text(flag->former_name)));
-}
-
 const struct flag *flags_find(const struct flag *flags, unsigned groups, const char *word,
                               const char **value)
 {
@@ -171,7 +165,7 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
     *value = name[size] == '=' ? name + size + 1 : NULL;
     FOR_EACH_FLAG(flag, flags, groups)
     {
-        if (flag_has_name(flag, slice_of(name, size)))
+        if (slice_equal(slice_text(flag->name), slice_of(name, size)))
             return flag;
         if (size == 0 || strncmp(flag->name, name, size) != 0)
             continue;

@@ -33,7 +33,6 @@ struct flag {
     /* Several subcommands can share one table.  This mask has a bit for each subcommand, or family
      * of subcommands, that accepts the flag. */
     unsigned groups;
-    const char *former_name; /* An older name of the flag that is still accepted, or NULL. */
     /* If not NULL, this flag begins a new section of the help text, with this title.  The titles
      * are shown only for a command that accepts all flags of the table. */
     const char *heading;
@@ -71,9 +70,6 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
  * no '='. */
 const struct flag *flags_find(const struct flag *flags, unsigned groups, const char *word,
                               const char **value);
-/* Returns true if `name` is the flag's full name or its former name.  Abbreviations do not
- * match. */
-bool flag_has_name(const struct flag *flag, struct slice name);
 /* Returns the name of the flag that the user probably meant by the unknown flag `name`, or NULL if
  * there is no good guess. */
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name);

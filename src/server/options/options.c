@@ -30,7 +30,7 @@ static bool set_option(struct options *out, const char *where, const char *name,
     char reason[WHY_MAX];
     const char *value;
     const struct flag *flag = flags_find(options_table, 0, name, &value);
-    if (flag == NULL || !flag_has_name(flag, slice_text(name))) {
+    if (flag == NULL || strcmp(flag->name, name) != 0) {
         const char *advice = etcd_settings_advice(name);
         if (advice != NULL)
             return reject(why, "%.200s: etcd's %.60s: %s", where, name, advice);
@@ -74,12 +74,9 @@ static bool set_from_variable(struct options *out, const char *name, char *why)
 
 static bool set_from_environment(struct options *out, char *why)
 {
-    for (const struct flag *flag = options_table; flag->name != NULL; flag++) {
-        if (flag->former_name != NULL && !set_from_variable(out, flag->former_name, why))
-            return false;
+    for (const struct flag *flag = options_table; flag->name != NULL; flag++)
         if (!set_from_variable(out, flag->name, why))
             return false;
-    }
     return true;
 }
 

@@ -382,7 +382,7 @@ const struct flag options_table[] = {
       "memory for changes that are not yet in the state file (default: an eighth of --memory, at "
       "most 64MiB)",
       flag_size, AT(write_buffer_bytes), .min = 8 * MIB, .max = WRITE_BUFFER_BYTES_MAX,
-      .groups = OPTION_LIVE, .former_name = "cache-size" },
+      .groups = OPTION_LIVE },
     { "http-threads", "N",
       "threads that handle the HTTP of clients; with 0, the main thread does (default: depends on "
       "the processors)",
