@@ -24,6 +24,7 @@
 #include <base/slice.h>
 #include <server/directory/directory_advice.h>
 #include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/readonly.h>
 #include <storage/storage.h>
@@ -100,21 +101,6 @@ static bool has_log_or_state(const char *path)
     return has_file(path, "log/data.mdb") || has_file(path, "state/data.mdb");
 }
 
-static bool on_log_row(void *arg, struct slice key, struct slice text)
-{
-    struct stored_node *node = arg;
-    const char *bytes = text.data;
-    if (slice_equal(key, slice_text("name")))
-        snprintf(node->name, sizeof node->name, "%.*s", (int)text.size, bytes);
-    else if (slice_equal(key, slice_text("raft_addr")))
-        snprintf(node->raft_addr, sizeof node->raft_addr, "%.*s", (int)text.size, bytes);
-    else if (slice_equal(key, slice_text("term")))
-        node->is_unused = slice_equal(text, slice_text("0"));
-    else if (slice_equal(key, slice_text("witness")))
-        node->is_witness = true;
-    return true;
-}
-
 static struct stored_node read_stored_node(const char *path)
 {
     struct stored_node node = { .has_data =
@@ -127,8 +113,15 @@ static struct stored_node read_stored_node(const char *path)
         node.is_running = scan.running;
         node.is_unused = scan.creating && !scan.log && !scan.restoring;
     }
-    if (!node.is_running)
-        directory_scan_rows(path, READONLY_LOG, on_log_row, &node);
+    if (node.is_running)
+        return node;
+    struct log_facts log;
+    directory_log_facts(path, &log);
+    memcpy(node.name, log.name, sizeof node.name);
+    memcpy(node.raft_addr, log.raft_addr, sizeof node.raft_addr);
+    node.is_witness = log.is_witness;
+    if (log.knows_term)
+        node.is_unused = log.term == 0;
     return node;
 }
 

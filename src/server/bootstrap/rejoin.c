@@ -28,6 +28,7 @@
 #include <server/supervisor.h>
 #include <statemachine/statemachine_members.h>
 #include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_remove.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/directory_identity.h>
@@ -58,31 +59,6 @@ static bool old_path(const char *path, unsigned n, char out[ASIDE_PATH_MAX])
     else
         snprintf(out, ASIDE_PATH_MAX, "%s%s.old%u", path, inner, n);
     return n <= OLD_DIRECTORIES_SEARCHED || access(out, F_OK) == 0;
-}
-
-struct old_directory {
-    bool was_removed;
-    enum removal cause;
-    uint64_t timeline, revision;
-};
-
-static bool on_log_row(void *arg, struct slice key, struct slice text)
-{
-    struct old_directory *old = arg;
-    char cause[META_TEXT_MAX];
-    if (!slice_equal(key, slice_text("removed")))
-        return true;
-    snprintf(cause, sizeof cause, "%.*s", (int)text.size, (const char *)text.data);
-    old->was_removed = true;
-    old->cause = removal_parse(cause);
-    return true;
-}
-
-static struct old_directory read_removal(const char *path)
-{
-    struct old_directory old = { .cause = REMOVAL_REQUESTED };
-    directory_scan_rows(path, READONLY_LOG, on_log_row, &old);
-    return old;
 }
 
 static enum err move_aside(const char *path, char *message)
@@ -139,7 +115,9 @@ void server_prepare_rejoin(struct process *process)
     struct options *options = &process->options;
     char path[ASIDE_PATH_MAX];
     for (unsigned n = 1; old_path(process->path, n, path); n++) {
-        if (!read_removal(path).was_removed)
+        struct log_facts old;
+        directory_log_facts(path, &old);
+        if (!old.was_removed)
             continue;
         options->replace[0] = '\0'; /* That flag was for the node's first membership. */
         if (options->discover.kind == DISCOVER_NONE)
@@ -190,7 +168,9 @@ static int stay_out(const struct process *process, enum removal cause)
 int server_after_removal(const struct process *process)
 {
     char message[STORAGE_MESSAGE_MAX];
-    enum removal cause = read_removal(process->path).cause;
+    struct log_facts log;
+    directory_log_facts(process->path, &log);
+    enum removal cause = log.removal;
     if (!may_return(process, cause))
         return stay_out(process, cause);
     if (move_aside(process->path, message) == OK)
@@ -201,16 +181,6 @@ int server_after_removal(const struct process *process)
 }
 
 /* ---- deleting the directories that were moved aside */
-
-static bool on_state_row(void *arg, struct slice key, struct slice text)
-{
-    struct old_directory *old = arg;
-    if (slice_equal(key, slice_text("timeline")) && !text_read_id(text, &old->timeline))
-        old->timeline = 0;
-    if (slice_equal(key, slice_text("revision")) && !text_read_number(text, &old->revision))
-        old->revision = UINT64_MAX;
-    return true;
-}
 
 /* Returns true if a different cluster may have the same cluster id and member ids as `identity`.
  * That can happen if a backup was restored as a cluster of several nodes.  The nodes are restored
@@ -233,10 +203,12 @@ static bool is_safe_to_delete(const char *path, const struct process *process,
     if (data_directory_identity(path, &identity, message) != OK ||
         identity.cluster != process->config.identity.cluster)
         return false;
-    struct old_directory old = read_removal(path);
-    directory_scan_rows(path, READONLY_STATE, on_state_row, &old);
+    struct log_facts log;
+    struct state_facts old;
+    directory_log_facts(path, &log);
+    directory_state_facts(path, &old);
     /* A state that was set aside for a snapshot has writes that the cluster may lack. */
-    if (!old.was_removed || set_aside_states(path) > 0)
+    if (!log.was_removed || set_aside_states(path) > 0)
         return false;
     /* The directory of a witness holds no writes that could be lost. */
     if (identity.witness)

@@ -12,6 +12,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <server/directory/mount_check.h>
+#include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
@@ -139,81 +140,15 @@ char *server_tool_command(const char *tool, const char *path)
 
 /* ---- reading the other members' addresses from a data directory */
 
-struct stored_members {
-    struct address_list list;
-    /* True if enough of the files could be read to trust `list`.  An empty list then really means
-     * that there are no other members. */
-    bool is_known;
-    /* This node's own raft address, or "" if the log is unreadable. */
-    char own_addr[ADDRESS_MAX + 1];
-    /* peer_rows[N] holds the log's metadata row "peer.N", which describes one other member.  The
-     * rows are collected here because a scan returns them out of order: "peer.10" before
-     * "peer.2". */
-    struct peer_row {
-        char text[META_TEXT_MAX];
-        /* True if the row is empty.  Any later rows are left over from an older, longer list. */
-        bool ends_list;
-    } peer_rows[MEMBERS_MAX];
-};
-
-/* Adds the address at the end of `line` to the list, unless it is there already.  Skips an invalid
- * address: the line comes from a file that may be damaged, and the list goes into a shell command
- * that is suggested to the operator. */
-static void add_address(struct stored_members *members, struct slice line)
+static void add_new_addresses(struct address_list *list, const struct address_list *more)
 {
-    struct address_list *list = &members->list;
-    char text[ADDRESS_MAX + 2], why[WHY_MAX];
-    const char *space = memrchr(line.data, ' ', line.size);
-    const char *end = (const char *)line.data + line.size;
-    if (space == NULL || list->n == MEMBERS_MAX)
-        return;
-    snprintf(text, sizeof text, "%.*s", (int)(end - space - 1), space + 1);
-    for (uint32_t i = 0; i < list->n; i++)
-        if (strcmp(list->at[i], text) == 0)
-            return;
-    if (value_address(text, list->at[list->n], why))
-        list->n++;
-}
-
-static void add_address_of_each_line(struct stored_members *members, struct slice text)
-{
-    const char *at = text.data;
-    const char *text_end = at + text.size;
-    while (at < text_end) {
-        const char *newline = memchr(at, '\n', (size_t)(text_end - at));
-        if (newline == NULL)
-            return;
-        add_address(members, slice_of(at, (size_t)(newline - at)));
-        at = newline + 1;
+    for (uint32_t m = 0; m < more->n && list->n < MEMBERS_MAX; m++) {
+        uint32_t i = 0;
+        while (i < list->n && strcmp(list->at[i], more->at[m]) != 0)
+            i++;
+        if (i == list->n)
+            memcpy(list->at[list->n++], more->at[m], sizeof more->at[m]);
     }
-}
-
-/* Collects addresses from one metadata row.  The log has a row "peer.N" for each other member
- * (written by src/node/health/repair.c).  The state has a row "configuration" with a line for each
- * member (src/statemachine/configuration.c). */
-static bool on_row(void *arg, struct slice key, struct slice text)
-{
-    struct stored_members *members = arg;
-    struct slice prefix = slice_text("peer.");
-    if (slice_has_prefix(key, prefix)) {
-        struct slice number =
-            slice_of((const char *)key.data + prefix.size, key.size - prefix.size);
-        uint64_t i;
-        if (!text_read_number(number, &i) || i >= MEMBERS_MAX)
-            return true;
-        struct peer_row *row = &members->peer_rows[i];
-        row->ends_list = text.size == 0;
-        if (!row->ends_list)
-            snprintf(row->text, sizeof row->text, "%.*s", (int)text.size, (const char *)text.data);
-    } else if (slice_equal(key, slice_text("raft_addr"))) {
-        members->is_known = true;
-        snprintf(members->own_addr, sizeof members->own_addr, "%.*s", (int)text.size,
-                 (const char *)text.data);
-    } else if (slice_equal(key, slice_text("configuration"))) {
-        members->is_known = true;
-        add_address_of_each_line(members, text);
-    }
-    return true;
 }
 
 /* Reads the members' addresses from the data directory `path`.  Writes them to `out`, without the
@@ -224,24 +159,27 @@ static bool on_row(void *arg, struct slice key, struct slice text)
  * list is read only if the log's list is empty, or if `from_both` is set. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
-    struct stored_members members = { 0 };
-    directory_scan_rows(path, READONLY_LOG, on_row, &members);
-    for (uint32_t i = 0; i < MEMBERS_MAX && !members.peer_rows[i].ends_list; i++)
-        add_address(&members, slice_text(members.peer_rows[i].text));
-    bool reads_state = members.list.n == 0 || from_both;
+    struct log_facts log;
+    struct state_facts state = { 0 };
+    struct address_list list = { 0 };
+    directory_log_facts(path, &log);
+    bool reads_state = log.peers.n == 0 || from_both;
     if (reads_state)
-        directory_scan_rows(path, READONLY_STATE, on_row, &members);
-    strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
-    bool knows_own_addr = members.own_addr[0] != '\0';
+        directory_state_facts(path, &state);
+    add_new_addresses(&list, &log.peers);
+    add_new_addresses(&list, &state.members);
+    /* If the files could be read, an empty list really means that there are no other members. */
+    strcpy(out, log.knows_raft_addr || state.knows_members || list.n > 0 ? "" : "ADDRESS");
+    bool knows_own_addr = log.raft_addr[0] != '\0';
     /* The state lists every member, including this node.  So a single address must be our own. */
-    bool is_only_member = reads_state && members.list.n == 1;
+    bool is_only_member = reads_state && list.n == 1;
     if (is_only_member && !knows_own_addr)
         return;
     /* If our own address is unknown, it may end up in `out`.  That is harmless, because a node
      * ignores its own address in --join. */
-    for (uint32_t i = 0; i < members.list.n; i++)
-        if (strcmp(members.list.at[i], members.own_addr) != 0)
-            text_append(out, PEER_LIST_MAX, ",", members.list.at[i]);
+    for (uint32_t i = 0; i < list.n; i++)
+        if (strcmp(list.at[i], log.raft_addr) != 0)
+            text_append(out, PEER_LIST_MAX, ",", list.at[i]);
 }
 
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX])

@@ -14,6 +14,7 @@
 #include <server/directory/directory_advice.h>
 #include <server/options/options.h>
 #include <statemachine/statemachine_checks.h>
+#include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_recover.h>
 #include <storage/datadir/directory_release.h>
 #include <storage/datadir/directory_scan.h>
@@ -100,40 +101,13 @@ static void explain(const struct recovery *r)
            r->last);
 }
 
-/* Called for each row of the state's `meta` table.  Sets the bool at `arg` to true if the cluster
- * has a witness, a voter that stores no data.  The row `configuration` lists the members as text,
- * and marks a witness with ",witness" (src/statemachine/configuration.c). */
-static bool find_witness(void *arg, struct slice key, struct slice text)
-{
-    if (slice_equal(key, slice_text("configuration")))
-        *(bool *)arg = memmem(text.data, text.size, ",witness", strlen(",witness")) != NULL;
-    return true;
-}
-
-struct backup_rows {
-    char cluster[20], end[64];
-};
-
-static bool find_backup_rows(void *arg, struct slice key, struct slice text)
-{
-    struct backup_rows *rows = arg;
-    if (slice_equal(key, slice_text("cluster")) && text.size < sizeof rows->cluster)
-        slice_copy(rows->cluster, text);
-    if (slice_equal(key, slice_text(BACKUP_END_ROW)) && text.size < sizeof rows->end)
-        slice_copy(rows->end, text);
-    return true;
-}
-
-/* Raises *end to what the node has saved, unless that dates from before an earlier recovery. */
+/* Raises *end to what the node has saved. */
 static void read_backup_end(const char *path, struct raft_position *end)
 {
-    struct backup_rows rows = { "", "" };
-    struct raft_position saved;
-    char cluster[sizeof rows.cluster];
-    directory_scan_rows(path, READONLY_LOG, find_backup_rows, &rows);
-    if (sscanf(rows.end, "%16s %" SCNu64 " %" SCNu64, cluster, &saved.term, &saved.index) == 3 &&
-        strcmp(cluster, rows.cluster) == 0 && raft_is_before(*end, saved))
-        *end = saved;
+    struct log_facts log;
+    directory_log_facts(path, &log);
+    if (raft_is_before(*end, log.backup_end))
+        *end = log.backup_end;
 }
 
 static bool ask_confirmation(bool yes)
@@ -265,7 +239,9 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     if (flags->running && !take_from_lost_cluster(path, options, &dialogue.backup_end))
         return EXIT_STATUS_USAGE;
     read_backup_end(path, &dialogue.backup_end);
-    directory_scan_rows(path, READONLY_STATE, find_witness, &dialogue.has_witness);
+    struct state_facts state;
+    directory_state_facts(path, &state);
+    dialogue.has_witness = state.has_witness;
     server_stored_members(path, dialogue.members);
     const struct recovery_request request = { .name = options->id,
                                               .raft_addr = options->raft_addr,

@@ -12,6 +12,7 @@
 #include <base/shortage.h>
 #include <base/slice.h>
 #include <server/directory/directory_advice.h>
+#include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
@@ -244,16 +245,6 @@ static void set_path(struct directory_check *check, const char *path)
     free(real);
 }
 
-/* Called for each row of the log's `meta` table.  Sets the bool at `arg` if the node is a witness,
- * a voter that stores no data.  Only a witness has the rows "witness" and "mark" (its log
- * position).  Accept either row, because one of them may be damaged. */
-static bool note_witness(void *arg, struct slice key, struct slice text)
-{
-    (void)text;
-    *(bool *)arg |= slice_equal(key, slice_text("witness")) || slice_equal(key, slice_text("mark"));
-    return true;
-}
-
 /* Prepares the advice for damage that the node cannot repair itself.  This must happen before LMDB
  * opens the files.  A damaged page can crash LMDB, and the signal handler (directory_check_guard)
  * can only print text that was formatted in advance. */
@@ -263,7 +254,9 @@ static void prepare_advice(struct directory_check *check)
     char *aside = server_aside_command(check->path);
     char *recover = server_tool_command("recover", check->path);
     server_stored_peers(check->path, peers);
-    directory_scan_rows(check->path, READONLY_LOG, note_witness, &check->is_witness);
+    struct log_facts log;
+    directory_log_facts(check->path, &log);
+    check->is_witness = log.is_witness;
     bool has_peers_to_copy_from = peers[0] != '\0';
     bool stores_data = !check->is_witness;
     check->is_repairable = stores_data && has_peers_to_copy_from;

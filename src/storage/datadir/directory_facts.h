@@ -1,0 +1,37 @@
+/* directory_facts.h - what the `meta` rows of a data directory say about its node, for code that
+ * must decide or advise without opening the directory.
+ *
+ * The functions are safe on damaged files and beside a running node.  A fact whose row is absent or
+ * damaged stays zeroed. */
+#ifndef STORAGE_DATADIR_DIRECTORY_FACTS_H
+#define STORAGE_DATADIR_DIRECTORY_FACTS_H
+
+#include <base/config/values.h>
+#include <base/limits.h>
+#include <raft/raft.h>
+#include <wire/configuration.h>
+
+struct log_facts {
+    char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
+    bool knows_raft_addr; /* The address is empty after `holdfast recover`, but known. */
+    bool is_witness;
+    bool knows_term;
+    raft_term term;
+    bool was_removed;
+    enum removal removal;
+    /* BACKUP_END_ROW, unless it dates from before a recovery. */
+    struct raft_position backup_end;
+    struct address_list peers; /* The other members, as node/health/repair.c has saved them. */
+};
+
+struct state_facts {
+    uint64_t timeline;
+    uint64_t revision; /* UINT64_MAX if the row is intact, but no number. */
+    bool knows_members, has_witness;
+    struct address_list members; /* These include the directory's own node. */
+};
+
+void directory_log_facts(const char *path, struct log_facts *out);
+void directory_state_facts(const char *path, struct state_facts *out);
+
+#endif
