@@ -15,6 +15,7 @@
 #include <base/arithmetic.h>
 #include <base/budget.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/random.h>
 
@@ -79,7 +80,8 @@ static bool given(const char *path)
     return path != NULL && path[0] != '\0';
 }
 
-bool admission_open(const struct admission_config *config, struct admission **out, char *why)
+bool admission_open(const struct admission_config *config, struct admission **out,
+                    struct error_text *why)
 {
     struct admission *admission = memory_new(sizeof *admission);
     admission->auth = config->auth;
@@ -121,7 +123,7 @@ void admission_close(struct admission *admission)
     free(admission);
 }
 
-bool admission_reload(struct admission *admission, char *why)
+bool admission_reload(struct admission *admission, struct error_text *why)
 {
     if (admission->audit != NULL)
         audit_reopen(admission->audit);
@@ -264,7 +266,8 @@ void admission_renew_login(struct admission *admission, const struct credential 
 }
 
 bool admission_identify(struct admission *admission, const char *authorization,
-                        const char *certificate, uint64_t now_ms, struct credential *out, char *why)
+                        const char *certificate, uint64_t now_ms, struct credential *out,
+                        struct error_text *why)
 {
     struct authorization parsed;
     *out = (struct credential){ .kind = CREDENTIAL_NONE };
@@ -301,8 +304,8 @@ bool admission_identify(struct admission *admission, const char *authorization,
 struct blob *admission_seal(const char *authorization, const struct credential *credential)
 {
     struct authorization parsed;
-    char why[WHY_MAX];
-    if (!credential_read(authorization, &parsed, why))
+    struct error_text why;
+    if (!credential_read(authorization, &parsed, &why))
         return NULL;
     uint64_t id = credential->kind == CREDENTIAL_ROOT ? 0 : credential->id;
     struct blob *sealed =

@@ -11,6 +11,7 @@
 
 #include <auth/auth.h>
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 
 struct admission_config {
@@ -33,15 +34,16 @@ struct admission_config {
 struct admission;
 
 /* Creates the module's state in *out.  If the root token file or the audit log cannot be used,
- * returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
-bool admission_open(const struct admission_config *config, struct admission **out, char *why);
+ * returns false and writes a message to `why`. */
+bool admission_open(const struct admission_config *config, struct admission **out,
+                    struct error_text *why);
 /* Flushes the audit log, and frees `admission`, which no thread may still be using.  Does nothing
  * if `admission` is NULL. */
 void admission_close(struct admission *admission);
 /* Reads the root token file again, and reopens the audit log, which may have been rotated.  If the
  * root token file cannot be used, the old root tokens stay valid, and the function returns false
  * with a message in `why`. */
-bool admission_reload(struct admission *admission, char *why);
+bool admission_reload(struct admission *admission, struct error_text *why);
 /* Applies the four rate limits in `config`, and ignores its other fields. */
 void admission_set_limits(struct admission *admission, const struct admission_config *config);
 
@@ -58,7 +60,7 @@ bool admission_requires_auth(const struct admission *admission);
  * `why`.  Whether the cluster has really issued the token is checked later, by the node. */
 bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out,
-                        char *why);
+                        struct error_text *why);
 
 /* Returns true if the root token in `credential` is still in the root token file.  Long requests,
  * such as watches, call this again, so that they end when their token is removed. */

@@ -9,6 +9,7 @@
 #include <base/clock.h>
 #include <base/config/values.h>
 #include <base/descriptors.h>
+#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/job_queue.h>
 #include <base/log.h>
@@ -128,7 +129,7 @@ static void *run(void *arg)
 
 /* ---- interface */
 
-bool audit_open(const char *path, struct audit **out, char *why)
+bool audit_open(const char *path, struct audit **out, struct error_text *why)
 {
     int fd = open_file(path);
     if (fd < 0)

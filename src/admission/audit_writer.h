@@ -3,13 +3,14 @@
 #ifndef ADMISSION_AUDIT_WRITER_H
 #define ADMISSION_AUDIT_WRITER_H
 
+#include <base/error_text.h>
 #include <base/slice.h>
 
 struct audit;
 
 /* Opens the file for appending, and starts the writer thread.  A missing file is created with mode
  * 0600.  On failure, returns false with a message in `why`. */
-bool audit_open(const char *path, struct audit **out, char *why);
+bool audit_open(const char *path, struct audit **out, struct error_text *why);
 /* Writes the queued lines, and frees `audit`.  If the disk hangs, gives up after two seconds.  Does
  * nothing if `audit` is NULL. */
 void audit_close(struct audit *audit);

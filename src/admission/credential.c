@@ -14,6 +14,7 @@
 #include <base/encoding/base64.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/random.h>
 
@@ -261,7 +262,8 @@ enum err password_check(const struct auth_token *user, struct slice password, ui
 
 /* ---- the header */
 
-static bool read_secret(const char *text, size_t size, struct authorization *out, char *why)
+static bool read_secret(const char *text, size_t size, struct authorization *out,
+                        struct error_text *why)
 {
     for (size_t i = 0; i < size; i++)
         if (text[i] <= ' ' || text[i] > '~')
@@ -277,7 +279,7 @@ static bool read_secret(const char *text, size_t size, struct authorization *out
     return true;
 }
 
-static bool read_basic(struct slice text, struct authorization *out, char *why)
+static bool read_basic(struct slice text, struct authorization *out, struct error_text *why)
 {
     unsigned char bytes[BASE64_DECODED_MAX(BASE64_ENCODED_SIZE(BASIC_MAX))];
     size_t size;
@@ -298,7 +300,7 @@ static bool read_basic(struct slice text, struct authorization *out, char *why)
     return read_secret((const char *)bytes + name + 1, size - name - 1, out, why);
 }
 
-bool credential_read(const char *authorization, struct authorization *out, char *why)
+bool credential_read(const char *authorization, struct authorization *out, struct error_text *why)
 {
     size_t scheme = strcspn(authorization, " ");
     const char *rest = authorization + scheme + strspn(authorization + scheme, " ");

@@ -5,6 +5,7 @@
 #define ADMISSION_CREDENTIAL_H
 
 #include <auth/auth.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/slice.h>
 
@@ -20,8 +21,8 @@ struct authorization {
 };
 
 /* Parses the value of an Authorization header: "Bearer SECRET" or "Basic base64(NAME:SECRET)".  For
- * anything else, returns false with a message in `why`, a buffer of WHY_MAX bytes. */
-bool credential_read(const char *authorization, struct authorization *out, char *why);
+ * anything else, returns false with a message in `why`. */
+bool credential_read(const char *authorization, struct authorization *out, struct error_text *why);
 
 /* Returns true if `token` has the form "hf_<id>_<random secret>", and then fills in out->id and
  * out->digest.  It does not check whether the token exists. */

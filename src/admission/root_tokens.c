@@ -9,6 +9,7 @@
 #include <admission/credential.h>
 #include <base/blob.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/log.h>
 #include <base/secret_file.h>
@@ -30,7 +31,8 @@ struct root_tokens {
     uint64_t checked_ms;
 };
 
-static bool add_line(struct slice line, const char *path, struct root_digests *out, char *why)
+static bool add_line(struct slice line, const char *path, struct root_digests *out,
+                     struct error_text *why)
 {
     const char *text = line.data;
     struct credential credential;
@@ -54,7 +56,8 @@ static bool add_line(struct slice line, const char *path, struct root_digests *o
     return true;
 }
 
-static bool load(const char *path, struct root_digests *out, struct stat *seen, char *why)
+static bool load(const char *path, struct root_digests *out, struct stat *seen,
+                 struct error_text *why)
 {
     char text[FILE_SIZE_MAX + 1];
     /* Get the file's status before reading the file.  If the file changes in between, the saved
@@ -79,7 +82,7 @@ static bool load(const char *path, struct root_digests *out, struct stat *seen, 
     return good;
 }
 
-bool root_tokens_open(const char *path, struct root_tokens **out, char *why)
+bool root_tokens_open(const char *path, struct root_tokens **out, struct error_text *why)
 {
     struct root_tokens *tokens = memory_new(sizeof *tokens);
     pthread_mutex_init(&tokens->mutex, NULL);
@@ -105,12 +108,12 @@ void root_tokens_close(struct root_tokens *tokens)
     free(tokens);
 }
 
-static bool reload(struct root_tokens *tokens, char *why)
+static bool reload(struct root_tokens *tokens, struct error_text *why)
 {
     struct root_digests fresh;
     if (!load(tokens->path, &fresh, &tokens->seen, why)) {
         log_error("the root tokens were not reloaded; the previous ones stay valid", "why=\"%s\"",
-                  why);
+                  why->text);
         return false;
     }
     tokens->digests = fresh;
@@ -121,7 +124,7 @@ static bool reload(struct root_tokens *tokens, char *why)
     return true;
 }
 
-bool root_tokens_reload(struct root_tokens *tokens, char *why)
+bool root_tokens_reload(struct root_tokens *tokens, struct error_text *why)
 {
     pthread_mutex_lock(&tokens->mutex);
     bool good = reload(tokens, why);
@@ -142,12 +145,12 @@ static bool has_changed(const struct root_tokens *tokens)
 
 void root_tokens_copy(struct root_tokens *tokens, uint64_t now_ms, struct root_digests *out)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     pthread_mutex_lock(&tokens->mutex);
     if (now_ms - tokens->checked_ms >= CHECK_INTERVAL_MS) {
         tokens->checked_ms = now_ms;
         if (has_changed(tokens))
-            (void)reload(tokens, why);
+            (void)reload(tokens, &why);
     }
     *out = tokens->digests;
     pthread_mutex_unlock(&tokens->mutex);

@@ -11,6 +11,7 @@
 #include <api/task_queue.h>
 #include <base/blob.h>
 #include <base/budget.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <http/http.h>
@@ -18,45 +19,45 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static enum err fail_to_start(const struct api *api, char *message)
+static enum err fail_to_start(const struct api *api, struct error_text *why)
 {
-    snprintf(message, HTTP_MESSAGE_MAX, "cannot start %u HTTP threads", api->config.http_threads);
+    error_text_set(why, "cannot start %u HTTP threads", api->config.http_threads);
     return ERR_IO;
 }
 
 /* Creates and starts all workers.  workers[0] runs on the node's event loop, and listens on the
  * client port only if there are no HTTP threads.  Otherwise workers[1] opens that port, and the
  * later workers share it. */
-static enum err start_workers(struct api *api, char *message)
+static enum err start_workers(struct api *api, struct error_text *why)
 {
     unsigned threads = api->config.http_threads;
     if (threads > 0 && !(task_inbox_init(&api->inbox, api->base) && status_push_start(api)))
-        return fail_to_start(api, message);
+        return fail_to_start(api, why);
     for (unsigned i = 0; i <= threads; i++) {
         struct worker *worker = &api->workers[i];
         api->n_workers++;
         if (!worker_init(worker, api, i == 0 ? api->base : NULL))
-            return fail_to_start(api, message);
+            return fail_to_start(api, why);
         if (i == 0 && threads > 0)
             continue;
         const struct worker *port_owner = i > 1 ? &api->workers[1] : NULL;
-        enum err err = worker_listen(worker, port_owner, message);
+        enum err err = worker_listen(worker, port_owner, why);
         if (err != OK)
             return err;
     }
     if (api->config.probes_listen != NULL) {
-        enum err err = worker_listen_probes(&api->workers[0], message);
+        enum err err = worker_listen_probes(&api->workers[0], why);
         if (err != OK)
             return err;
     }
     for (unsigned i = 0; i <= threads; i++)
         if (!worker_start(&api->workers[i]))
-            return fail_to_start(api, message);
+            return fail_to_start(api, why);
     return OK;
 }
 
 enum err api_new(struct event_base *base, const struct api_config *config, struct node *node,
-                 struct api **out, char *message)
+                 struct api **out, struct error_text *why)
 {
     ASSERT(config->http_threads <= HTTP_THREADS_MAX);
     struct api *api = memory_new(sizeof *api);
@@ -78,7 +79,7 @@ enum err api_new(struct event_base *base, const struct api_config *config, struc
     pthread_mutex_init(&api->unprotected.lock, NULL);
     TAILQ_INIT(&api->copying.calls);
     api->workers = memory_new_array(config->http_threads + 1, sizeof *api->workers);
-    enum err err = start_workers(api, message);
+    enum err err = start_workers(api, why);
     if (err == OK)
         *out = api;
     else

@@ -10,6 +10,7 @@
 
 #include <admission/admission.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <node/node.h>
 #include <node/op.h>
@@ -31,10 +32,9 @@ struct reloaded {
      * refused. */
     char refused[1600];
 };
-enum { API_WHY_MAX = 768 };
 /* Reloads the configuration, on the node's thread.  If it fails, it changes nothing, writes the
- * reason to `why` (API_WHY_MAX bytes) and returns false. */
-typedef bool api_reload_fn(void *arg, struct reloaded *out, char *why);
+ * reason to `why` and returns false. */
+typedef bool api_reload_fn(void *arg, struct reloaded *out, struct error_text *why);
 
 struct api_config {
     const char *listen; /* The address of the client port, as host:port. */
@@ -94,9 +94,9 @@ struct api;
 
 /* Creates the server, which listens immediately.  Requests reach the node once the event loop
  * `base` runs.  The node and everything that `config` points to must outlive the server.  On
- * failure, writes the details to `message`, which has HTTP_MESSAGE_MAX bytes. */
+ * failure, writes the details to `why`. */
 MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *config,
-                            struct node *node, struct api **out, char *message);
+                            struct node *node, struct api **out, struct error_text *why);
 /* Handles an API request that arrived on the raft port.  A joining node sends its requests there,
  * because it knows no other port of the members.  `api` is the struct api from api_new.  It is a
  * void pointer so that the function fits http_handler_fn. */

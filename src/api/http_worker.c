@@ -11,6 +11,7 @@
 #include <api/routes.h>
 #include <auth/auth.h>
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <base/tcp.h>
@@ -116,7 +117,8 @@ static uint64_t client_of(void *arg, const char *address)
     return admission != NULL ? admission_address_key(admission, address) : 0;
 }
 
-enum err worker_listen(struct worker *worker, const struct worker *port_owner, char *message)
+enum err worker_listen(struct worker *worker, const struct worker *port_owner,
+                       struct error_text *why)
 {
     struct http_config http = listen_config(worker);
     http.address = worker->api->config.listen;
@@ -127,7 +129,7 @@ enum err worker_listen(struct worker *worker, const struct worker *port_owner, c
     http.grpc_message_max = worker->api->config.request_size_max;
     http.grpc_starts_early = etcd_starts_early;
     return http_server_new(worker->base, &http, on_request, reply_error_body, worker, &worker->http,
-                           message);
+                           why);
 }
 
 /* Returns true if the probe port may serve the request.  That port has no authentication, so it
@@ -155,7 +157,7 @@ static void on_probe(void *worker, struct http_request *request)
                       "this port answers only GET /livez, /readyz, /leader, /health and /metrics");
 }
 
-enum err worker_listen_probes(struct worker *worker, char *message)
+enum err worker_listen_probes(struct worker *worker, struct error_text *why)
 {
     struct http_config http = listen_config(worker);
     http.address = worker->api->config.probes_listen;
@@ -167,7 +169,7 @@ enum err worker_listen_probes(struct worker *worker, char *message)
     http.evict_after_ms = PROBE_EVICT_AFTER_MS;
     http.headers_timeout_ms = http.idle_timeout_ms = PROBE_TIMEOUT_MS;
     return http_server_new(worker->base, &http, on_probe, reply_error_body, worker, &worker->probes,
-                           message);
+                           why);
 }
 
 /* ---- Starting and stopping a worker's thread */

@@ -18,6 +18,7 @@
 #include <api/task_queue.h>
 #include <base/budget.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/histogram.h>
 #include <base/limits.h>
 #include <http/http.h>
@@ -187,9 +188,9 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
 /* Makes the worker listen on the client port.  The first worker passes NULL as `port_owner`, and
  * opens the port.  Later workers pass that first worker, and share its port. */
 MUST_CHECK enum err worker_listen(struct worker *worker, const struct worker *port_owner,
-                                  char *message);
+                                  struct error_text *why);
 /* Makes the worker listen on the port for health probes, which has no TLS. */
-MUST_CHECK enum err worker_listen_probes(struct worker *worker, char *message);
+MUST_CHECK enum err worker_listen_probes(struct worker *worker, struct error_text *why);
 /* Starts the worker's thread, if it has one.  Returns false if the thread cannot be created. */
 bool worker_start(struct worker *worker);
 /* Makes the worker refuse new requests, and end its idle connections and streams.  Call only on the

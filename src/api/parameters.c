@@ -8,6 +8,7 @@
 #include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/pattern.h>
 #include <wire/checksum.h>
@@ -167,9 +168,9 @@ static bool read_revision(const struct reading *r)
 
 static bool read_at(const struct reading *r)
 {
-    char why[WHY_MAX];
-    return when_parse(r->value, r->to, why) ||
-           problem_invalid(r->problem, "parameter \"%s\": %s", r->name, why);
+    struct error_text why;
+    return when_parse(r->value, r->to, &why) ||
+           problem_invalid(r->problem, "parameter \"%s\": %s", r->name, why.text);
 }
 
 static bool read_min_revision(const struct reading *r)

@@ -15,11 +15,13 @@
  *     read on all keys
  *     read on keys from "a" to "b"
  *     admin on "members" */
-enum { AUTH_WHY_MAX = 240 };
-void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
-void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);
+enum { MISSING_PERMISSION_MAX = 240 };
+void auth_describe_key(enum auth_access access, struct slice key,
+                       char out[MISSING_PERMISSION_MAX + 1]);
+void auth_describe_prefix(enum auth_access access, struct slice prefix,
+                          char out[MISSING_PERMISSION_MAX + 1]);
 void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
-                         char out[AUTH_WHY_MAX + 1]);
-void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1]);
+                         char out[MISSING_PERMISSION_MAX + 1]);
+void auth_describe_areas(uint32_t areas, char out[MISSING_PERMISSION_MAX + 1]);
 
 #endif

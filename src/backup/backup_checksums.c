@@ -7,6 +7,7 @@
 #include <base/config/values.h>
 #include <base/descriptors.h>
 #include <base/encoding/hex.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/secret_file.h>
 #include <base/slice.h>
@@ -88,7 +89,7 @@ static unsigned default_mode(void)
     return (S_IRUSR | S_IWUSR | S_IRGRP | S_IWGRP | S_IROTH | S_IWOTH) & ~mask;
 }
 
-bool checksums_write(const char *file, const char *sha256, char *why)
+bool checksums_write(const char *file, const char *sha256, struct error_text *why)
 {
     char name[SUMS_PATH_MAX], line[SHA256_TEXT_MAX + SUMS_PATH_MAX];
     const char *slash = strrchr(file, '/');

@@ -4,6 +4,8 @@
 #ifndef HOLDFAST_BACKUP_CHECKSUMS_H
 #define HOLDFAST_BACKUP_CHECKSUMS_H
 
+#include <base/error_text.h>
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -20,9 +22,8 @@ void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX]);
 void checksums_sha256_bytes(const struct checksums *sums, unsigned char out[SHA256_SIZE]);
 
 /* Durably writes the checksum file `<file>.sha256`, in the format that `sha256sum -c` accepts when
- * it is run in the file's directory.  On failure, returns false and writes a message to `why`, a
- * buffer of WHY_MAX bytes. */
-bool checksums_write(const char *file, const char *sha256, char *why);
+ * it is run in the file's directory.  On failure, returns false and writes a message to `why`. */
+bool checksums_write(const char *file, const char *sha256, struct error_text *why);
 /* Reads the checksum that is recorded in `<file>.sha256`.  Returns 0 on success, ENOENT if that
  * file is missing, EINVAL if it is malformed, or another errno value. */
 int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX]);

@@ -10,6 +10,7 @@
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <base/thread.h>
@@ -33,7 +34,7 @@ __attribute__((format(printf, 3, 4))) static enum err fail(struct backup_file *b
 {
     va_list args;
     va_start(args, format);
-    vsnprintf(backup->message, sizeof backup->message, format, args);
+    vsnprintf(backup->message.text, sizeof backup->message, format, args);
     va_end(args);
     return err;
 }
@@ -87,7 +88,7 @@ static enum err check_kind(struct backup_file *backup)
         return fail(backup, ERR_FOREIGN,
                     "%s is an export, not a backup; write it to a cluster with: holdfast import %s",
                     backup->path, backup->path);
-    return lmdb_version_check_file(backup->path, backup->message);
+    return lmdb_version_check_file(backup->path, &backup->message);
 }
 
 /* Checks the backup against the SHA-256 in the companion file FILE.sha256.  Without that file, it
@@ -132,28 +133,28 @@ static enum err check_contents(struct backup_file *backup)
     verifier_init(&verifier, &statemachine_checks);
     enum err err = snapshot_file_open(backup->path, &verifier, &backup->file);
     if (err != OK)
-        snprintf(backup->fault, sizeof backup->fault, "%s", verifier.fault);
+        error_text_set(&backup->fault, "%s", verifier.fault.text);
     if (verifier.unsupported)
-        return fail(backup, ERR_FOREIGN, "the backup %s", verifier.fault);
+        return fail(backup, ERR_FOREIGN, "the backup %s", verifier.fault.text);
     if (err == ERR_IO)
-        return fail(backup, err, "%s %s", backup->path, verifier.fault);
+        return fail(backup, err, "%s %s", backup->path, verifier.fault.text);
     if (err != OK)
         return fail(backup, ERR_CORRUPT,
                     "%s is not a complete, valid snapshot: it %s; use another one, or make one "
                     "with: holdfast backup FILE",
-                    backup->path, verifier.fault);
+                    backup->path, verifier.fault.text);
     backup->info = verifier.info;
     backup->origin = verifier.origin;
     const char *fault = backup_file_check_index(backup->info.index, backup->info.term);
     if (fault == NULL)
         return OK;
-    snprintf(backup->fault, sizeof backup->fault, "%s", fault);
+    error_text_set(&backup->fault, "%s", fault);
     return fail(backup, ERR_CORRUPT, "%s %s; use another backup", backup->path, fault);
 }
 
 struct hashing {
     /* The hashing thread's own copy of the backup_file, so that it does not write to the same
-     * `message` buffer as the calling thread. */
+     * `why` buffer as the calling thread. */
     struct backup_file backup;
     enum err err;
 };
@@ -180,7 +181,7 @@ static enum err check_file(struct backup_file *backup)
         run_hashing(&hashing);
     backup->has_sha256 = hashing.backup.has_sha256;
     if (err == OK && hashing.err != OK)
-        return fail(backup, hashing.err, "%s", hashing.backup.message);
+        return fail(backup, hashing.err, "%s", hashing.backup.message.text);
     return err;
 }
 
@@ -229,7 +230,7 @@ void backup_file_close(struct backup_file *backup)
 int backup_file_fail(const struct backup_file *backup, enum err err)
 {
     return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s%s",
-                        backup->message, err == ERR_CORRUPT ? "; nothing was changed" : "");
+                        backup->message.text, err == ERR_CORRUPT ? "; nothing was changed" : "");
 }
 
 /* ---- Reading only the beginning of a backup */
@@ -293,11 +294,11 @@ bool backup_file_may_be_backup(const char *path)
 
 enum err backup_file_revision(struct backup_file *backup, const char *at, uint64_t *revision)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     struct when when = { WHEN_NOW, 0 };
     struct moment found;
-    if (at != NULL && !when_parse(slice_text(at), &when, why))
-        return fail(backup, ERR_BAD_REQUEST, "--at: %s", why);
+    if (at != NULL && !when_parse(slice_text(at), &when, &why))
+        return fail(backup, ERR_BAD_REQUEST, "--at: %s", why.text);
     const uint64_t now_ms = clock_wall_ms();
     enum err err = statemachine_resolve(backup->sm, when, now_ms, &found);
     *revision = found.revision;

@@ -7,12 +7,11 @@
 
 #include <base/config/when.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <statemachine/statemachine.h>
 #include <storage/snapshot/snapshot_file.h>
 #include <storage/storage.h>
 #include <wire/snapshot_info.h>
-
-enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 
 /* Says how far a backup's data has advanced.  `holdfast backup --keep` compares two positions to
  * see whether a new backup makes an old one obsolete. */
@@ -40,10 +39,10 @@ struct backup_file {
     /* The file's label (backup_label.h).  `latest` stands in for what the label lacks. */
     uint64_t current_ms;
     struct moment highest;
-    char message[BACKUP_MESSAGE_MAX]; /* After an error, says what is wrong and what to do. */
+    struct error_text message; /* After an error, says what is wrong and what to do. */
     /* If the error is in the backup's contents, this is a short form of `message` without the path
      * and the advice, such as "is cut off at byte 512".  Otherwise it is empty. */
-    char fault[STORAGE_MESSAGE_MAX];
+    struct error_text fault;
     struct snapshot_file file;
 };
 

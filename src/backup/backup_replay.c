@@ -12,6 +12,7 @@
 #include <backup/state_flush.h>
 #include <base/config/when.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/progress_report.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
@@ -169,7 +170,7 @@ enum err backup_source_replay(struct backup_source *source, struct state_store *
         return err;
     replay.sm = *out;
     if (!run_reader_entries(source->folder, source->chosen, source->file.info.index, source->end,
-                            replay_block, &replay, source->file.message))
+                            replay_block, &replay, &source->file.message))
         replay.err = ERR_CORRUPT;
     progress_line_clear();
     source->revision = statemachine_applied_revision(replay.sm);
@@ -251,7 +252,7 @@ static enum err read_replayed(struct backup_source *source, backup_read_fn *fn, 
 {
     struct visit visit = { source, fn, arg, NULL };
     struct scratch scratch = { 0 };
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     const char *parent = getenv("TMPDIR");
     /* /tmp is often kept in memory, and may be too small for a copy of the data. */
     if (parent == NULL || parent[0] == '\0')
@@ -264,12 +265,12 @@ static enum err read_replayed(struct backup_source *source, backup_read_fn *fn, 
             "a copy of the data",
             parent, strerror(code));
     enum err err = data_directory_scratch_copy(scratch.path, &source->file.file, replay_and_read,
-                                               &visit, message);
+                                               &visit, &why);
     statemachine_free(visit.sm);
     scratch_remove(&scratch);
-    if (err != OK && source->file.message[0] == '\0')
+    if (err != OK && source->file.message.text[0] == '\0')
         return source_message_add(source, err, "%s; TMPDIR must have space for a copy of the data",
-                                  message);
+                                  why.text);
     return err;
 }
 

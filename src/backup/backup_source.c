@@ -14,6 +14,7 @@
 #include <base/clock.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <wire/entry_block.h>
 #include <wire/log_record.h>
@@ -65,10 +66,10 @@ static bool search_block(void *arg, const struct entry_block *block)
 /* Narrows `target` to the last entry up to the requested time.  Damage leaves it a range. */
 static void narrow(const struct backup_source *source, struct backup_target *target)
 {
-    char fault[BACKUP_MESSAGE_MAX];
+    struct error_text fault;
     struct time_search search = { target, source->when.value };
     run_reader_entries(source->folder, target->run, target->low, target->high, search_block,
-                       &search, fault);
+                       &search, &fault);
 }
 
 /* Opens the latest intact checkpoint with at most this index and this revision.  Otherwise returns
@@ -98,7 +99,7 @@ struct reach {
     raft_index index;
     /* A block that is not complete gives only an upper bound for its revisions. */
     uint64_t revision_max;
-    char fault[BACKUP_MESSAGE_MAX];
+    struct error_text fault;
 };
 
 static bool reach_block(void *arg, const struct entry_block *block)
@@ -118,12 +119,12 @@ static bool reaches(const struct backup_source *source, raft_index index, uint64
     *out = (struct reach){ revision, source->file.latest, .index = source->file.info.index };
     return out->moment.revision == revision ||
            run_reader_entries(source->folder, source->chosen, out->index, index, reach_block, out,
-                              out->fault);
+                              &out->fault);
 }
 
 static enum err refuse_entries(struct backup_source *source, const struct reach *reach)
 {
-    source_message_add(source, ERR_CORRUPT, "%s", reach->fault);
+    source_message_add(source, ERR_CORRUPT, "%s", reach->fault.text);
     return source_message_offer(source, ERR_CORRUPT, reach->moment);
 }
 
@@ -156,9 +157,8 @@ static enum err open_index(struct backup_source *source, const struct backup_cho
         return err;
     bool is_intact = reaches(source, target->high, UINT64_MAX, &reach);
     if (choice->verdict == CHOICE_END_UNKNOWN && head_error != 0)
-        snprintf(reach.fault, sizeof reach.fault,
-                 "%s/" HEAD_NAME " %s, so it is unknown where the backup ends", source->folder,
-                 segment_error_text(head_error));
+        error_text_set(&reach.fault, "%s/" HEAD_NAME " %s, so it is unknown where the backup ends",
+                       source->folder, segment_error_text(head_error));
     if (!is_intact)
         return refuse_entries(source, &reach);
     if (target->low != target->high)
@@ -291,11 +291,11 @@ static enum err convert_age(struct backup_source *source, const char *at)
 enum err backup_source_open(const char *path, const char *at, uint64_t run,
                             struct backup_source *out)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     struct stat status;
     *out = (struct backup_source){ .run = run };
-    if (at != NULL && !when_parse(slice_text(at), &out->when, why))
-        return source_message_add(out, ERR_BAD_REQUEST, "--at: %s", why);
+    if (at != NULL && !when_parse(slice_text(at), &out->when, &why))
+        return source_message_add(out, ERR_BAD_REQUEST, "--at: %s", why.text);
     if (stat(path, &status) == 0 && S_ISDIR(status.st_mode))
         out->folder = path;
     bool is_continuous = backup_listing_is_continuous(path);

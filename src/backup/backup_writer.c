@@ -2,6 +2,7 @@
 #include <backup/backup_writer.h>
 
 #include <base/descriptors.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <statemachine/statemachine.h>
@@ -119,9 +120,9 @@ enum err backup_writer_copy_source(struct backup_writer *writer, struct backup_s
     struct source_copy copy = { .writer = writer, .source = source };
     verifier_init(&copy.verifier, &statemachine_checks);
     enum err err = backup_source_read(source, copy_state, &copy);
-    if (copy.verifier.fault[0] != '\0')
-        snprintf(source->file.message, sizeof source->file.message, "the state of that moment %s",
-                 copy.verifier.fault);
+    if (copy.verifier.fault.text[0] != '\0')
+        error_text_set(&source->file.message, "the state of that moment %s",
+                       copy.verifier.fault.text);
     *info = copy.verifier.info;
     return err == OK ? row_encoder_end(&writer->encoder, info->digest) : err;
 }

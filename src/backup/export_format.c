@@ -10,6 +10,7 @@
 #include <base/encoding/base64.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 
 #include <cjson/cJSON.h>
@@ -85,12 +86,12 @@ static bool read_more(struct export_reader *reader)
     ssize_t n =
         read(reader->fd, reader->buf + reader->size, space < READ_BYTES ? space : READ_BYTES);
     if (n < 0)
-        return errno == EINTR || reject(reader->why, "cannot be read: %s", strerror(errno));
+        return errno == EINTR || reject(&reader->why, "cannot be read: %s", strerror(errno));
     reader->at_eof = n == 0;
     const char *fresh = reader->buf + reader->size;
     reader->size += (size_t)n;
     if (reader->spool >= 0 && descriptors_write_all(reader->spool, fresh, (size_t)n) != (size_t)n)
-        return reject(reader->why,
+        return reject(&reader->why,
                       "cannot be copied to a temporary file: %s; set TMPDIR to a directory with "
                       "more space",
                       strerror(errno));
@@ -108,15 +109,15 @@ static bool read_line(struct export_reader *reader, struct slice *line)
         const char *end = memchr(start + searched, '\n', size - searched);
         size_t text_size = end != NULL ? (size_t)(end - start) : size;
         if (memchr(start + searched, '\0', text_size - searched) != NULL)
-            return reject(reader->why, "is not text; decompress the file, or read a backup with: "
-                                       "holdfast export --backup=FILE | holdfast import -");
+            return reject(&reader->why, "is not text; decompress the file, or read a backup with: "
+                                        "holdfast export --backup=FILE | holdfast import -");
         if (end != NULL || reader->at_eof) {
             *line = slice_of(start, end != NULL ? (size_t)(end + 1 - start) : size);
             reader->start += line->size;
             return true;
         }
         if (size > LINE_BYTES_MAX)
-            return reject(reader->why, "is longer than %d bytes", LINE_BYTES_MAX);
+            return reject(&reader->why, "is longer than %d bytes", LINE_BYTES_MAX);
         searched = size;
         if (!read_more(reader))
             return false;
@@ -165,22 +166,22 @@ static bool parse(struct export_reader *reader, struct slice line, cJSON *member
     cJSON *member;
     reader->tree = cJSON_ParseWithLengthOpts(text, line.size, &rest, false);
     if (!cJSON_IsObject(reader->tree) || !is_blank(rest, end))
-        return reject(reader->why, "%s",
+        return reject(&reader->why, "%s",
                       end[-1] != '\n' && text[0] == '{'
                           ? "is incomplete: the file is truncated"
                           : "is not a JSON object such as {\"key\":\"a\",\"value\":\"1\"}");
     if (has_escaped_nul(text, end))
-        return reject(reader->why, "has \\u0000 in a string; use \"key_b64\" or \"value_b64\"");
+        return reject(&reader->why, "has \\u0000 in a string; use \"key_b64\" or \"value_b64\"");
     cJSON_ArrayForEach(member, reader->tree)
     {
         size_t i = 0;
         while (i < MEMBERS && strcmp(names[i], member->string) != 0)
             i++;
         if (i == MEMBERS)
-            return reject(reader->why, "has an unknown member; a key has \"key\" or \"key_b64\", "
-                                       "\"value\" or \"value_b64\", \"ttl_ms\" and \"lease\"");
+            return reject(&reader->why, "has an unknown member; a key has \"key\" or \"key_b64\", "
+                                        "\"value\" or \"value_b64\", \"ttl_ms\" and \"lease\"");
         if (members[i] != NULL)
-            return reject(reader->why, "has \"%s\" twice", names[i]);
+            return reject(&reader->why, "has \"%s\" twice", names[i]);
         members[i] = member;
     }
     return true;
@@ -190,7 +191,7 @@ static bool parse(struct export_reader *reader, struct slice line, cJSON *member
  * members[which] is the plain form, and members[which + 1] is the base64 form.  Exactly one of the
  * two must be present.  On failure, returns false with a message in `why`. */
 static bool read_bytes(cJSON *const *members, int which, size_t min, size_t max, struct slice *out,
-                       char *why)
+                       struct error_text *why)
 {
     bool is_base64 = members[which] == NULL;
     int present = is_base64 ? which + 1 : which;
@@ -219,7 +220,7 @@ static bool read_number(const cJSON *member, uint64_t min, uint64_t max, uint64_
     return (double)*out == member->valuedouble;
 }
 
-static bool read_item(cJSON *const *members, struct export_item *item, char *why)
+static bool read_item(cJSON *const *members, struct export_item *item, struct error_text *why)
 {
     const char *lease = cJSON_GetStringValue(members[LEASE]);
     *item = (struct export_item){ 0 };
@@ -244,15 +245,16 @@ static bool read_end(struct export_reader *reader, cJSON *const *members)
     char found[SHA256_TEXT_MAX];
     uint64_t count;
     if (wanted == NULL || !read_number(members[COUNT], 0, 1ULL << 53, &count))
-        return reject(reader->why, "must have both \"count\" and \"sha256\"" IF_EDITED);
+        return reject(&reader->why, "must have both \"count\" and \"sha256\"" IF_EDITED);
     if (count != reader->count)
-        return reject(reader->why, "counts %s, but the file has %" PRIu64 IF_EDITED,
+        return reject(&reader->why, "counts %s, but the file has %" PRIu64 IF_EDITED,
                       COUNTED(count, "key"), reader->count);
     if (reader->sums != NULL)
         checksums_sha256(reader->sums, found);
     reader->has_end = reader->sums == NULL || strcmp(wanted, found) == 0;
     return reader->has_end ||
-           reject(reader->why, "has a checksum that does not match: the file is damaged" IF_EDITED);
+           reject(&reader->why,
+                  "has a checksum that does not match: the file is damaged" IF_EDITED);
 }
 
 /* Parses one line, and returns false if it is invalid.  If the line holds a key, fills `item` and
@@ -263,7 +265,7 @@ static bool read_object(struct export_reader *reader, struct slice line, struct 
     cJSON *members[MEMBERS] = { 0 };
     if (!is_blank(line.data, (const char *)line.data + line.size)) {
         if (reader->has_end)
-            return reject(reader->why, "follows the last line; import one export at a time");
+            return reject(&reader->why, "follows the last line; import one export at a time");
         if (!parse(reader, line, members))
             return false;
         if (members[COUNT] != NULL || members[SHA256] != NULL)
@@ -273,7 +275,7 @@ static bool read_object(struct export_reader *reader, struct slice line, struct 
     }
     if (reader->sums != NULL)
         checksums_add(reader->sums, line.data, line.size);
-    return !*is_item || read_item(members, item, reader->why);
+    return !*is_item || read_item(members, item, &reader->why);
 }
 
 enum export_next export_read(struct export_reader *reader, struct export_item *item)

@@ -11,6 +11,7 @@
 
 #include <backup/backup_checksums.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <cjson/cJSON.h>
@@ -46,7 +47,7 @@ struct export_reader {
      * are correct. */
     bool has_end;
     /* After EXPORT_INVALID, this text says what is wrong with the current line. */
-    char why[WHY_MAX];
+    struct error_text why;
 
     /* Only export_format.c uses the remaining members. */
     int fd, spool;

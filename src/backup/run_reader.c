@@ -4,6 +4,7 @@
 #include <backup/backup_segment.h>
 #include <base/blob.h>
 #include <base/descriptors.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <errno.h>
@@ -18,16 +19,15 @@ struct run_reader {
     raft_index after, last;
     backup_block_fn *fn;
     void *arg;
-    char *fault;
+    struct error_text *fault;
     char path[SUMS_PATH_MAX]; /* The file that is being read. */
     struct log_place place;
     bool is_done;
 };
 
-static bool fail(char *fault, const char *path, const char *what)
+static bool fail(struct error_text *fault, const char *path, const char *what)
 {
-    snprintf(fault, BACKUP_MESSAGE_MAX, "%.*s %s", BACKUP_MESSAGE_MAX / 2, path, what);
-    return false;
+    return reject(fault, "%.*s %s", ERROR_TEXT_MAX / 2, path, what);
 }
 
 /* Tries the head first, because a segment moves from there into its run, and never back. */
@@ -92,8 +92,7 @@ static bool read_segment(struct run_reader *reader, const struct segment *segmen
 }
 
 bool run_reader_entries(const char *folder, const struct backup_run *run, raft_index after,
-                        raft_index last, backup_block_fn *fn, void *arg,
-                        char fault[BACKUP_MESSAGE_MAX])
+                        raft_index last, backup_block_fn *fn, void *arg, struct error_text *fault)
 {
     struct run_reader reader = { folder,
                                  run,
@@ -127,11 +126,11 @@ enum err run_reader_checkpoint(const char *folder, const struct backup_run *run,
     backup_listing_file_path(folder, run->name, checkpoint->index, CHECKPOINT_SUFFIX, path);
     enum err err = backup_file_open(path, out);
     if (err == OK && checkpoint->latest.revision == 0) {
-        fail(out->message, path, FOREIGN_FILE);
+        fail(&out->message, path, FOREIGN_FILE);
         return ERR_CORRUPT;
     }
-    if (err == ERR_CORRUPT && out->fault[0] != '\0')
-        snprintf(out->message, sizeof out->message, "%.*s is damaged: it %s",
-                 BACKUP_MESSAGE_MAX / 3, path, out->fault);
+    if (err == ERR_CORRUPT && out->fault.text[0] != '\0')
+        error_text_set(&out->message, "%.*s is damaged: it %s", ERROR_TEXT_MAX / 3, path,
+                       out->fault.text);
     return err;
 }

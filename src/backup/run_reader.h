@@ -7,6 +7,7 @@
 #include <backup/backup_file.h>
 #include <backup/backup_listing.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <raft/raft.h>
 #include <wire/entry_block.h>
 
@@ -17,8 +18,7 @@ typedef bool backup_block_fn(void *arg, const struct entry_block *block);
  * first and the last block may have other entries too.  If a file is missing or damaged, returns
  * false and names the file in `fault`. */
 bool run_reader_entries(const char *folder, const struct backup_run *run, raft_index after,
-                        raft_index last, backup_block_fn *fn, void *arg,
-                        char fault[BACKUP_MESSAGE_MAX]);
+                        raft_index last, backup_block_fn *fn, void *arg, struct error_text *fault);
 
 /* Like backup_file_open, and also checks that the file belongs to `run`.  Writes the file's path to
  * `path`, which must stay valid while *out is in use. */

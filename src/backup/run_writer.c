@@ -14,6 +14,7 @@
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/descriptors.h>
+#include <base/error_text.h>
 #include <base/random.h>
 #include <base/secret_file.h>
 #include <base/slice.h>
@@ -154,7 +155,7 @@ static bool is_head_of(const struct segment *head, const struct backup_run *run)
 
 static bool is_head_dispensable(const struct backup_listing *listing)
 {
-    char fault[BACKUP_MESSAGE_MAX];
+    struct error_text fault;
     const struct segment *head = &listing->head;
     if (listing->head_error != 0 || !segment_has_entries(head))
         return true;
@@ -163,7 +164,7 @@ static bool is_head_dispensable(const struct backup_listing *listing)
         run++;
     return run->last_finished >= head->number &&
            run_reader_entries(listing->folder, run, head->begin.index, head->end.index, NULL, NULL,
-                              fault);
+                              &fault);
 }
 
 /* In an incomplete copy of a folder, only the listed head may have the last entries.  It is then

@@ -5,6 +5,7 @@
 #include <backup/backup_listing.h>
 #include <backup/backup_segment.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -14,12 +15,12 @@ enum { RUNS_OFFERED_MAX = 4 };
 
 enum err source_message_add(struct backup_source *source, enum err err, const char *format, ...)
 {
-    char clause[BACKUP_MESSAGE_MAX];
+    struct error_text clause;
     va_list args;
     va_start(args, format);
-    vsnprintf(clause, sizeof clause, format, args);
+    vsnprintf(clause.text, sizeof clause.text, format, args);
     va_end(args);
-    text_append(source->file.message, sizeof source->file.message, "; ", clause);
+    text_append(source->file.message.text, sizeof source->file.message, "; ", clause.text);
     return err;
 }
 

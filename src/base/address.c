@@ -3,6 +3,7 @@
  * address. */
 #include <base/address.h>
 
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <base/tcp.h>
 
@@ -15,10 +16,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-static bool refuse(char *why, const char *address, const char *what)
+static bool refuse(struct error_text *why, const char *address, const char *what)
 {
-    snprintf(why, ADDRESS_WHY_MAX, "'%.*s' %s", 270, address, what);
-    return false;
+    return reject(why, "'%.*s' %s", 270, address, what);
 }
 
 static bool parse_port(const char *text, bool allows_zero, uint16_t *port)
@@ -45,7 +45,8 @@ static bool host_is_plain(const char *host, size_t size, bool bracketed)
     return size > 0;
 }
 
-bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port, char *why)
+bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port,
+                   struct error_text *why)
 {
     static const char bad_syntax[] = "is not an address; write host:port, as in localhost:8001, "
                                      "127.0.0.1:8001 or [::1]:8001";
@@ -94,10 +95,11 @@ int address_connect(const char *host, const char *port, int timeout_s, int *look
  * to.  Returns false if the host cannot be resolved.  `flags` is passed to getaddrinfo. */
 static bool all_are(const char *address, int flags, bool (*is)(const struct sockaddr *))
 {
-    char host[256], why[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text why;
     uint16_t port;
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = flags }, *found = NULL;
-    if (!address_parse(address, true, host, &port, why) ||
+    if (!address_parse(address, true, host, &port, &why) ||
         getaddrinfo(host, NULL, &hints, &found) != 0)
         return false;
     bool all = true;

@@ -3,15 +3,18 @@
 #ifndef HOLDFAST_ADDRESS_H
 #define HOLDFAST_ADDRESS_H
 
+#include <base/error_text.h>
+
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { ADDRESS_WHY_MAX = 512, ADDRESS_ENTRY_MAX = 300 };
+enum { ADDRESS_ENTRY_MAX = 300 };
 
 /* Splits an address such as "localhost:8001", "127.0.0.1:8001" or "[::1]:8001" into `host` and
  * *port.  Port 0 is accepted only if `port_zero` is true.  If the address is invalid, returns false
- * and writes a message to `why`, a buffer of ADDRESS_WHY_MAX bytes. */
-bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port, char *why);
+ * and writes a message to `why`. */
+bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port,
+                   struct error_text *why);
 /* Tries each IP address of `host` in turn, and returns a blocking socket for the first one that
  * accepts the connection.  Each system call on the socket waits at most `timeout_s` seconds.
  *

@@ -4,6 +4,7 @@
 
 #include <base/config/values.h>
 #include <base/descriptors.h>
+#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/log.h>
 #include <base/shortage.h>
@@ -73,7 +74,7 @@ static bool protect(int fd, const char *path, const struct stat *about)
     return true;
 }
 
-static bool check_file(int fd, const char *path, bool may_protect, char *why)
+static bool check_file(int fd, const char *path, bool may_protect, struct error_text *why)
 {
     struct stat about;
     if (fstat(fd, &about) != 0)
@@ -95,7 +96,8 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
     return true;
 }
 
-static bool read_open(int fd, const char *path, size_t max, char *out, size_t *size, char *why)
+static bool read_open(int fd, const char *path, size_t max, char *out, size_t *size,
+                      struct error_text *why)
 {
     *size = 0;
     while (*size <= max) {
@@ -114,7 +116,7 @@ static bool read_open(int fd, const char *path, size_t max, char *out, size_t *s
 }
 
 static bool read_secret(const char *path, bool may_protect, size_t max, char *out, size_t *size,
-                        char *why)
+                        struct error_text *why)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     /* Our tokens and keys begin with these prefixes.  If the user passed a secret instead of a file
@@ -136,12 +138,13 @@ static bool read_secret(const char *path, bool may_protect, size_t max, char *ou
     return ok;
 }
 
-bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why)
+bool secret_file_read(const char *path, size_t max, char *out, size_t *size, struct error_text *why)
 {
     return read_secret(path, false, max, out, size, why);
 }
 
-bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why)
+bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size,
+                                  struct error_text *why)
 {
     file_user_suspend();
     bool ok = read_secret(path, true, max, out, size, why);
@@ -174,7 +177,7 @@ static const char *file_kind(mode_t mode)
     return "a device";
 }
 
-bool file_is_replaceable(const char *path, char *why)
+bool file_is_replaceable(const char *path, struct error_text *why)
 {
     struct stat found;
     if (lstat(path, &found) != 0 || S_ISREG(found.st_mode))
@@ -188,7 +191,7 @@ bool file_is_replaceable(const char *path, char *why)
 }
 
 bool file_write_whole(const char *path, const void *data, size_t size, unsigned mode, bool replace,
-                      char *why)
+                      struct error_text *why)
 {
     char draft[PATH_SIZE_MAX];
     if (snprintf(draft, sizeof draft, "%s.new.XXXXXX", path) >= (int)sizeof draft)

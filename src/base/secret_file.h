@@ -3,33 +3,37 @@
 #ifndef HOLDFAST_SECRET_FILE_H
 #define HOLDFAST_SECRET_FILE_H
 
+#include <base/error_text.h>
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 
 /* Reads a whole file of at most `max` bytes into `out`, and appends a NUL.  `out` must have space
  * for that extra byte.  Fails if the file is larger, cannot be read, or is accessible to other
- * users.  On failure, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
-bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
+ * users.  On failure, returns false and writes a message to `why`. */
+bool secret_file_read(const char *path, size_t max, char *out, size_t *size,
+                      struct error_text *why);
 /* Like secret_file_read, but also accepts a file that other users may read, so that a wrong file
  * mode does not keep a node from starting.  A world-readable file has its mode corrected.  A file
  * that is just group-readable causes a warning in the log.  A file that other users may write is
  * still refused. */
-bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why);
+bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size,
+                                  struct error_text *why);
 
 /* Returns true if `path` is a regular file or does not exist.  Otherwise returns false and writes a
- * message to `why`, a buffer of WHY_MAX bytes.
+ * message to `why`.
  *
  * No command may replace any other kind of file.  Replacing a device such as /dev/null would break
  * the whole machine.  Replacing a symbolic link would leave the old contents in its target. */
-bool file_is_replaceable(const char *path, char *why);
+bool file_is_replaceable(const char *path, struct error_text *why);
 
 /* Writes a file atomically: the data goes to a temporary file, which is synced and then gets the
  * name `path`.  The file gets exactly the permissions in `mode`, regardless of the umask.  If
  * `path` exists, the call fails unless `replace` is true and `path` is a regular file.  On failure,
- * returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
+ * returns false and writes a message to `why`. */
 bool file_write_whole(const char *path, const void *data, size_t size, unsigned mode, bool replace,
-                      char *why);
+                      struct error_text *why);
 /* Syncs the directory that contains `path`, so that the file's name survives a crash.  Returns 0 or
  * an errno value. */
 int file_sync_directory(const char *path);

@@ -3,6 +3,7 @@
  * read from standard input as a script. */
 #include <base/config/command_line.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/secret_file.h>
 #include <cli/commands.h>
 #include <cli/session/output.h>
@@ -33,12 +34,12 @@ static struct holdfast_result *completion_keys;
  * it. */
 static bool history_path(char *path, size_t size)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     const char *home = getenv("HOME");
     if (home == NULL || home[0] != '/' ||
         (size_t)snprintf(path, size, "%s/.holdfast_history", home) >= size)
         return false;
-    if (!file_is_replaceable(path, why))
+    if (!file_is_replaceable(path, &why))
         return false;
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0)
@@ -205,9 +206,9 @@ static void print_help(struct session *session, char *name)
 static bool run_line(struct session *session, char *line, int *status)
 {
     static char *words[WORDS_MAX + 1];
-    char why[WHY_MAX];
-    int n = words_split(line, words, WORDS_MAX, why);
-    *status = n < 0 ? usage_error("%s", why) : COMMAND_OK;
+    struct error_text why;
+    int n = words_split(line, words, WORDS_MAX, &why);
+    *status = n < 0 ? usage_error("%s", why.text) : COMMAND_OK;
     if (n <= 0)
         return true;
     words[n] = NULL;

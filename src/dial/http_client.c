@@ -14,6 +14,7 @@
 #include <dial/http_client.h>
 
 #include <base/address.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/tcp.h>
 #include <dial/dial.h>
@@ -225,7 +226,7 @@ struct http_client *http_client_start(struct event_base *base,
                                       const struct http_client_request *request,
                                       http_client_fn *done, void *arg)
 {
-    char why[ADDRESS_WHY_MAX];
+    struct error_text why;
     struct http_client *client = memory_new(sizeof *client);
     *client = (struct http_client){
         .dial_settings = { .hint = request->hint,
@@ -247,7 +248,7 @@ struct http_client *http_client_start(struct event_base *base,
                             request->method, request->path, request->address, request->headers,
                             request->body.size) > 0 &&
         evbuffer_add(client->request, request->body.data, request->body.size) == 0);
-    if (!address_parse(request->address, false, client->host, &client->port, why))
+    if (!address_parse(request->address, false, client->host, &client->port, &why))
         event_active(client->timer, EV_READ, 0);
     else if (request->tls == NULL)
         dial_with(client, bufferevent_socket_new(base, -1, BEV_OPTIONS));

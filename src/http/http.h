@@ -13,6 +13,7 @@
 
 #include <base/blob.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <stdbool.h>
@@ -136,17 +137,15 @@ typedef void http_handler_fn(void *arg, struct http_request *request);
 typedef size_t http_error_body_fn(void *arg, int status, const char *code, const char *message,
                                   char *out, size_t size);
 
-enum { HTTP_MESSAGE_MAX = 512 };
-
 /* Creates a server, which listens immediately.  Returns ERR_NOT_FOUND if the address does not
  * resolve or does not belong to this machine, ERR_LOCKED if the address is in use, and ERR_IO for
- * other failures.  On failure, `message` (HTTP_MESSAGE_MAX bytes) describes the problem. */
+ * other failures.  On failure, `why` describes the problem. */
 MUST_CHECK enum err http_server_new(struct event_base *base, const struct http_config *config,
                                     http_handler_fn *handler, http_error_body_fn *error_body,
-                                    void *arg, struct http_server **out, char *message);
+                                    void *arg, struct http_server **out, struct error_text *why);
 /* Tests whether http_server_new could bind this address, and returns the same errors.  The test
  * never listens, because a client that connected to the short-lived socket would be reset. */
-MUST_CHECK enum err http_check_address(const char *address, char *message);
+MUST_CHECK enum err http_check_address(const char *address, struct error_text *why);
 /* Returns the port that the server listens on.  If the configured port was 0, the kernel chose
  * it. */
 uint16_t http_server_port(const struct http_server *server);

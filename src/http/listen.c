@@ -5,6 +5,7 @@
 #include <http/listen.h>
 
 #include <base/address.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/tcp.h>
 #include <http/http.h>
@@ -19,9 +20,9 @@
 
 enum { BACKLOG = 1024, PORT_TRIES = 16 };
 
-/* Returns the addresses of `host`, or NULL with an explanation in `message`.  A NULL `host` yields
+/* Returns the addresses of `host`, or NULL with an explanation in `why`.  A NULL `host` yields
  * the wildcard addresses of IPv4 and IPv6. */
-static struct addrinfo *resolve(const char *host, char *message)
+static struct addrinfo *resolve(const char *host, struct error_text *why)
 {
     struct addrinfo hints = { .ai_family = AF_UNSPEC,
                               .ai_socktype = SOCK_STREAM,
@@ -30,9 +31,8 @@ static struct addrinfo *resolve(const char *host, char *message)
     int error = getaddrinfo(host, "0", &hints, &found);
     if (error == 0)
         return found;
-    snprintf(
-        message, HTTP_MESSAGE_MAX, "the host '%s' cannot be resolved: %s",
-        host != NULL ? host : "::", error == EAI_SYSTEM ? strerror(errno) : gai_strerror(error));
+    error_text_set(why, "the host '%s' cannot be resolved: %s", host != NULL ? host : "::",
+                   error == EAI_SYSTEM ? strerror(errno) : gai_strerror(error));
     return NULL;
 }
 
@@ -150,17 +150,17 @@ static int bind_all(const struct addrinfo *infos, uint16_t port, struct listener
     return out->n > 0 ? 0 : error;
 }
 
-static enum err bind_host(const char *address, struct listeners *out, char *message)
+static enum err bind_host(const char *address, struct listeners *out, struct error_text *why)
 {
     char host[256];
     uint16_t port;
-    if (!address_parse(address, true, host, &port, message))
+    if (!address_parse(address, true, host, &port, why))
         return ERR_IO;
     /* For the wildcard [::], bind separate IPv4 and IPv6 sockets.  Unlike one dual-stack socket,
      * that works where IPv6 is disabled.  It also gives IPv4 clients plain IPv4 addresses in logs
      * and limits, instead of IPv6-mapped addresses. */
     bool both_families = address[0] == '[' && address_is_any(address);
-    struct addrinfo *infos = resolve(both_families ? NULL : host, message);
+    struct addrinfo *infos = resolve(both_families ? NULL : host, why);
     if (infos == NULL)
         return ERR_NOT_FOUND;
     int error = bind_all(infos, port, out);
@@ -172,34 +172,34 @@ static enum err bind_host(const char *address, struct listeners *out, char *mess
     if (error == 0)
         return OK;
     if (error == EADDRINUSE)
-        snprintf(message, HTTP_MESSAGE_MAX,
-                 "the address %s is in use by another process; stop that, or choose another port",
-                 address);
+        error_text_set(
+            why, "the address %s is in use by another process; stop that, or choose another port",
+            address);
     else
-        snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on %s: %s", address, strerror(error));
+        error_text_set(why, "cannot listen on %s: %s", address, strerror(error));
     if (error == EADDRNOTAVAIL)
         return ERR_NOT_FOUND;
     return error == EADDRINUSE ? ERR_LOCKED : ERR_IO;
 }
 
-static enum err bind_list(const char *list, struct listeners *out, char *message)
+static enum err bind_list(const char *list, struct listeners *out, struct error_text *why)
 {
     char address[ADDRESS_ENTRY_MAX];
     out->n = 0;
     while (address_next(&list, address)) {
         struct listeners more = { 0 };
-        enum err err = bind_host(address, &more, message);
+        enum err err = bind_host(address, &more, why);
         for (unsigned i = 0; i < more.n; i++)
             if (overlaps(more.fds[i], out)) {
-                snprintf(message, HTTP_MESSAGE_MAX,
-                         "%.200s overlaps an earlier address of the list; remove one of them",
-                         address);
+                error_text_set(why,
+                               "%.200s overlaps an earlier address of the list; remove one of them",
+                               address);
                 err = ERR_IO;
             }
         if (err == OK && out->n + more.n > ADDRESS_SOCKETS_MAX) {
-            snprintf(message, HTTP_MESSAGE_MAX,
-                     "cannot listen on more than %d IP addresses; [::]:%u stands for all",
-                     ADDRESS_SOCKETS_MAX, more.port);
+            error_text_set(why,
+                           "cannot listen on more than %d IP addresses; [::]:%u stands for all",
+                           ADDRESS_SOCKETS_MAX, more.port);
             err = ERR_IO;
         }
         if (err != OK) {
@@ -216,31 +216,31 @@ static enum err bind_list(const char *list, struct listeners *out, char *message
 
 /* Starts listening on the bound sockets.  An address can still turn out to be in use here: with
  * SO_REUSEADDR, two processes can bind the same address, and only the second listen() fails. */
-static enum err listen_all(struct listeners *listeners, char *message)
+static enum err listen_all(struct listeners *listeners, struct error_text *why)
 {
     for (unsigned i = 0; i < listeners->n; i++)
         if (listen(listeners->fds[i], BACKLOG) != 0) {
             int error = errno;
-            snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on port %u: %s",
-                     binding_of(listeners->fds[i]).port, strerror(error));
+            error_text_set(why, "cannot listen on port %u: %s", binding_of(listeners->fds[i]).port,
+                           strerror(error));
             close_all(listeners);
             return ERR_IO;
         }
     return OK;
 }
 
-enum err http_check_address(const char *address, char *message)
+enum err http_check_address(const char *address, struct error_text *why)
 {
     struct listeners bound;
-    enum err err = bind_list(address, &bound, message);
+    enum err err = bind_list(address, &bound, why);
     close_all(&bound);
     return err;
 }
 
-enum err address_listen(const char *list, struct listeners *out, char *message)
+enum err address_listen(const char *list, struct listeners *out, struct error_text *why)
 {
-    enum err err = bind_list(list, out, message);
-    return err == OK ? listen_all(out, message) : err;
+    enum err err = bind_list(list, out, why);
+    return err == OK ? listen_all(out, why) : err;
 }
 
 /* Opens more listening sockets on the addresses of `others`, using SO_REUSEPORT.
@@ -249,7 +249,8 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
  * here.  That way, a second node that is started on the same address by mistake fails with "address
  * in use".  If nodes set the option before their first bind, the two would silently share the
  * port. */
-enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
+enum err address_listen_shared(const struct listeners *others, struct listeners *out,
+                               struct error_text *why)
 {
     out->n = 0;
     out->port = others->port;
@@ -261,12 +262,12 @@ enum err address_listen_shared(const struct listeners *others, struct listeners 
             setsockopt(others->fds[i], SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) == 0)
             fd = bind_one(&address, size, true);
         if (fd < 0) {
-            snprintf(message, HTTP_MESSAGE_MAX, "cannot add a listener on port %u: %s",
-                     others->port, strerror(errno));
+            error_text_set(why, "cannot add a listener on port %u: %s", others->port,
+                           strerror(errno));
             close_all(out);
             return ERR_IO;
         }
         out->fds[out->n++] = fd;
     }
-    return listen_all(out, message);
+    return listen_all(out, why);
 }

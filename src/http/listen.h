@@ -3,6 +3,7 @@
 #define HTTP_LISTEN_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 
 #include <stdint.h>
 
@@ -19,10 +20,10 @@ struct listeners {
 /* Listens on each host:port of a comma-separated list, and on every IP address of each host
  * ("localhost" is 127.0.0.1 and ::1).  Returns the errors that http.h describes for
  * http_server_new. */
-MUST_CHECK enum err address_listen(const char *list, struct listeners *out, char *message);
+MUST_CHECK enum err address_listen(const char *list, struct listeners *out, struct error_text *why);
 /* Opens more listening sockets on the same addresses as `others`, for another thread of this
  * process.  The kernel distributes new connections among the sockets. */
 MUST_CHECK enum err address_listen_shared(const struct listeners *others, struct listeners *out,
-                                          char *message);
+                                          struct error_text *why);
 
 #endif

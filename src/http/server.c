@@ -7,6 +7,7 @@
 #include <base/blob.h>
 #include <base/budget.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <http/connection.h>
@@ -148,12 +149,12 @@ static void set_up_evhttp(struct http_server *server)
 
 enum err http_server_new(struct event_base *base, const struct http_config *config,
                          http_handler_fn *handler, http_error_body_fn *error_body, void *arg,
-                         struct http_server **out, char *message)
+                         struct http_server **out, struct error_text *why)
 {
     struct listeners listeners;
     enum err err = config->port_owner == NULL
-                       ? address_listen(config->address, &listeners, message)
-                       : address_listen_shared(&config->port_owner->listeners, &listeners, message);
+                       ? address_listen(config->address, &listeners, why)
+                       : address_listen_shared(&config->port_owner->listeners, &listeners, why);
     if (err != OK)
         return err;
     http_capture_libevent_log();

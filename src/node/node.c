@@ -9,6 +9,7 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -937,33 +938,34 @@ static void start_modules(struct node *node, const struct log_boot *log)
     TAILQ_INIT(&node->changes);
 }
 
-static enum err boot_stores(struct node *node, char *message)
+static enum err boot_stores(struct node *node, struct error_text *why)
 {
     struct log_boot log = { 0 };
     enum err err = node->log->ops->boot(node->log, &log);
     if (err != OK) {
-        snprintf(message, STORAGE_MESSAGE_MAX, "the log cannot be read: %s", err_text(err));
+        error_text_set(why, "the log cannot be read: %s", err_text(err));
         return err;
     }
     err = statemachine_new(node->state, &node->sm);
     if (err != OK) {
-        snprintf(message, STORAGE_MESSAGE_MAX, "the state cannot be read: %s", err_text(err));
+        error_text_set(why, "the state cannot be read: %s", err_text(err));
     } else if (statemachine_applied(node->sm) > log.last) {
         err = ERR_CORRUPT;
-        snprintf(message, STORAGE_MESSAGE_MAX,
-                 "the state is newer (entry %" PRIu64 ") than the log (entry %" PRIu64
-                 "): the log directory was lost or replaced",
-                 statemachine_applied(node->sm), log.last);
+        error_text_set(why,
+                       "the state is newer (entry %" PRIu64 ") than the log (entry %" PRIu64
+                       "): the log directory was lost or replaced",
+                       statemachine_applied(node->sm), log.last);
     } else if (statemachine_applied(node->sm) < log.base && !node->modes.stateless) {
         err = ERR_CORRUPT;
-        snprintf(message, STORAGE_MESSAGE_MAX,
-                 "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64 ": "
-                 "the state directory was lost or replaced",
-                 log.base, statemachine_applied(node->sm));
+        error_text_set(why,
+                       "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64
+                       ": "
+                       "the state directory was lost or replaced",
+                       log.base, statemachine_applied(node->sm));
     } else {
-        err = configs_boot(node, log.first, log.last, message);
+        err = configs_boot(node, log.first, log.last, why);
         if (err == OK)
-            err = repair_boot(node, message);
+            err = repair_boot(node, why);
         if (err == OK)
             start_modules(node, &log);
     }
@@ -1018,7 +1020,7 @@ static void free_memory(struct node *node)
 enum err node_new(const struct node_config *config, const struct node_host *host,
                   struct log_store *log, struct state_store *state,
                   struct snapshot_store *snapshots, struct network *network, struct node **out,
-                  char *message)
+                  struct error_text *why)
 {
     ASSERT(config->n_members <= MEMBERS_MAX);
     struct node *node = memory_new(sizeof *node);
@@ -1037,7 +1039,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
      * bits of the request ids are random, and never zero. */
     node->next_request = (node->config.seed | 1) << 32;
 
-    enum err err = boot_stores(node, message);
+    enum err err = boot_stores(node, why);
     if (err != OK) {
         free_memory(node);
         return err;

@@ -15,6 +15,7 @@
 
 #include <auth/auth.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/histogram.h>
 #include <base/limits.h>
 #include <base/progress_report.h>
@@ -142,14 +143,14 @@ struct snapshot_store;
  * and must outlive the node.  `snapshots` may be NULL if no snapshots are to be sent or fetched. If
  * `state` is damaged, the node repairs it from another member.
  *
- * On failure, writes an explanation to `message` (STORAGE_MESSAGE_MAX bytes), and returns:
+ * On failure, writes an explanation to `why`, and returns:
  *   ERR_CORRUPT, ERR_IO   a store is unreadable, and cannot be repaired from another member
  *   ERR_NOT_FOUND         neither the stores nor `config` list the members
  *   ERR_FOREIGN           the stores contain something that this program does not know */
 MUST_CHECK enum err node_new(const struct node_config *config, const struct node_host *host,
                              struct log_store *log, struct state_store *state,
                              struct snapshot_store *snapshots, struct network *network,
-                             struct node **out, char *message);
+                             struct node **out, struct error_text *why);
 /* Fails every pending request with ERR_SHUTTING_DOWN, and frees the node.  A write that may still
  * be applied gets the outcome "unknown".  Close the stores first, because their pending jobs point
  * into the node. */

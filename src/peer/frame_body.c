@@ -151,7 +151,7 @@ enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const st
         endpoint->stats.refused_in++;
         if (log_due(&endpoint->refusal_logged_ms))
             log_recurring(LOG_LEVEL_WARN, "refused a peer", "peer=%016" PRIx64 " why=\"%s\"",
-                          envelope.from, refusal->why);
+                          envelope.from, refusal->why.text);
     }
     return verdict;
 }

@@ -16,6 +16,7 @@
 #include <base/clock.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
@@ -485,12 +486,13 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
 static bool certificate_matches(const struct peer_links *peer, struct http_request *request,
                                 const struct sender *sender)
 {
-    char host[256], ignored[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text ignored;
     uint16_t port;
     if (peer != NULL && !http_request_matches_host(request, peer->address.host))
         return false;
     return sender->raft_addr[0] == '\0' ||
-           (address_parse(sender->raft_addr, true, host, &port, ignored) &&
+           (address_parse(sender->raft_addr, true, host, &port, &ignored) &&
             http_request_matches_host(request, host));
 }
 

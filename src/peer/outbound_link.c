@@ -134,7 +134,7 @@ static void note_failure(struct address *peer, const char *step, const char *why
 
 static void note_refusal(struct address *peer, const char *step, const struct refusal *refusal)
 {
-    note_failure(peer, step, refusal->why);
+    note_failure(peer, step, refusal->why.text);
     peer->failure.refusal = refusal->kind;
 }
 
@@ -477,7 +477,7 @@ static void on_refused(struct link *link, const struct blob *body)
     if (log_due(&link->to->refused_logged_ms))
         log_recurring(LOG_LEVEL_WARN, "a peer refused this node",
                       "peer=%016" PRIx64 " address=%s why=\"%s\"", link->to->id, link->to->text,
-                      refusal.why);
+                      refusal.why.text);
     events->on_refused(events->arg, link->to->id, &refusal);
 }
 

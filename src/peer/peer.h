@@ -13,6 +13,7 @@
 
 #include <base/blob.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
@@ -178,9 +179,10 @@ struct transport;
 
 /* Creates a transport and binds its listening socket.  `raft_addr` is the host:port at which peers
  * reach this node.  Returns ERR_IO if the address is malformed or in use, and writes the reason to
- * `message`, which has HTTP_MESSAGE_MAX bytes (http.h). */
+ * `why`. */
 MUST_CHECK enum err transport_new(struct event_base *base, const struct transport_config *config,
-                                  const char *raft_addr, struct transport **out, char *message);
+                                  const char *raft_addr, struct transport **out,
+                                  struct error_text *why);
 struct network *transport_network(struct transport *transport);
 /* Starts accepting connections and sending queued frames.  Incoming messages go to the callbacks in
  * `events`, which is copied. */

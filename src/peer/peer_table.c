@@ -5,6 +5,7 @@
 
 #include <base/address.h>
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <dial/http_client.h>
@@ -38,10 +39,11 @@ void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id
                     const char *text)
 {
     struct peer_links *peer = peer_table_find(peers, id);
-    char why[HTTP_MESSAGE_MAX], host[sizeof peer->address.host];
+    char host[sizeof peer->address.host];
+    struct error_text why;
     uint16_t port;
     ASSERT(id != endpoint->config.self);
-    if (strlen(text) > ADDRESS_MAX || !address_parse(text, false, host, &port, why)) {
+    if (strlen(text) > ADDRESS_MAX || !address_parse(text, false, host, &port, &why)) {
         log_error("a peer's address is not usable", "peer=%016" PRIx64, id);
         return;
     }

@@ -2,6 +2,7 @@
 #include <peer/refusal.h>
 
 #include <base/encoding/json_tree.h>
+#include <base/error_text.h>
 #include <raft/raft.h>
 
 #include <cjson/cJSON.h>
@@ -25,7 +26,7 @@ void refusal_set(struct refusal *refusal, enum refusal_kind kind, const char *fo
     va_list args;
     *refusal = (struct refusal){ .kind = kind };
     va_start(args, format);
-    vsnprintf(refusal->why, REFUSAL_MAX, format, args);
+    vsnprintf(refusal->why.text, ERROR_TEXT_MAX, format, args);
     va_end(args);
 }
 
@@ -47,7 +48,7 @@ void refusal_encode(const struct refusal *refusal, struct json *out)
     json_init_object(out);
     json_open(out, "error", '{');
     json_text(out, "code", refusal_kind_name(refusal->kind));
-    json_text(out, "message", refusal->why);
+    json_text(out, "message", refusal->why.text);
     if (refusal->kind == REFUSED_REMOVED) {
         json_text(out, "cause", removal_name(refusal->cause));
         json_u64(out, "voters", refusal->voters);
@@ -73,7 +74,7 @@ static void read_fields(const cJSON *error, struct refusal *out)
     refusal_set(out, refusal_kind_of(tree_text(error, "code")), "%s",
                 text_or_empty(error, "message"));
     /* The peer's sentence is copied into the log. */
-    for (char *c = out->why; *c != '\0'; c++)
+    for (char *c = out->why.text; *c != '\0'; c++)
         if (*c < ' ' || *c > '~')
             *c = ' ';
     uint64_t voters = tree_number(error, "voters", 0);

@@ -6,12 +6,12 @@
 #define PEER_REFUSAL_H
 
 #include <base/encoding/json.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <wire/configuration.h>
 #include <wire/node_identity.h>
 
-enum { REFUSAL_MAX = 1024 };
 /* JSON may need six bytes for each byte of the sentence.  A larger body is not parsed. */
 enum { REFUSAL_BODY_MAX = 8 * 1024 };
 
@@ -38,7 +38,7 @@ struct refusal {
      * the address of the refusing node.  Otherwise both are zeroed. */
     struct lineage lineage;
     char raft_addr[ADDRESS_MAX + 1];
-    char why[REFUSAL_MAX];
+    struct error_text why;
 };
 
 /* Sets the kind and the sentence, and clears the other fields. */

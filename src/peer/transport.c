@@ -9,6 +9,7 @@
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/memory_limit.h>
@@ -153,7 +154,7 @@ static const struct network_ops ops = { .send = send_frame,
 /* ---- Setup and teardown */
 
 enum err transport_new(struct event_base *base, const struct transport_config *config,
-                       const char *raft_addr, struct transport **out, char *message)
+                       const char *raft_addr, struct transport **out, struct error_text *why)
 {
     struct transport *transport = memory_new(sizeof *transport);
     struct http_config http = {
@@ -181,7 +182,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
     TAILQ_INIT(&endpoint->streams);
     snprintf(endpoint->raft_addr, sizeof endpoint->raft_addr, "%s", raft_addr);
     if (http_server_new(base, &http, on_request, inbound_error_body, transport, &transport->server,
-                        message) != OK) {
+                        why) != OK) {
         free(transport);
         return ERR_IO;
     }

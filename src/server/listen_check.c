@@ -9,6 +9,7 @@
 
 #include <base/address.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <http/http.h>
 #include <server/options/options.h>
@@ -18,51 +19,53 @@
 #include <stdio.h>
 #include <string.h>
 
-static enum err can_listen(const char *kind, const char *address, const char *listen, char *why)
+static enum err can_listen(const char *kind, const char *address, const char *listen,
+                           struct error_text *why)
 {
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
     bool same = strcmp(address, listen) == 0;
-    enum err err = http_check_address(listen, message);
+    enum err err = http_check_address(listen, &message);
     if (err == ERR_NOT_FOUND && same)
-        snprintf(why, WHY_MAX,
-                 "--%s-addr: %.400s; if others reach this machine by that address, as in a "
-                 "container or behind NAT, add --%s-listen=0.0.0.0%s",
-                 kind, message, kind, strrchr(address, ':'));
+        error_text_set(why,
+                       "--%s-addr: %.400s; if others reach this machine by that address, as in a "
+                       "container or behind NAT, add --%s-listen=0.0.0.0%s",
+                       kind, message.text, kind, strrchr(address, ':'));
     else if (err != OK)
-        snprintf(why, WHY_MAX, "--%s-%s: %.500s", kind, same ? "addr" : "listen", message);
+        error_text_set(why, "--%s-%s: %.500s", kind, same ? "addr" : "listen", message.text);
     return err;
 }
 
-static enum err can_listen_on_all(const struct options *options, char *why)
+static enum err can_listen_on_all(const struct options *options, struct error_text *why)
 {
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
     enum err err = can_listen("raft", options->raft_addr, options->raft_listen, why);
     if (err == OK)
         err = can_listen("http", options->http_addr, options->http_listen, why);
     if (err != OK || options->http_plain[0] == '\0')
         return err;
-    err = http_check_address(options->http_plain, message);
+    err = http_check_address(options->http_plain, &message);
     if (err != OK)
-        snprintf(why, WHY_MAX, "--http-plain: %.500s", message);
+        error_text_set(why, "--http-plain: %.500s", message.text);
     return err;
 }
 
 bool server_await_addresses(const struct process *process)
 {
-    char why[WHY_MAX], logged[WHY_MAX] = "", status[WHY_MAX + 64];
+    char status[ERROR_TEXT_MAX + 64];
+    struct error_text why, logged = { "" };
     while (process->has_same_raft_addr &&
-           can_listen_on_all(&process->options, why) == ERR_NOT_FOUND) {
-        if (strcmp(why, logged) != 0) {
+           can_listen_on_all(&process->options, &why) == ERR_NOT_FOUND) {
+        if (strcmp(why.text, logged.text) != 0) {
             waiting_begin();
-            log_warn("waiting for an address of this node", "why=\"%s\"", why);
-            snprintf(status, sizeof status, "waiting for an address: %s", why);
+            log_warn("waiting for an address of this node", "why=\"%s\"", why.text);
+            snprintf(status, sizeof status, "waiting for an address: %s", why.text);
             systemd_status(status);
-            memcpy(logged, why, sizeof logged);
+            memcpy(logged.text, why.text, sizeof logged.text);
         }
         if (waiting_sleep_or_stop())
             return false;
     }
-    if (logged[0] != '\0') {
+    if (logged.text[0] != '\0') {
         log_info("the addresses of this node are available", "");
         waiting_end();
         systemd_status("");
@@ -104,7 +107,7 @@ static void warn_of_loopback(const char *users, const char *kind, const char *ad
                  port);
 }
 
-enum err server_check_addresses(struct process *process, char *why)
+enum err server_check_addresses(struct process *process, struct error_text *why)
 {
     const struct options *options = &process->options;
     enum err err = can_listen_on_all(options, why);

@@ -3,6 +3,7 @@
 #define SERVER_LISTEN_CHECK_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 
 #include <stdbool.h>
 
@@ -17,7 +18,7 @@ bool server_await_addresses(const struct process *process);
 
 /* Checks that all of the node's ports can be bound.  Also warns if a port listens only on a
  * loopback address, although other machines are expected to connect to it.  If a port cannot be
- * bound, returns the error of http_check_address, with a message in `why` (WHY_MAX bytes). */
-enum err server_check_addresses(struct process *process, char *why);
+ * bound, returns the error of http_check_address, with a message in `why`. */
+enum err server_check_addresses(struct process *process, struct error_text *why);
 
 #endif

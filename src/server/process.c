@@ -20,6 +20,7 @@
 #include <base/descriptors.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/memory_limit.h>
@@ -220,9 +221,9 @@ static void on_stop_signal(int number, short what, void *arg)
 static void on_reload_signal(int number, short what, void *arg)
 {
     struct reloaded reloaded;
-    char why[WHY_MAX];
+    struct error_text why;
     (void)number, (void)what;
-    (void)server_reload(arg, &reloaded, why); /* server_reload logs any failure itself. */
+    (void)server_reload(arg, &reloaded, &why); /* server_reload logs any failure itself. */
 }
 
 static void watch_signals(struct process *process)
@@ -261,32 +262,32 @@ static int open_memory(struct process *process, const struct storage_options *op
 static int open_lmdb(struct process *process, struct storage_options *options)
 {
     const char *path = process->path;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
 
     options->log_map_bytes = process->options.log_map_bytes;
     options->state_map_bytes = process->options.state_map_bytes;
     process->check = server_watch_damage(process);
-    if (storage_check_maps(options, message) != OK)
-        return refuse_start(message);
+    if (storage_check_maps(options, &why) != OK)
+        return refuse_start(why.text);
     /* A full check of the files can take a long time.  Meanwhile, a temporary thread stands in for
      * the node: it answers health probes, and pings systemd's watchdog. */
     struct stand_in *stand_in = NULL;
     if (process->check == CHECK_REQUESTED)
         stand_in = stand_in_start(&process->options, process->client_tls, PHASE_CHECKING);
     enum err err = data_directory_open(path, &process->config.identity, process->check,
-                                       &process->directory, message);
+                                       &process->directory, &why);
     stand_in_stop(stand_in);
-    if (err == OK && process->directory->damage[0] != '\0' && !process->directory->discarded)
+    if (err == OK && process->directory->damage.text[0] != '\0' && !process->directory->discarded)
         log_error("the state is damaged", "path=%s/state why=\"it %s\"", path,
-                  process->directory->damage);
+                  process->directory->damage.text);
     if (err == OK)
-        err = log_lmdb_open(process->directory, options, &process->log, message);
+        err = log_lmdb_open(process->directory, options, &process->log, &why);
     if (err == OK)
-        err = state_lmdb_open(process->directory, options, &process->state, message);
+        err = state_lmdb_open(process->directory, options, &process->state, &why);
     if (err == OK)
         err = snapshot_lmdb_open(process->directory, process->state, options, &process->snapshots,
-                                 message);
-    return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message);
+                                 &why);
+    return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, why.text);
 }
 
 static int open_stores(struct process *process)
@@ -336,11 +337,11 @@ static int check_removed(struct process *process)
  * start without authentication. */
 static int check_protections(struct process *process)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     if (!node_has_adopted_state(process->node) ||
-        server_check_protections(&process->options, node_statemachine(process->node), why))
+        server_check_protections(&process->options, node_statemachine(process->node), &why))
         return EXIT_STATUS_OK;
-    return refuse_start(why);
+    return refuse_start(why.text);
 }
 
 /* If --raft-addr differs from the address in the data directory, stores the new address.  The new
@@ -424,12 +425,12 @@ static int open_transport(struct process *process)
         .tls = process->peer_tls,
     };
     memcpy(config.incarnation, identity->incarnation, sizeof config.incarnation);
-    char message[HTTP_MESSAGE_MAX];
-    enum err err = transport_new(process->loop.base, &config, identity->raft_addr,
-                                 &process->transport, message);
+    struct error_text why;
+    enum err err =
+        transport_new(process->loop.base, &config, identity->raft_addr, &process->transport, &why);
     /* Earlier in the startup, server_check_addresses bound the same address successfully.  So a
      * failure now is probably temporary. */
-    return err == OK ? EXIT_STATUS_OK : postpone_start(message);
+    return err == OK ? EXIT_STATUS_OK : postpone_start(why.text);
 }
 
 /* Returns the process that contains `arg`.  `arg` is the argument of a node_host callback, and
@@ -494,7 +495,7 @@ static void on_traced(void *arg, const struct op *op, uint64_t took_us)
 
 static int open_node(struct process *process)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     struct node_host host = loop_host(&process->loop);
     host.refused = on_refused;
     host.removed = on_removed;
@@ -506,20 +507,20 @@ static int open_node(struct process *process)
     process->config.bootstraps = !server_has_joined(&process->config.identity);
     enum err err =
         node_new(&process->config, &host, process->log, process->state, process->snapshots,
-                 transport_network(process->transport), &process->node, message);
-    char why[WHY_MAX];
+                 transport_network(process->transport), &process->node, &message);
+    struct error_text why;
     /* ERR_NOT_FOUND means that the stores list no members.  That happens if the node joined a
      * cluster, but crashed before it stored the member list.  Ask the cluster for the list
      * again. */
     if (err == ERR_NOT_FOUND && process->options.join.n > 0) {
-        if (!server_join(process, why))
-            return refuse_start(why);
+        if (!server_join(process, &why))
+            return refuse_start(why.text);
         err = node_new(&process->config, &host, process->log, process->state, process->snapshots,
-                       transport_network(process->transport), &process->node, message);
+                       transport_network(process->transport), &process->node, &message);
     }
     if (err == ERR_IO)
-        return postpone_start(message);
-    return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message);
+        return postpone_start(message.text);
+    return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message.text);
 }
 
 static uint64_t cpu_us(void *arg)
@@ -537,8 +538,9 @@ static void network_statistics(void *arg, struct network_stats *out)
 static int open_admission(struct process *process)
 {
     const struct admission_config config = server_admission_config(&process->options);
-    char why[WHY_MAX];
-    return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
+    struct error_text why;
+    return admission_open(&config, &process->admission, &why) ? EXIT_STATUS_OK
+                                                              : refuse_start(why.text);
 }
 
 /* Handles a request on the raft port that is not Raft traffic, such as a new node's request to
@@ -584,24 +586,24 @@ static int open_api(struct process *process)
         .lmdb_version = storage_version(),
         .storage = options->storage == STORAGE_MEMORY ? "memory" : "lmdb",
     };
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text why;
     server_live_api_settings(options, &config);
-    if (api_new(process->loop.base, &config, process->node, &process->api, message) != OK)
-        return postpone_start(message);
+    if (api_new(process->loop.base, &config, process->node, &process->api, &why) != OK)
+        return postpone_start(why.text);
     transport_set_handler(process->transport, on_raft_port_request, process);
     return EXIT_STATUS_OK;
 }
 
 static int ask_for_cluster(struct process *process)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     if (process->must_ask_cluster_id)
         server_ask_cluster_id(process);
     do {
-        if (process->must_discover && !server_discover(process, why))
-            return refuse_start(why);
-        if (process->must_join && !server_join(process, why))
-            return refuse_start(why);
+        if (process->must_discover && !server_discover(process, &why))
+            return refuse_start(why.text);
+        if (process->must_join && !server_join(process, &why))
+            return refuse_start(why.text);
     } while (process->must_join);
     return EXIT_STATUS_OK;
 }
@@ -629,16 +631,17 @@ static int find_cluster(struct process *process)
 static int check_former_data(struct process *process)
 {
     const struct options *options = &process->options;
-    char why[WHY_MAX], *give_up;
+    char *give_up;
+    struct error_text why;
     if (!process->is_founder || options->witness)
         return EXIT_STATUS_OK;
-    enum err err = former_data_check(options, &process->config, why, &give_up);
+    enum err err = former_data_check(options, &process->config, &why, &give_up);
     if (err == OK)
         return EXIT_STATUS_OK;
     /* The order of the log messages matters, because an operator in a hurry will paste the first
      * shell command that they suggest.  So log the reason, then the safe command that fetches the
      * data from the cluster, and last the shell command in `give_up`, which discards the data. */
-    int status = err == ERR_LOCKED ? postpone_start(why) : refuse_start(why);
+    int status = err == ERR_LOCKED ? postpone_start(why.text) : refuse_start(why.text);
     if (err != ERR_LOCKED)
         server_advise_joining(process);
     if (give_up != NULL)
@@ -653,22 +656,22 @@ static int open_all(struct process *process)
 {
     if (!budget_descriptors(process))
         return EXIT_STATUS_USAGE;
-    char why[WHY_MAX];
+    struct error_text why;
     if (!loop_init(&process->loop)) {
-        snprintf(why, sizeof why, "cannot create the event loop: %s", strerror(errno));
-        return postpone_start(why);
+        error_text_set(&why, "cannot create the event loop: %s", strerror(errno));
+        return postpone_start(why.text);
     }
     process->stopped_early = !server_await_addresses(process);
     if (process->stopped_early)
         return EXIT_STATUS_OK;
-    if (!server_open_tls(process, why))
-        return refuse_start(why);
+    if (!server_open_tls(process, &why))
+        return refuse_start(why.text);
     process->stopped_early = process->after_stop == AFTER_STOP_RELEASE;
     if (process->stopped_early)
         return EXIT_STATUS_OK;
-    enum err err = server_check_addresses(process, why);
+    enum err err = server_check_addresses(process, &why);
     if (err != OK)
-        return err == ERR_IO ? refuse_start(why) : postpone_start(why);
+        return err == ERR_IO ? refuse_start(why.text) : postpone_start(why.text);
     static int (*const steps[])(struct process *) = {
         find_cluster, check_former_data, open_stores,       update_raft_address, open_transport,
         open_node,    check_removed,     check_protections, open_admission,      open_api,
@@ -837,7 +840,7 @@ int server_command(int argc, char **argv)
         .flags = options_table,
     };
     struct process *process = memory_new(sizeof *process);
-    char why[WHY_MAX];
+    struct error_text why;
     process->argc = argc;
     process->argv = argv;
     log_setup(LOG_LEVEL_INFO, (enum log_format)options_find_log_format(argc, argv), "");
@@ -857,9 +860,10 @@ int server_command(int argc, char **argv)
         if (directory_release_is_pending(process->path))
             process->after_stop = AFTER_STOP_RELEASE;
         else
-            err = server_find_identity(process, why);
+            err = server_find_identity(process, &why);
         if (err != OK)
-            status = err == ERR_NOT_FOUND ? postpone_start(why) : refuse_start_for(err, why);
+            status =
+                err == ERR_NOT_FOUND ? postpone_start(why.text) : refuse_start_for(err, why.text);
     }
     if (status == COMMAND_CONTINUE) {
         log_start_thread();

@@ -9,6 +9,7 @@
 #include <base/config/flags.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <node/node.h>
 #include <server/bootstrap/first_start.h>
@@ -77,7 +78,7 @@ static void copy_live_options(struct process *process, const struct options *fre
     }
 }
 
-bool server_reload(void *arg, struct reloaded *out, char *why)
+bool server_reload(void *arg, struct reloaded *out, struct error_text *why)
 {
     struct process *process = arg;
     struct options *fresh = memory_new(sizeof *fresh);
@@ -92,14 +93,14 @@ bool server_reload(void *arg, struct reloaded *out, char *why)
         log_info("reloaded the options", "changed=%s needs_restart=%s", out->changed,
                  out->needs_restart);
     } else {
-        log_error("the options were not reloaded", "why=\"%s\"", why);
+        log_error("the options were not reloaded", "why=\"%s\"", why->text);
     }
     server_reload_tls(process, true, out);
-    char refused[WHY_MAX];
+    struct error_text refused;
     size_t used = strlen(out->refused);
-    if (!admission_reload(process->admission, refused))
+    if (!admission_reload(process->admission, &refused))
         snprintf(out->refused + used, sizeof out->refused - used, "%sroot-token-file: %s",
-                 used > 0 ? "; " : "", refused);
+                 used > 0 ? "; " : "", refused.text);
     free(argv);
     free(fresh);
     return good;

@@ -4,16 +4,16 @@
 
 #include <admission/admission.h>
 #include <api/api.h>
+#include <base/error_text.h>
 #include <server/options/options.h>
 
 #include <stdbool.h>
 
 /* Rereads the options, certificates, keys and root tokens, applies the changes that need no
  * restart, and logs the outcome.  `out` receives what has changed.  If any option is invalid, all
- * options keep their old values, and the function returns false with a message in `why` (WHY_MAX
- * bytes).  `process` points to the struct process; it is a void pointer so that the function is an
- * api_reload_fn. */
-bool server_reload(void *process, struct reloaded *out, char *why);
+ * options keep their old values, and the function returns false with a message in `why`.  `process`
+ * points to the struct process; it is a void pointer so that the function is an api_reload_fn. */
+bool server_reload(void *process, struct reloaded *out, struct error_text *why);
 
 /* Copies the options that can change without a restart into the client API's `config`.  Called both
  * at start-up and on a reload. */

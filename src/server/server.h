@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_SERVER_H
 #define HOLDFAST_SERVER_H
 
+#include <base/error_text.h>
 #include <node/node.h>
 #include <server/options/options.h>
 
@@ -12,7 +13,8 @@ int server_command(int argc, char **argv);
 
 /* Computes the initial members of a new cluster from --peers and --raft-addr.  Stores them in
  * `config`, together with the cluster's id and this node's identity.  On failure, returns false
- * with a message in `why` (WHY_MAX bytes). */
-bool server_first_members(const struct options *options, struct node_config *config, char *why);
+ * with a message in `why`. */
+bool server_first_members(const struct options *options, struct node_config *config,
+                          struct error_text *why);
 
 #endif

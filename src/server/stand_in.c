@@ -8,6 +8,7 @@
 #include <base/clock.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
@@ -113,11 +114,10 @@ static struct http_server *listen_on(struct stand_in *stand_in, const char *addr
         .write_timeout_ms = CLIENT_TIMEOUT_MS,
     };
     struct http_server *server;
-    char message[HTTP_MESSAGE_MAX];
-    if (http_server_new(stand_in->base, &config, on_request, NULL, stand_in, &server, message) ==
-        OK)
+    struct error_text why;
+    if (http_server_new(stand_in->base, &config, on_request, NULL, stand_in, &server, &why) == OK)
         return server;
-    log_warn("cannot answer probes for now", "why=\"%s\"", message);
+    log_warn("cannot answer probes for now", "why=\"%s\"", why.text);
     stand_in->has_warned = true;
     return NULL;
 }

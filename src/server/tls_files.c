@@ -11,6 +11,7 @@
 #include <base/clock.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <server/loop.h>
@@ -35,16 +36,16 @@ static bool is_exposed(const struct options *options)
 
 const char *server_host_of(const char *address, char host[256])
 {
-    char ignored[ADDRESS_WHY_MAX];
+    struct error_text ignored;
     uint16_t port;
-    if (!address_parse(address, true, host, &port, ignored))
+    if (!address_parse(address, true, host, &port, &ignored))
         host[0] = '\0';
     return host;
 }
 
 /* Rejects --auth if clients would send their tokens over the network without TLS, unless --insecure
  * allows that. */
-static bool check_tokens(const struct options *options, char *why)
+static bool check_tokens(const struct options *options, struct error_text *why)
 {
     char host[256];
     bool requires_tls = options->tls_cert[0] != '\0' && !options->optional.client_tls;
@@ -68,7 +69,7 @@ static bool check_tokens(const struct options *options, char *why)
 
 /* Checks that this node's own certificate for peer connections names the host in --raft-addr.  If
  * it did not, the other nodes would refuse this node's connections. */
-static bool check_own_name(const struct process *process, char *why)
+static bool check_own_name(const struct process *process, struct error_text *why)
 {
     const struct options *options = &process->options;
     char host[256];
@@ -82,7 +83,7 @@ static bool check_own_name(const struct process *process, char *why)
 
 /* Writes an error message to `why`.  The message says that the raft port is unprotected, and gives
  * advice that depends on `options`.  Always returns false. */
-static bool refuse_exposed(const struct options *options, char *why)
+static bool refuse_exposed(const struct options *options, struct error_text *why)
 {
     char host[256];
     if (options->optional.peer_tls)
@@ -107,7 +108,7 @@ static bool refuse_exposed(const struct options *options, char *why)
         options->raft_addr, options->id, host, options->id, options->id);
 }
 
-bool server_open_tls(struct process *process, char *why)
+bool server_open_tls(struct process *process, struct error_text *why)
 {
     const struct options *options = &process->options;
     const struct tls_files clients = { .certificate = options->tls_cert,
@@ -150,16 +151,17 @@ bool server_open_tls(struct process *process, char *why)
  * `option` is the command-line flag by which the log message and `out` refer to these files. */
 static bool reload(struct tls *tls, const char *option, bool force, struct reloaded *out)
 {
-    char why[WHY_MAX], text[WHY_MAX + 64];
-    enum tls_reload end = tls != NULL ? tls_reload(tls, force, why) : TLS_UNCHANGED;
+    char text[ERROR_TEXT_MAX + 64];
+    struct error_text why;
+    enum tls_reload end = tls != NULL ? tls_reload(tls, force, &why) : TLS_UNCHANGED;
     if (end == TLS_RELOADED) {
         log_info("reloaded certificates and keys", "for=%s", option);
         if (out != NULL)
             text_append(out->files, sizeof out->files, ",", option);
     } else if (end == TLS_RELOAD_FAILED) {
         log_error("the new certificates or keys cannot be used; the old ones stay in use",
-                  "for=%s why=\"%s\"", option, why);
-        snprintf(text, sizeof text, "%s: %s", option, why);
+                  "for=%s why=\"%s\"", option, why.text);
+        snprintf(text, sizeof text, "%s: %s", option, why.text);
         if (out != NULL)
             text_append(out->refused, sizeof out->refused, "; ", text);
     }

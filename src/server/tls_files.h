@@ -4,6 +4,7 @@
 #define SERVER_TLS_FILES_H
 
 #include <api/api.h>
+#include <base/error_text.h>
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,10 +24,10 @@ struct tls_watch {
 };
 
 /* Reads the certificates and keys into process->client_tls and process->peer_tls.  Returns false
- * with a message in `why` (WHY_MAX bytes) if a file is unusable.  Unless --insecure is set, it also
+ * with a message in `why` if a file is unusable.  Unless --insecure is set, it also
  * fails if other machines could reach the raft port without TLS, or if clients would send their
  * tokens over the network in plain text. */
-bool server_open_tls(struct process *process, char *why);
+bool server_open_tls(struct process *process, struct error_text *why);
 
 /* Starts a timer that reloads the certificate and key files when they change, and warns of
  * certificates that expire soon. */

@@ -3,6 +3,7 @@
 #include <storage/format_version.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <wire/cluster_version.h>
@@ -40,24 +41,24 @@ bool format_is_readable(const char *expected, const char *format)
 }
 
 enum err format_check(const char *path, const char *expected, const char *format,
-                      const char *cluster_version, char *message)
+                      const char *cluster_version, struct error_text *why)
 {
     struct range range = range_of(expected);
     uint64_t version = version_of(expected, format);
     if (version > range.newest)
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "%.200s is in format \"%.30s\", and this program reads up to %" PRIu64
                             "; " NEWER_FORMAT_ADVICE,
                             path, format, range.newest);
     if (version < range.oldest)
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "%.200s is in format \"%.30s\", and this program reads \"%s\"; serve "
                             "it with the program that wrote it, and restore a backup of it",
                             path, format, expected);
     if (!text_read_number(slice_text(cluster_version), &version))
         return OK;
     if (version < CLUSTER_VERSION_FIRST || version > cluster_version_supported())
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "%.200s has cluster version %" PRIu64 ", and this program supports "
                             "only %u; use the version of the program that wrote it",
                             path, version, cluster_version_supported());

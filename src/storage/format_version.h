@@ -3,6 +3,7 @@
 #define STORAGE_FORMAT_VERSION_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 
 #define NEWER_FORMAT_ADVICE                                                                     \
     "use the version of the program that wrote it, or a later one; this shows what a program " \
@@ -13,9 +14,9 @@
  * kind of file it must be. */
 bool format_is_readable(const char *expected, const char *format);
 /* Checks the `meta` rows `format` and `cluster_version` of the file `path`.  Pass "" for an absent
- * row.  Returns ERR_FOREIGN, with advice in `message`, if this program cannot read the format or
+ * row.  Returns ERR_FOREIGN, with advice in `why`, if this program cannot read the format or
  * does not support the cluster version. */
 MUST_CHECK enum err format_check(const char *path, const char *expected, const char *format,
-                                 const char *cluster_version, char *message);
+                                 const char *cluster_version, struct error_text *why);
 
 #endif

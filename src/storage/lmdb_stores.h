@@ -4,6 +4,7 @@
 #define HOLDFAST_LMDB_STORES_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/log_store.h>
 #include <storage/snapshot_store.h>
@@ -15,21 +16,22 @@
 const char *storage_version(void);
 
 /* Checks that LMDB's maps fit into the address space that `ulimit -v` allows, including the extra
- * map that installing a snapshot needs later.  Returns ERR_IO with advice in `message` if they do
+ * map that installing a snapshot needs later.  Returns ERR_IO with advice in `why` if they do
  * not. */
-MUST_CHECK enum err storage_check_maps(const struct storage_options *options, char *message);
+MUST_CHECK enum err storage_check_maps(const struct storage_options *options,
+                                       struct error_text *why);
 
 /* These two functions open a store in `dir` and start its writer thread.  Close the store before
  * `dir`. */
 MUST_CHECK enum err log_lmdb_open(struct data_directory *dir, const struct storage_options *options,
-                                  struct log_store **out, char *message);
+                                  struct log_store **out, struct error_text *why);
 MUST_CHECK enum err state_lmdb_open(struct data_directory *dir,
                                     const struct storage_options *options, struct state_store **out,
-                                    char *message);
+                                    struct error_text *why);
 /* Opens the snapshot store for `state`, which must be in the same directory.  Close the snapshot
  * store before `state`. */
 MUST_CHECK enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *state,
                                        const struct storage_options *options,
-                                       struct snapshot_store **out, char *message);
+                                       struct snapshot_store **out, struct error_text *why);
 
 #endif

@@ -8,6 +8,7 @@
 #define HOLDFAST_READONLY_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/snapshot/verify.h>
@@ -19,10 +20,10 @@ enum readonly_env { READONLY_LOG, READONLY_STATE };
 struct readonly;
 
 /* Opens `<path>/log` or `<path>/state`.  Returns ERR_NOT_FOUND if it does not exist, ERR_FOREIGN if
- * it is not Holdfast's or has another format, or ERR_CORRUPT or ERR_IO.  `message` has the
+ * it is not Holdfast's or has another format, or ERR_CORRUPT or ERR_IO.  `why` has the
  * details. */
 MUST_CHECK enum err readonly_open(const char *path, enum readonly_env which, struct readonly **out,
-                                  char *message);
+                                  struct error_text *why);
 /* Ends any open read, and frees `readonly`, which may be NULL. */
 void readonly_close(struct readonly *readonly);
 
@@ -37,9 +38,9 @@ void readonly_end(struct readonly *readonly);
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
 /* Calls `fn` for each row of the `meta` table, in key order. */
 MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
-/* Verifies all rows of the `meta` table.  Returns ERR_CORRUPT, with details in `message`, if a row
+/* Verifies all rows of the `meta` table.  Returns ERR_CORRUPT, with details in `why`, if a row
  * is damaged or missing. */
-MUST_CHECK enum err readonly_verify_meta(struct readonly *readonly, char *message);
+MUST_CHECK enum err readonly_verify_meta(struct readonly *readonly, struct error_text *why);
 /* Copies the text of the `meta` row `key` to `out`.  Returns false if the row is absent, or does
  * not fit into `size` bytes with its NUL. */
 bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t size);

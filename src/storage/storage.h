@@ -76,10 +76,6 @@ enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
  * finished. */
 typedef void storage_wake_fn(void *arg);
 
-/* In the header files of the storage layer, each `message` parameter points to a buffer of this
- * size.  A function that fails writes an explanation for the operator there. */
-enum { STORAGE_MESSAGE_MAX = 512 };
-
 struct storage_options {
     /* The sizes of LMDB's memory maps.  A map limits the size of its file, and uses only address
      * space.  0 selects the default size. */
@@ -90,7 +86,7 @@ struct storage_options {
 
 /* Returns true if the calling thread's last storage error may be temporary: a lock was held, or a
  * disk was full, read-only or unreachable.  Call this after a storage function has failed and has
- * written its `message` argument.  Functions without that argument do not update the answer. */
+ * written its `why` argument.  Functions without that argument do not update the answer. */
 bool storage_failure_is_temporary(void);
 
 #endif

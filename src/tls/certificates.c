@@ -7,6 +7,7 @@
 
 #include <base/blob.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/secret_file.h>
 #include <tls/context.h>
@@ -29,12 +30,12 @@ static int refuse_passphrase(char *out, int size, int writing, void *asked)
     return -1;
 }
 
-static bool use_key(SSL_CTX *context, const char *path, bool *asked, char *why)
+static bool use_key(SSL_CTX *context, const char *path, bool *asked, struct error_text *why)
 {
     static const size_t max = 64 * 1024;
     char *text = memory_new(max + 1);
     size_t size;
-    why[0] = '\0';
+    why->text[0] = '\0';
     if (!secret_file_protect_and_read(path, max, text, &size, why)) {
         free(text);
         return false;
@@ -50,25 +51,26 @@ static bool use_key(SSL_CTX *context, const char *path, bool *asked, char *why)
     return good;
 }
 
-static bool load_identity(SSL_CTX *context, const struct tls_files *files, char *why)
+static bool load_identity(SSL_CTX *context, const struct tls_files *files, struct error_text *why)
 {
     bool asked = false;
     if (SSL_CTX_use_certificate_chain_file(context, files->certificate) != 1)
         return tls_reject(why, "cannot read the certificate", files->certificate);
     if (use_key(context, files->key, &asked, why))
         return true;
-    if (why[0] != '\0')
+    if (why->text[0] != '\0')
         return false;
     unsigned long error = ERR_peek_last_error();
     if (asked)
-        reject(why,
-               "the key %.200s needs a passphrase, which a server cannot ask for; to remove it: "
-               "openssl pkey -in %.200s -out plain.key",
-               files->key, files->key);
+        error_text_set(
+            why,
+            "the key %.200s needs a passphrase, which a server cannot ask for; to remove it: "
+            "openssl pkey -in %.200s -out plain.key",
+            files->key, files->key);
     else if (ERR_GET_REASON(error) == X509_R_KEY_VALUES_MISMATCH ||
              ERR_GET_REASON(error) == X509_R_KEY_TYPE_MISMATCH)
-        reject(why, "the key %.300s does not belong to the certificate %.300s", files->key,
-               files->certificate);
+        error_text_set(why, "the key %.300s does not belong to the certificate %.300s", files->key,
+                       files->certificate);
     else
         return tls_reject(why, "cannot read the key", files->key);
     ERR_clear_error();
@@ -89,7 +91,8 @@ static int on_verified(int good, X509_STORE_CTX *verification)
     return good;
 }
 
-static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server, char *why)
+static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server,
+                    struct error_text *why)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(context);
     if (SSL_CTX_load_verify_file(context, files->ca) != 1)
@@ -125,7 +128,8 @@ static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server
 
 /* Fails if our certificate may not be used by a server.  Every client would refuse such a
  * certificate, so report the mistake when the files are loaded. */
-static bool check_server_purpose(SSL_CTX *context, const struct tls_files *files, char *why)
+static bool check_server_purpose(SSL_CTX *context, const struct tls_files *files,
+                                 struct error_text *why)
 {
     if (X509_check_purpose(SSL_CTX_get0_certificate(context), X509_PURPOSE_SSL_SERVER, 0) == 1)
         return true;
@@ -135,7 +139,7 @@ static bool check_server_purpose(SSL_CTX *context, const struct tls_files *files
                   files->certificate);
 }
 
-SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *why)
+SSL_CTX *certificates_context(const struct tls_files *files, bool server, struct error_text *why)
 {
     static const unsigned char name[] = "holdfast";
     SSL_CTX *context = context_new(files, server, why);

@@ -2,13 +2,14 @@
 #ifndef TLS_CERTIFICATES_H
 #define TLS_CERTIFICATES_H
 
+#include <base/error_text.h>
 #include <tls/tls.h>
 
 #include <openssl/ssl.h>
 
 /* Creates a server or client context from the certificate files in `files`.  On failure, returns
  * NULL with the reason in `why`. */
-SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *why);
+SSL_CTX *certificates_context(const struct tls_files *files, bool server, struct error_text *why);
 /* Returns the earliest expiry time in the context's own certificate chain, in seconds since 1970.
  * Returns 0 if the context has no certificate. */
 int64_t certificates_earliest_expiry(const SSL_CTX *context);

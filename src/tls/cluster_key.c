@@ -10,6 +10,7 @@
 
 #include <base/config/values.h>
 #include <base/encoding/base64.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/secret_file.h>
 #include <base/slice.h>
@@ -89,7 +90,8 @@ static bool read_key(const char *line, size_t size, const char *scope, struct cl
     return good;
 }
 
-static bool read_keys(const char *path, const char *scope, struct cluster_keys *out, char *why)
+static bool read_keys(const char *path, const char *scope, struct cluster_keys *out,
+                      struct error_text *why)
 {
     char text[FILE_MAX + 1];
     size_t size_read;
@@ -181,7 +183,7 @@ static int on_use_session(SSL *connection, const EVP_MD *digest, const unsigned 
     return make_session(connection, key, out);
 }
 
-SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why)
+SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, struct error_text *why)
 {
     const char *path = files->cluster_key;
     pthread_once(&once, make_indexes);

@@ -3,6 +3,7 @@
 #ifndef TLS_CLUSTER_KEY_H
 #define TLS_CLUSTER_KEY_H
 
+#include <base/error_text.h>
 #include <tls/tls.h>
 
 #include <openssl/ssl.h>
@@ -10,7 +11,7 @@
 /* Creates a server or client context that authenticates with a secret key that all nodes share.
  * files->cluster_key is the path of a file with one or two such keys.  On failure, returns NULL
  * with the reason in `why`. */
-SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why);
+SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, struct error_text *why);
 /* Returns true if the context authenticates with cluster keys, and false if it uses
  * certificates. */
 bool cluster_key_is_in_context(const SSL_CTX *context);

@@ -7,14 +7,15 @@
 #include <tls/context.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 
 #include <openssl/err.h>
 #include <sys/param.h>
 
-bool tls_reject(char *why, const char *begin, const char *path)
+bool tls_reject(struct error_text *why, const char *begin, const char *path)
 {
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
-    reject(why, "%s %.400s: %s", begin, path, reason != NULL ? reason : "unknown error");
+    error_text_set(why, "%s %.400s: %s", begin, path, reason != NULL ? reason : "unknown error");
     ERR_clear_error();
     return false;
 }
@@ -93,7 +94,8 @@ static long lowest_version(SSL_CTX *context, const struct tls_files *files)
     return MAX(system_lowest, TLS1_2_VERSION);
 }
 
-static bool set_lowest_version(SSL_CTX *context, const struct tls_files *files, char *why)
+static bool set_lowest_version(SSL_CTX *context, const struct tls_files *files,
+                               struct error_text *why)
 {
     long lowest = lowest_version(context, files);
     /* OpenSSL returns 0 if the system sets no highest version. */
@@ -112,7 +114,7 @@ static bool set_lowest_version(SSL_CTX *context, const struct tls_files *files, 
 
 /* Session tickets and the session cache are turned off, so that the other side's certificate is
  * verified for each new connection. */
-SSL_CTX *context_new(const struct tls_files *files, bool server, char *why)
+SSL_CTX *context_new(const struct tls_files *files, bool server, struct error_text *why)
 {
     SSL_CTX *context = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
     if (context == NULL) {

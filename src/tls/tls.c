@@ -8,6 +8,7 @@
 
 #include <base/blob.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/file_user.h>
 #include <tls/certificates.h>
 #include <tls/cluster_key.h>
@@ -36,13 +37,13 @@ static void stat_files(const struct tls *tls, struct stamps *out)
     }
 }
 
-static SSL_CTX *make_context(const struct tls_files *files, bool server, char *why)
+static SSL_CTX *make_context(const struct tls_files *files, bool server, struct error_text *why)
 {
     return path_is_set(files->cluster_key) ? cluster_key_context(files, server, why)
                                            : certificates_context(files, server, why);
 }
 
-static bool read_files(struct tls *tls, char *why)
+static bool read_files(struct tls *tls, struct error_text *why)
 {
     bool needs_client_context = tls->files.is_peer_link || path_is_set(tls->files.cluster_key);
     SSL_CTX *server = make_context(&tls->files, true, why), *client = NULL;
@@ -65,7 +66,7 @@ static bool read_files(struct tls *tls, char *why)
     return true;
 }
 
-enum tls_reload tls_reload(struct tls *tls, bool now, char *why)
+enum tls_reload tls_reload(struct tls *tls, bool now, struct error_text *why)
 {
     struct stamps stamps;
     stat_files(tls, &stamps);
@@ -89,7 +90,7 @@ static char *copy_path(const char *path)
 
 /* Checks that the settings name every file that they need, such as the key for a certificate.
  * Otherwise returns false with the reason in `why`. */
-static bool check_files(const struct tls_files *files, char *why)
+static bool check_files(const struct tls_files *files, struct error_text *why)
 {
     if (path_is_set(files->cluster_key))
         return true;
@@ -101,7 +102,7 @@ static bool check_files(const struct tls_files *files, char *why)
     return true;
 }
 
-struct tls *tls_new(const struct tls_files *files, char *why)
+struct tls *tls_new(const struct tls_files *files, struct error_text *why)
 {
     if (!check_files(files, why))
         return NULL;

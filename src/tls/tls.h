@@ -7,6 +7,7 @@
 #ifndef HOLDFAST_TLS_H
 #define HOLDFAST_TLS_H
 
+#include <base/error_text.h>
 #include <base/limits.h>
 
 #include <stdbool.h>
@@ -49,8 +50,8 @@ struct tls_files {
 struct tls;
 
 /* Loads the certificates and keys that `files` names.  On failure, returns NULL and writes the
- * reason to `why`, which must have WHY_MAX bytes (values.h). */
-struct tls *tls_new(const struct tls_files *files, char *why);
+ * reason to `why`. */
+struct tls *tls_new(const struct tls_files *files, struct error_text *why);
 /* Frees the settings, which may be NULL.  Connections made from them stay usable. */
 void tls_free(struct tls *tls);
 
@@ -64,7 +65,7 @@ enum tls_reload {
 /* Reloads the files if they have changed, or unconditionally if `now` is set.  Call this
  * periodically.  A certificate and its key may be replaced one after the other, so a change is
  * loaded only when two calls in a row see the same files. */
-enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
+enum tls_reload tls_reload(struct tls *tls, bool now, struct error_text *why);
 /* Returns the earliest expiry time in our own certificate chain, in seconds since 1970.  Returns 0
  * if the settings use a shared secret (a cluster key) instead of certificates. */
 int64_t tls_expires(const struct tls *tls);

@@ -7,6 +7,7 @@
 #include <base/config/command_line.h>
 #include <base/config/settings.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/secret_file.h>
 
 #include <poll.h>
@@ -68,10 +69,10 @@ static char *absolute(const char *folder, const char *path)
 }
 
 static bool set_from_profile(void *arg, const char *where, const char *name, const char *value,
-                             char *why)
+                             struct error_text *why)
 {
     struct profile *profile = arg;
-    char reason[WHY_MAX];
+    struct error_text reason;
     const char *rest;
     const struct flag *flag = flags_find(profile_settings, 0, name, &rest);
     if (flag == NULL || strcmp(flag->name, name) != 0)
@@ -81,9 +82,9 @@ static bool set_from_profile(void *arg, const char *where, const char *name, con
                       where, name);
     bool is_path = flag->read == flag_text && strcmp(name, "endpoints") != 0;
     const char *kept = is_path ? absolute(profile->folder, value) : memory_strdup(value);
-    if (flag->read(flag, kept, (char *)profile + flag->at, reason))
+    if (flag->read(flag, kept, (char *)profile + flag->at, &reason))
         return true;
-    return reject(why, "%.200s: %s: %.400s", where, name, reason);
+    return reject(why, "%.200s: %s: %.400s", where, name, reason.text);
 }
 
 /* ---- Merging the flags, the environment and the profile */
@@ -123,7 +124,7 @@ static void fill_all(struct connect *connect, const struct connect *from)
 /* Reads the token from the token file.  The token is the first line that is neither empty nor a
  * comment.  So a server's file of root tokens, which may have comments and several tokens, also
  * works as a client's token file. */
-static bool read_token(const char *path, char text[TOKEN_FILE_MAX + 1], char *why)
+static bool read_token(const char *path, char text[TOKEN_FILE_MAX + 1], struct error_text *why)
 {
     size_t size;
     if (!secret_file_read(path, TOKEN_FILE_MAX, text, &size, why))
@@ -153,12 +154,13 @@ bool connect_can_reread(const char *path)
 
 bool connect_reread_token(const char *path, char *out, size_t size)
 {
-    char text[TOKEN_FILE_MAX + 1], why[WHY_MAX];
+    char text[TOKEN_FILE_MAX + 1];
+    struct error_text why;
     if (!connect_can_reread(path))
         return false;
-    bool is_read = read_token(path, text, why);
+    bool is_read = read_token(path, text, &why);
     if (!is_read)
-        print_failure("%s", why);
+        print_failure("%s", why.text);
     bool fits = is_read && strlen(text) < size;
     if (fits)
         strcpy(out, text);
@@ -174,7 +176,7 @@ static bool on_token_refused(void *path, char *out, size_t size)
 /* Checks that the private key file at `path` is readable, is not too large, and has permissions
  * that secret_file_read accepts.  If not, returns false and describes the problem in `why`.  The
  * contents are discarded, because the client library loads the key itself. */
-static bool check_key(const char *path, char *why)
+static bool check_key(const char *path, struct error_text *why)
 {
     char *text = memory_new(KEY_FILE_MAX + 1);
     size_t size;
@@ -184,7 +186,7 @@ static bool check_key(const char *path, char *why)
     return ok;
 }
 
-static bool resolve_settings(struct connect *connect, char *why)
+static bool resolve_settings(struct connect *connect, struct error_text *why)
 {
     static struct profile profile;
     static char token[TOKEN_FILE_MAX + 1];
@@ -217,9 +219,9 @@ static bool resolve_settings(struct connect *connect, char *why)
 
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out)
 {
-    char why[WHY_MAX];
-    if (!resolve_settings(connect, why))
-        return usage_error("%s", why);
+    struct error_text why;
+    if (!resolve_settings(connect, &why))
+        return usage_error("%s", why.text);
     options->user_agent = "holdfast";
     options->only_endpoints = connect->only_endpoints;
     options->token = connect->token;
@@ -229,8 +231,8 @@ int connect_open(struct connect *connect, struct holdfast_options *options, stru
     options->cert = connect->cert;
     options->key = connect->key;
     options->insecure = connect->insecure;
-    if (holdfast_open(connect->endpoints, options, out, why) != HOLDFAST_OK)
-        return usage_error("%s", why);
+    if (holdfast_open(connect->endpoints, options, out, why.text) != HOLDFAST_OK)
+        return usage_error("%s", why.text);
     return COMMAND_OK;
 }
 

@@ -6,6 +6,7 @@
 #include <base/config/flags.h>
 #include <base/config/values.h>
 #include <base/encoding/base64.h>
+#include <base/error_text.h>
 #include <base/random.h>
 #include <base/secret_file.h>
 #include <base/slice.h>
@@ -43,10 +44,10 @@ static void make_key(char out[KEY_LINE_MAX])
 
 static int write_new(const char *path, const char *key)
 {
-    char why[WHY_MAX];
-    if (!file_write_whole(path, key, strlen(key), 0600, false, why))
+    struct error_text why;
+    if (!file_write_whole(path, key, strlen(key), 0600, false, &why))
         return usage_error("%s; to change the key of a running cluster: holdfast keygen --add %s",
-                           why, path);
+                           why.text, path);
     printf("%s: a new key.  Copy it to each machine of the cluster, and start the nodes with\n"
            "  holdfast server --cluster-key-file=%s ...\n",
            path, path);
@@ -55,17 +56,18 @@ static int write_new(const char *path, const char *key)
 
 static int add_to(const char *path, const char *key)
 {
-    char old[KEY_FILE_MAX + 1], both[2 * KEY_FILE_MAX], why[WHY_MAX];
+    char old[KEY_FILE_MAX + 1], both[2 * KEY_FILE_MAX];
+    struct error_text why;
     size_t size;
-    if (!secret_file_read(path, KEY_FILE_MAX, old, &size, why))
-        return usage_error("%s", why);
+    if (!secret_file_read(path, KEY_FILE_MAX, old, &size, &why))
+        return usage_error("%s", why.text);
     size_t first = strcspn(old, "\r\n");
     if (strncmp(old, "hfk1_", 5) != 0)
         return usage_error("%s holds no cluster key; create one with: holdfast keygen NEWFILE",
                            path);
     int length = snprintf(both, sizeof both, "%s%.*s\n", key, (int)first, old);
-    if (!file_write_whole(path, both, (size_t)length, 0600, true, why))
-        return usage_error("%s", why);
+    if (!file_write_whole(path, both, (size_t)length, 0600, true, &why))
+        return usage_error("%s", why.text);
     printf("%s: a new key, followed by the old one, which is still accepted.  Copy the file to "
            "each machine;\n20 seconds after all nodes have read it, remove the second line "
            "everywhere:\n"

@@ -8,6 +8,7 @@
 #include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/storage.h>
@@ -85,15 +86,16 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
 
 static bool find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
 {
-    char name[NODE_NAME_MAX + 1], why[WHY_MAX], denied[OPTION_PATH_MAX] = "";
+    char name[NODE_NAME_MAX + 1], denied[OPTION_PATH_MAX] = "";
+    struct error_text why;
     if (id == NULL && is_node(data_dir, denied) && strlen(data_dir) < OPTION_PATH_MAX) {
         snprintf(out, OPTION_PATH_MAX, "%s", data_dir);
         return true;
     }
     if (id == NULL)
         return find_only(data_dir, out);
-    if (!value_name(id, name, why))
-        return print_failure("--id: %s", why);
+    if (!value_name(id, name, &why))
+        return print_failure("--id: %s", why.text);
     if (join(out, data_dir, name) && is_node(out, denied))
         return true;
     if (denied[0] != '\0')
@@ -105,9 +107,9 @@ static bool find_directory(const char *data_dir, const char *id, char out[OPTION
 
 bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     return find_directory(data_dir, id, out) &&
-           (data_directory_act_as_owner(out, message) == OK || print_failure("%s", message));
+           (data_directory_act_as_owner(out, &why) == OK || print_failure("%s", why.text));
 }
 
 /* ---- Catching the crash that a damaged file causes inside LMDB */

@@ -7,13 +7,14 @@
 #include <admission/rate_limiter.h>
 #include <base/config/values.h>
 #include <base/encoding/base64.h>
+#include <base/error_text.h>
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-static char why[WHY_MAX];
+static struct error_text why;
 
 static char directory[] = "/tmp/holdfast-auth-XXXXXX", path[64], audit[64];
 
@@ -64,9 +65,9 @@ TEST(an_authorization_header_is_bearer_or_basic)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct authorization parsed;
-        bool good = credential_read(cases[i].header, &parsed, why);
+        bool good = credential_read(cases[i].header, &parsed, &why);
         ck_assert_msg(good == (cases[i].secret != NULL), "\"%s\": %s", cases[i].header,
-                      good ? "accepted" : why);
+                      good ? "accepted" : why.text);
         if (good) {
             ck_assert_str_eq(parsed.name, cases[i].name);
             ck_assert_str_eq(parsed.secret, cases[i].secret);
@@ -80,11 +81,11 @@ TEST(an_authorization_header_of_any_length_is_read_or_refused)
         char text[1024 + 32] = "Bearer ", basic[2048] = "Basic ";
         struct authorization parsed;
         memset(text + 7, 'x', size);
-        ck_assert(credential_read(text, &parsed, why) ==
+        ck_assert(credential_read(text, &parsed, &why) ==
                   (size >= CREDENTIAL_SECRET_MIN && size <= CREDENTIAL_SECRET_MAX));
         text[6] = ':';
         basic[6 + base64_encode(BASE64_STANDARD, slice_of(text, size + 7), basic + 6)] = '\0';
-        ck_assert(credential_read(basic, &parsed, why) ==
+        ck_assert(credential_read(basic, &parsed, &why) ==
                   (size >= CREDENTIAL_SECRET_MIN && size <= CREDENTIAL_SECRET_MAX));
     }
 }
@@ -93,7 +94,7 @@ static bool identify_login(struct admission *admission, const char *text, struct
 {
     char header[8 + LOGIN_TOKEN_SIZE];
     snprintf(header, sizeof header, "Bearer %s", text);
-    return admission_identify(admission, header, NULL, 1, out, why);
+    return admission_identify(admission, header, NULL, 1, out, &why);
 }
 
 TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
@@ -102,8 +103,8 @@ TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
     struct admission *admission, *other;
     struct credential credential, altered;
     char text[LOGIN_TOKEN_SIZE + 1];
-    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &admission, why));
-    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &other, why));
+    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &admission, &why));
+    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &other, &why));
     ck_assert_int_eq(password_set(&user, slice_text("right")), OK);
     ck_assert_int_eq(password_check(&user, slice_text("right"), 1000, text), OK);
     ck_assert(identify_login(admission, text, &credential));
@@ -138,7 +139,7 @@ TEST(the_digest_of_a_user_does_not_open_a_sealed_login_token)
     struct admission *admission;
     struct credential credential;
     char text[LOGIN_TOKEN_SIZE + 1], header[sizeof "Bearer " + LOGIN_TOKEN_SIZE];
-    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &admission, why));
+    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &admission, &why));
     ck_assert_int_eq(password_set(&user, slice_text("right")), OK);
     ck_assert_int_eq(password_check(&user, slice_text("right"), 1000, text), OK);
     ck_assert(identify_login(admission, text, &credential));
@@ -191,7 +192,7 @@ static enum credential_kind kind_of(struct admission *admission, const char *aut
                                     uint64_t now_ms)
 {
     struct credential credential;
-    return admission_identify(admission, authorization, NULL, now_ms, &credential, why)
+    return admission_identify(admission, authorization, NULL, now_ms, &credential, &why)
                ? credential.kind
                : CREDENTIAL_UNCHECKED;
 }
@@ -201,7 +202,7 @@ TEST(root_tokens_can_be_rotated_without_downtime)
     struct admission_config config = { .auth = true, .root_token_file = path };
     struct admission *admission;
     write_file("# the first\n0123456789abcdef-old\n", 0600);
-    ck_assert_msg(admission_open(&config, &admission, why), "%s", why);
+    ck_assert_msg(admission_open(&config, &admission, &why), "%s", why.text);
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 10000), CREDENTIAL_ROOT);
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 10000),
                      CREDENTIAL_UNCHECKED);
@@ -209,17 +210,17 @@ TEST(root_tokens_can_be_rotated_without_downtime)
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 11000), CREDENTIAL_ROOT);
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11000), CREDENTIAL_ROOT);
     write_file("0123456789abcdef-new\n", 0600);
-    ck_assert(admission_reload(admission, why));
+    ck_assert(admission_reload(admission, &why));
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11001),
                      CREDENTIAL_UNCHECKED);
     write_file("short\n", 0600); /* an invalid file keeps the old tokens */
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 13000), CREDENTIAL_ROOT);
-    ck_assert(!admission_reload(admission, why));
-    ck_assert_ptr_nonnull(strstr(why, "holdfast keygen"));
+    ck_assert(!admission_reload(admission, &why));
+    ck_assert_ptr_nonnull(strstr(why.text, "holdfast keygen"));
     write_file("# none is left\n", 0600); /* the last can be taken back, too */
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 15000),
                      CREDENTIAL_UNCHECKED);
-    ck_assert(admission_reload(admission, why));
+    ck_assert(admission_reload(admission, &why));
     admission_close(admission);
 }
 
@@ -238,16 +239,17 @@ TEST(a_bad_root_token_file_is_refused_with_a_hint)
                   { "0123456789 abcdef\n", "space" } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         write_file(cases[i].text, 0600);
-        ck_assert(!admission_open(&config, &admission, why));
-        ck_assert_msg(strstr(why, cases[i].help) != NULL && strstr(why, "01234") == NULL, "%s",
-                      why);
+        ck_assert(!admission_open(&config, &admission, &why));
+        ck_assert_msg(strstr(why.text, cases[i].help) != NULL && strstr(why.text, "01234") == NULL,
+                      "%s", why.text);
     }
     const mode_t writable[] = { 0660, 0602, 0666 };
     for (size_t i = 0; i < sizeof writable / sizeof writable[0]; i++) {
         write_file("0123456789abcdef\n", writable[i]);
-        ck_assert(!admission_open(&config, &admission, why));
-        ck_assert_msg(strstr(why, "may write") != NULL && strstr(why, "chmod 600 ") != NULL, "%s",
-                      why);
+        ck_assert(!admission_open(&config, &admission, &why));
+        ck_assert_msg(strstr(why.text, "may write") != NULL &&
+                          strstr(why.text, "chmod 600 ") != NULL,
+                      "%s", why.text);
     }
 }
 
@@ -293,7 +295,7 @@ static uint64_t sender_at(struct admission *admission, const char *address)
 TEST(addresses_of_one_subnet_share_a_rate_limit)
 {
     struct admission *admission;
-    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
+    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, &why));
     ck_assert(sender_at(admission, "10.0.0.1") == sender_at(admission, "::ffff:10.0.0.1"));
     ck_assert(sender_at(admission, "10.0.0.1") != sender_at(admission, "10.0.0.2"));
     ck_assert(sender_at(admission, "2001:db8:1:2::1") ==
@@ -309,7 +311,7 @@ TEST(an_unknown_token_is_rate_limited_by_client_address)
     struct auth_token token = { 0 }, invented = { 0 };
     struct credential verified = { .kind = CREDENTIAL_TOKEN }, unknown = verified;
     char text[TOKEN_TEXT_SIZE + 1];
-    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
+    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, &why));
     uint64_t address = sender_at(admission, "10.0.0.1");
     token_make(&token, text);
     ck_assert(credential_is_token(slice_text(text), &verified));
@@ -338,7 +340,7 @@ TEST(every_verified_token_has_its_own_rate_limit)
     struct admission *admission;
     struct credential credential = { .kind = CREDENTIAL_TOKEN };
     unsigned own = 0;
-    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
+    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, &why));
     uint64_t address = sender_at(admission, "10.0.0.1");
     for (int again = 0; again < 2; again++)
         for (unsigned i = 0; i < TOKENS_MAX; i++) {
@@ -354,7 +356,7 @@ TEST(an_address_with_many_failures_is_slowed_down_for_a_while)
 {
     struct admission *admission;
     unsigned n = 0;
-    ck_assert(admission_open(&(struct admission_config){ .auth = true }, &admission, why));
+    ck_assert(admission_open(&(struct admission_config){ .auth = true }, &admission, &why));
     ck_assert(!admission_has_failures(admission, 1000));
     for (; admission_lockout_ms(admission, "10.0.0.1", 1000) == 0 && n < 1000; n++)
         admission_count_failure(admission, "10.0.0.1", 1000);
@@ -385,15 +387,15 @@ TEST(the_audit_log_is_private_and_can_be_reopened)
     struct stat about;
     char old[80];
     umask(0);
-    ck_assert(admission_open(&config, &admission, why));
+    ck_assert(admission_open(&config, &admission, &why));
     ck_assert(stat(audit, &about) == 0 && (about.st_mode & 0777) == 0600);
     admission_audit(admission, slice_text("{\"a\":1}\n"));
     admission_close(admission); /* writes what is there */
     expect_audit("{\"a\":1}\n");
-    ck_assert(admission_open(&config, &admission, why));
+    ck_assert(admission_open(&config, &admission, &why));
     snprintf(old, sizeof old, "%s.1", audit);
     ck_assert(rename(audit, old) == 0);
-    ck_assert(admission_reload(admission, why));
+    ck_assert(admission_reload(admission, &why));
     admission_audit(admission, slice_text("{\"b\":2}\n"));
     admission_close(admission);
     expect_audit("{\"b\":2}\n");
@@ -404,7 +406,7 @@ TEST(excess_refusals_are_counted_instead_of_logged)
 {
     struct admission *admission;
     unsigned lines = 0;
-    ck_assert(admission_open(&(struct admission_config){ .audit_log = audit }, &admission, why));
+    ck_assert(admission_open(&(struct admission_config){ .audit_log = audit }, &admission, &why));
     for (int i = 0; i < 10000; i++)
         lines += admission_may_audit(admission, 1, 5000);
     ck_assert_uint_eq(lines, 600);
@@ -425,13 +427,13 @@ TEST(a_full_disk_does_not_block_the_audit_log_callers)
 {
     struct admission *admission;
     ck_assert(
-        admission_open(&(struct admission_config){ .audit_log = "/dev/full" }, &admission, why));
+        admission_open(&(struct admission_config){ .audit_log = "/dev/full" }, &admission, &why));
     for (int i = 0; i < 200 * 1000; i++)
         admission_audit(
             admission,
             slice_text("{\"what\":\"a line that finds no place on the disk of this machine\"}\n"));
     admission_close(admission);
     ck_assert(!admission_open(&(struct admission_config){ .audit_log = "/nowhere/audit" },
-                              &admission, why));
-    ck_assert_ptr_nonnull(strstr(why, "/nowhere/audit"));
+                              &admission, &why));
+    ck_assert_ptr_nonnull(strstr(why.text, "/nowhere/audit"));
 }

@@ -4,6 +4,7 @@
 #include "tests/support/test.h"
 
 #include <base/clock.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <http/http.h>
 
@@ -55,7 +56,7 @@ static void forget_last(void)
 void rest_init(struct rest *rest, const struct rest_backend *backend,
                void (*change)(struct api_config *config))
 {
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
 
     memset(rest, 0, sizeof *rest);
     rest->fd = -1;
@@ -80,8 +81,8 @@ void rest_init(struct rest *rest, const struct rest_backend *backend,
     rest->config.http_threads = threads != NULL ? (uint32_t)atoi(threads) : 0;
     if (change != NULL)
         change(&rest->config);
-    enum err err = api_new(rest->base, &rest->config, backend->node, &rest->server, message);
-    ck_assert_msg(err == OK, "%s", message);
+    enum err err = api_new(rest->base, &rest->config, backend->node, &rest->server, &message);
+    ck_assert_msg(err == OK, "%s", message.text);
 }
 
 void rest_fini(struct rest *rest)

@@ -9,6 +9,7 @@
 #include <api/http_worker.h>
 #include <base/budget.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -26,8 +27,8 @@ static void use_one_thread(struct api_config *config)
 /* Calls count against the budgets only if the server has an `admission`. */
 static void use_budgets_without_threads(struct api_config *config)
 {
-    char why[WHY_MAX];
-    ck_assert(admission_open(&(struct admission_config){ 0 }, &config->admission, why));
+    struct error_text why;
+    ck_assert(admission_open(&(struct admission_config){ 0 }, &config->admission, &why));
     config->http_threads = 0;
 }
 

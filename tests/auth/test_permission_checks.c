@@ -153,7 +153,7 @@ TEST(the_root_role_may_do_everything)
 
 TEST(the_missing_permission_is_described)
 {
-    char why[AUTH_WHY_MAX + 1], end[KEY_SIZE_MAX], longest[KEY_SIZE_MAX];
+    char why[MISSING_PERMISSION_MAX + 1], end[KEY_SIZE_MAX], longest[KEY_SIZE_MAX];
     auth_describe_key(ACCESS_WRITE, slice_text("a\"\n"), why);
     ck_assert_str_eq(why, "write on key \"a\\x22\\x0a\"");
     auth_describe_range(ACCESS_READ, slice_text("app/"),
@@ -167,7 +167,7 @@ TEST(the_missing_permission_is_described)
     ck_assert_str_eq(why, "admin on \"all\"");
     memset(longest, 1, sizeof longest);
     auth_describe_range(ACCESS_WRITE, slice_of(longest, KEY_SIZE_MAX), slice_of("\2", 1), why);
-    ck_assert_uint_lt(strlen(why), AUTH_WHY_MAX);
+    ck_assert_uint_lt(strlen(why), MISSING_PERMISSION_MAX);
     ck_assert_ptr_nonnull(strstr(why, "...\" to \"\\x02\""));
 }
 

@@ -6,6 +6,7 @@
 #include <backup/backup_retention.h>
 #include <backup/run_reader.h>
 #include <backup/run_writer.h>
+#include <base/error_text.h>
 #include <cli/backup/backup_follow.h>
 #include <storage/datadir/directory_remove.h>
 #include <wire/checksum.h>
@@ -142,11 +143,11 @@ static struct backup_choice choose(enum when_kind kind, uint64_t value, uint64_t
 /* The index of the newest state, or 0 if it cannot be reached from the first checkpoint. */
 static raft_index newest(void)
 {
-    char fault[BACKUP_MESSAGE_MAX];
+    struct error_text fault;
     const struct backup_choice choice = choose(WHEN_NOW, 0, 0);
     const struct backup_target *target = &choice.targets[0];
     return choice.verdict == CHOICE_FOUND &&
-                   run_reader_entries(folder, target->run, 10, target->high, NULL, NULL, fault)
+                   run_reader_entries(folder, target->run, 10, target->high, NULL, NULL, &fault)
                ? target->high
                : 0;
 }
@@ -242,7 +243,7 @@ TEST(a_reader_keeps_its_files_while_the_writer_goes_on)
     ck_assert_int_eq(backup_listing_remove(folder, run->name, CHECKPOINT_SUFFIX, 13, &removed),
                      EWOULDBLOCK);
     ck_assert_uint_eq(removed, 0);
-    ck_assert(run_reader_entries(folder, run, 10, 11, NULL, NULL, path));
+    ck_assert(run_reader_entries(folder, run, 10, 11, NULL, NULL, &(struct error_text){ "" }));
     close(pin);
     remove_folder();
 }
@@ -365,7 +366,8 @@ TEST(a_second_writer_is_refused_without_a_lock_on_the_folder)
 TEST(a_head_with_the_only_copy_of_its_entries_is_kept)
 {
     for (uint64_t cut = 1; cut <= 2; cut++) {
-        char path[SUMS_PATH_MAX], kept[SUMS_PATH_MAX], fault[BACKUP_MESSAGE_MAX];
+        char path[SUMS_PATH_MAX], kept[SUMS_PATH_MAX];
+        struct error_text fault;
         create_folder();
         save();
         const struct run_name run = writer.head.run;
@@ -375,7 +377,7 @@ TEST(a_head_with_the_only_copy_of_its_entries_is_kept)
         backup_listing_file_path(folder, run, 1, OLD_HEAD_SUFFIX, kept);
         backup_listing_file_path(folder, run, 1, SEGMENT_SUFFIX, path);
         ck_assert_int_eq(rename(kept, path), 0);
-        ck_assert(run_reader_entries(folder, list()->runs, 10, 11, NULL, NULL, fault));
+        ck_assert(run_reader_entries(folder, list()->runs, 10, 11, NULL, NULL, &fault));
         remove_folder();
     }
 }

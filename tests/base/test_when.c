@@ -4,12 +4,13 @@
 
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 
 static void expect_when(const char *text, enum when_kind kind, uint64_t value)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     struct when when;
-    if (!when_parse(slice_text(text), &when, why) || when.kind != kind || when.value != value)
+    if (!when_parse(slice_text(text), &when, &why) || when.kind != kind || when.value != value)
         ck_abort_msg("\"%s\" should be of kind %d, %llu", text, kind, (unsigned long long)value);
 }
 
@@ -81,13 +82,13 @@ TEST(anything_else_is_refused_with_examples)
         "1969-12-31T23:59:59Z",
         "2026-12-25T09:30:00.0000000000000000000000000000000000000000000Z and more",
     };
-    char why[WHY_MAX];
+    struct error_text why;
     struct when when;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        ck_assert_msg(!when_parse(slice_text(texts[i]), &when, why), "\"%s\" is read", texts[i]);
-        ck_assert_ptr_nonnull(strstr(why, "an age (15m"));
+        ck_assert_msg(!when_parse(slice_text(texts[i]), &when, &why), "\"%s\" is read", texts[i]);
+        ck_assert_ptr_nonnull(strstr(why.text, "an age (15m"));
     }
-    ck_assert(!when_parse(slice_of("now\0", 4), &when, why));
+    ck_assert(!when_parse(slice_of("now\0", 4), &when, &why));
 }
 
 TEST(two_readings_of_an_age_agree_within_five_seconds)

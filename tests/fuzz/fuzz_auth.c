@@ -9,6 +9,7 @@
 
 #include <base/config/values.h>
 #include <base/encoding/base64.h>
+#include <base/error_text.h>
 #include <statemachine/statemachine_auth.h>
 #include <wire/command/command_auth.h>
 
@@ -33,11 +34,11 @@ static void make_identity(struct admission *admission)
     struct auth_role role = { .name = slice_text("app"), .n = 1 };
     struct auth_token token = { .name = slice_text("app"), .n_roles = 1, .roles = { role.name } };
     struct credential credential;
-    char why[WHY_MAX];
+    struct error_text why;
     role.permissions[0] = (struct auth_permission){ .scope = GRANT_PREFIX,
                                                     .access = ACCESS_WRITE,
                                                     .key = slice_text("app/") };
-    FUZZ_MUST(admission_identify(admission, "Bearer " TOKEN, NULL, 0, &credential, why) &&
+    FUZZ_MUST(admission_identify(admission, "Bearer " TOKEN, NULL, 0, &credential, &why) &&
               credential.kind == CREDENTIAL_TOKEN);
     token.id = credential.id;
     memcpy(token.digest, credential.digest, sizeof token.digest);
@@ -80,10 +81,11 @@ static void check_identities(void)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct admission *admission;
-    char why[WHY_MAX], hidden[17], base64[BASE64_ENCODED_SIZE(16) + 1];
+    char hidden[17], base64[BASE64_ENCODED_SIZE(16) + 1];
+    struct error_text why;
     /* The fuzzer would learn a constant from the comparison below, and have it echoed. */
     snprintf(hidden, sizeof hidden, "%016llx", (unsigned long long)XXH3_64bits(data, size));
-    FUZZ_MUST(admission_open(&(struct admission_config){ .auth = true }, &admission, why));
+    FUZZ_MUST(admission_open(&(struct admission_config){ .auth = true }, &admission, &why));
     rest_server_start(admission);
     make_identity(admission);
     make_key("hidden", hidden);

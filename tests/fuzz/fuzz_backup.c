@@ -39,7 +39,7 @@ static void check(struct slice bytes)
     struct state_store *view = stream_view_new();
     enum err err = read_stream(bytes, bytes.size, view, &whole);
     FUZZ_MUST(read_stream(bytes, 1 + bytes.size % 61, NULL, &in_parts) == err);
-    FUZZ_MUST(whole.keys == in_parts.keys && (err == OK) == (whole.fault[0] == '\0'));
+    FUZZ_MUST(whole.keys == in_parts.keys && (err == OK) == (whole.fault.text[0] == '\0'));
     FUZZ_MUST(state_stream_scan(view, NULL, find_row, view) == OK);
     if (err == OK && verifier_load(&whole, view) == OK)
         FUZZ_MUST(whole.info.size == bytes.size && whole.info.checksum == checksum(0, bytes));

@@ -11,6 +11,7 @@
 #include <api/rest/admin/auth_json.h>
 #include <api/rest/json_reader.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <wire/command/command_auth.h>
 
 static void check_header(const char *header)
@@ -18,18 +19,18 @@ static void check_header(const char *header)
     static struct admission *admission;
     struct credential credential, again;
     struct authorization parsed;
-    char why[WHY_MAX] = "";
+    struct error_text why = { "" };
     if (admission == NULL)
-        FUZZ_MUST(admission_open(&(struct admission_config){ .auth = true }, &admission, why));
-    bool good = admission_identify(admission, header, NULL, 1, &credential, why);
-    FUZZ_MUST(good || (why[0] != '\0' && credential.kind == CREDENTIAL_NONE));
+        FUZZ_MUST(admission_open(&(struct admission_config){ .auth = true }, &admission, &why));
+    bool good = admission_identify(admission, header, NULL, 1, &credential, &why);
+    FUZZ_MUST(good || (why.text[0] != '\0' && credential.kind == CREDENTIAL_NONE));
     if (!good)
         return;
-    FUZZ_MUST(credential.kind == CREDENTIAL_TOKEN && credential_read(header, &parsed, why));
+    FUZZ_MUST(credential.kind == CREDENTIAL_TOKEN && credential_read(header, &parsed, &why));
     FUZZ_MUST(parsed.size == (credential.login.key != 0 ? LOGIN_TOKEN_SIZE : TOKEN_TEXT_SIZE));
     FUZZ_MUST(strlen(credential.name) <= IDENTITY_NAME_MAX);
     FUZZ_MUST(
-        admission_identify(admission, header, NULL, 1, &again, why)); /* now it is a recent one */
+        admission_identify(admission, header, NULL, 1, &again, &why)); /* now it is a recent one */
     FUZZ_MUST(again.kind == credential.kind && again.id == credential.id &&
               strcmp(again.name, credential.name) == 0 &&
               auth_same_digest(again.digest, credential.digest));

@@ -6,6 +6,7 @@
 #include <backup/backup_retention.h>
 #include <backup/run_reader.h>
 #include <backup/run_writer.h>
+#include <base/error_text.h>
 #include <storage/datadir/directory_remove.h>
 
 #include <fcntl.h>
@@ -57,7 +58,7 @@ static void add_file(const char *folder, struct fuzz_input *in)
 
 static void search(const struct backup_listing *listing, struct when when, uint64_t run)
 {
-    char fault[BACKUP_MESSAGE_MAX];
+    struct error_text fault;
     const struct backup_choice choice = backup_choice_find(listing, when, run);
     const struct backup_target *target = choice.targets;
     if (choice.verdict != CHOICE_FOUND)
@@ -65,7 +66,7 @@ static void search(const struct backup_listing *listing, struct when when, uint6
     FUZZ_MUST(choice.n == 1 && (run == 0 || target->run->name.number == run));
     /* No file has a block, whatever its header says. */
     FUZZ_MUST(run_reader_entries(listing->folder, target->run, 0, target->high, NULL, NULL,
-                                 fault) == (target->high == 0));
+                                 &fault) == (target->high == 0));
 }
 
 static bool is_even(const struct backup_listing *listing, const struct backup_run *run,

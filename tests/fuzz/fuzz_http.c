@@ -8,6 +8,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 
+#include <base/error_text.h>
 #include <base/log.h>
 #include <http/request/guard.h>
 
@@ -99,12 +100,12 @@ static void set_up(void)
                                   .evict_after_ms = FOREVER_MS,
                                   .buffered_max = 8 * BODY_MAX,
                                   .priority = 1 };
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
     signal(SIGPIPE, SIG_IGN);
     log_setup(LOG_LEVEL_ERROR, LOG_FORMAT_TEXT, "fuzz");
     base = event_base_new();
     FUZZ_MUST(base != NULL && event_base_priority_init(base, 3) == 0);
-    FUZZ_MUST(http_server_new(base, &config, handle, error_body, NULL, &server, message) == OK);
+    FUZZ_MUST(http_server_new(base, &config, handle, error_body, NULL, &server, &message) == OK);
 }
 
 /* ---- the client */

@@ -3,6 +3,7 @@
  * What is accepted is within bounds; what is refused is refused with a sentence. */
 #include "tests/fuzz/fuzz.h"
 
+#include <base/error_text.h>
 #include <base/log.h>
 #include <server/options/options.h>
 
@@ -14,7 +15,7 @@ static void check_file(struct slice text)
     static int fd = -1;
     static char path[64];
     static struct options options;
-    char why[WHY_MAX] = "";
+    struct error_text why = { "" };
     if (fd < 0) {
         fd = memfd_create("holdfast.conf", MFD_CLOEXEC);
         FUZZ_MUST(fd >= 0);
@@ -23,11 +24,11 @@ static void check_file(struct slice text)
     FUZZ_MUST(ftruncate(fd, 0) == 0);
     FUZZ_MUST(pwrite(fd, text.data, text.size, 0) == (ssize_t)text.size);
     memset(&options, 0, sizeof options);
-    if (!options_load_file(path, &options, why)) {
-        FUZZ_MUST(why[0] != '\0' && strlen(why) < WHY_MAX);
+    if (!options_load_file(path, &options, &why)) {
+        FUZZ_MUST(why.text[0] != '\0' && strlen(why.text) < ERROR_TEXT_MAX);
         return;
     }
-    FUZZ_MUST(why[0] == '\0');
+    FUZZ_MUST(why.text[0] == '\0');
     FUZZ_MUST(options.peers.n <= MEMBERS_MAX);
     FUZZ_MUST(strlen(options.id) <= NODE_NAME_MAX);
     FUZZ_MUST(options.election.min_ms <= options.election.max_ms);
@@ -38,23 +39,24 @@ static void check_values(const char *text)
 {
     uint64_t a, b;
     bool flag;
-    char why[WHY_MAX] = "", out[ADDRESS_MAX + 1], again[ADDRESS_MAX + 1];
+    char out[ADDRESS_MAX + 1], again[ADDRESS_MAX + 1];
+    struct error_text why = { "" };
     struct address_list list;
-    if (value_duration(text, 1, 60000, &a, why))
+    if (value_duration(text, 1, 60000, &a, &why))
         FUZZ_MUST(a >= 1 && a <= 60000);
-    if (value_duration_range(text, 1, 60000, &a, &b, why))
+    if (value_duration_range(text, 1, 60000, &a, &b, &why))
         FUZZ_MUST(a >= 1 && a <= b && b <= 60000);
-    if (value_count(text, 1, 100, &a, why))
+    if (value_count(text, 1, 100, &a, &why))
         FUZZ_MUST(a >= 1 && a <= 100);
-    if (value_size(text, 1, 1 << 20, &a, why))
+    if (value_size(text, 1, 1 << 20, &a, &why))
         FUZZ_MUST(a >= 1 && a <= 1 << 20);
-    if (value_flag(text, &flag, why))
+    if (value_flag(text, &flag, &why))
         FUZZ_MUST(strlen(text) <= 5);
-    if (value_name(text, out, why))
+    if (value_name(text, out, &why))
         FUZZ_MUST(strcmp(text, out) == 0 && strlen(out) <= NODE_NAME_MAX);
-    if (value_address(text, out, why))
-        FUZZ_MUST(value_address(out, again, why) && strcmp(out, again) == 0);
-    if (value_addresses(text, &list, why)) {
+    if (value_address(text, out, &why))
+        FUZZ_MUST(value_address(out, again, &why) && strcmp(out, again) == 0);
+    if (value_addresses(text, &list, &why)) {
         FUZZ_MUST(list.n <= MEMBERS_MAX);
         for (uint32_t i = 0; i < list.n; i++)
             FUZZ_MUST(strlen(list.at[i]) <= ADDRESS_MAX);

@@ -1,8 +1,9 @@
 /* pipe.c - replaces src/http/listen.c at link time: servers listen on an unnamed local socket,
  * whatever address they are given. */
-#include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
+#include "tests/fuzz/fuzz.h"
 
+#include <base/error_text.h>
 #include <http/listen.h>
 
 #include <errno.h>
@@ -20,11 +21,11 @@ static int new_socket(void)
     return fd;
 }
 
-enum err address_listen(const char *text, struct listeners *out, char *message)
+enum err address_listen(const char *text, struct listeners *out, struct error_text *message)
 {
     int fd = new_socket();
     (void)text;
-    (void)message;
+    (void)message->text;
     FUZZ_MUST(bind(fd, (struct sockaddr *)&address, sizeof(sa_family_t)) == 0);
     address_size = sizeof address;
     FUZZ_MUST(getsockname(fd, (struct sockaddr *)&address, &address_size) == 0);
@@ -33,9 +34,10 @@ enum err address_listen(const char *text, struct listeners *out, char *message)
     return OK;
 }
 
-enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
+enum err address_listen_shared(const struct listeners *others, struct listeners *out,
+                               struct error_text *message)
 {
-    (void)others, (void)out, (void)message;
+    (void)others, (void)out, (void)message->text;
     FUZZ_MUST(false); /* one thread is enough here */
     return ERR_IO;
 }

@@ -1,13 +1,14 @@
 /* rest_server.c - runs the API server and a one-node cluster in the fuzzer's thread, and checks
  * that every response is well-formed. */
+#include "tests/fuzz/rest_server.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
-#include "tests/fuzz/rest_server.h"
 #include "tests/node/one_node.h"
 #include "tests/support/test.h"
 
 #include <api/api.h>
 #include <api/json_scan.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <http/http.h>
 
@@ -80,7 +81,7 @@ void rest_server_start(struct admission *admission)
                                  .cpu_us = now_us,
                                  .admission = admission,
                                  .storage = "memory" };
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
     struct node_status status;
     if (base == NULL) {
         signal(SIGPIPE, SIG_IGN);
@@ -89,7 +90,7 @@ void rest_server_start(struct admission *admission)
         FUZZ_MUST(base != NULL && event_base_priority_init(base, 3) == 0);
     }
     start_node();
-    FUZZ_MUST(api_new(base, &config, rest_node, &rest_api, message) == OK);
+    FUZZ_MUST(api_new(base, &config, rest_node, &rest_api, &message) == OK);
     for (int i = 0;; i++) {
         FUZZ_MUST(i < ELECTION_TURNS);
         turn_node();

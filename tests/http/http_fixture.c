@@ -2,6 +2,7 @@
 #include "http_fixture.h"
 #include "tests/support/secure_socket.h"
 
+#include <base/error_text.h>
 #include <base/log.h>
 
 #include <event2/event.h>
@@ -92,10 +93,10 @@ static void open_server(size_t buffered_max, uint32_t headers_patience, uint32_t
                                   .write_timeout_ms = WRITE_MS * patience,
                                   .priority = 1,
                                   .tls = tls };
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
     ck_assert_msg(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &server,
-                                  message) == OK,
-                  "%s", message);
+                                  &message) == OK,
+                  "%s", message.text);
     port = http_server_port(server);
 }
 

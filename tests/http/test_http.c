@@ -6,6 +6,7 @@
 #include "tests/support/test.h"
 
 #include <base/address.h>
+#include <base/error_text.h>
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -506,19 +507,20 @@ TEST(invalid_or_busy_listen_addresses_are_reported)
         "",      ":",       "localhost", "localhost:",   "localhost:x",        "localhost:65536",
         "a b:1", "[::1:80", "::1:80",    "localhost:-1", "http://localhost:80"
     };
-    char host[256], why[HTTP_MESSAGE_MAX];
+    char host[256];
+    struct error_text why;
     uint16_t number;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        why[0] = '\0';
-        ck_assert_msg(!address_parse(wrong[i], true, host, &number, why), "'%s'", wrong[i]);
-        ck_assert(strlen(why) > 0);
+        why.text[0] = '\0';
+        ck_assert_msg(!address_parse(wrong[i], true, host, &number, &why), "'%s'", wrong[i]);
+        ck_assert(strlen(why.text) > 0);
     }
-    ck_assert(address_parse("[::1]:80", false, host, &number, why));
+    ck_assert(address_parse("[::1]:80", false, host, &number, &why));
     ck_assert_str_eq(host, "::1");
-    ck_assert(address_parse("localhost:8001", false, host, &number, why));
+    ck_assert(address_parse("localhost:8001", false, host, &number, &why));
     ck_assert_uint_eq(number, 8001);
-    ck_assert(!address_parse("localhost:0", false, host, &number, why));
-    ck_assert(address_parse("localhost:0", true, host, &number, why));
+    ck_assert(!address_parse("localhost:0", false, host, &number, &why));
+    ck_assert(address_parse("localhost:0", true, host, &number, &why));
 
     struct http_config config = { .headers_max = 1000, .connections_max = 1 };
     char taken[64];
@@ -526,12 +528,12 @@ TEST(invalid_or_busy_listen_addresses_are_reported)
     snprintf(taken, sizeof taken, "127.0.0.1:%u", port);
     config.address = taken;
     ck_assert_int_eq(
-        http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why),
+        http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, &why),
         ERR_LOCKED);
-    ck_assert_ptr_nonnull(strstr(why, "is in use"));
+    ck_assert_ptr_nonnull(strstr(why.text, "is in use"));
     config.address = "no-such-host.invalid:80";
     ck_assert_int_eq(
-        http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why),
+        http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, &why),
         ERR_NOT_FOUND);
-    ck_assert_ptr_nonnull(strstr(why, "cannot be resolved"));
+    ck_assert_ptr_nonnull(strstr(why.text, "cannot be resolved"));
 }

@@ -252,7 +252,7 @@ TEST(malformed_request_heads_are_refused)
         int status = parse_head(cases[i].text, strlen(cases[i].text), &head, &rejection);
         ck_assert_msg(status == cases[i].status, "case %zu: status %d, not %d, for:\n%s", i, status,
                       cases[i].status, cases[i].text);
-        ck_assert(strlen(rejection.message) > 0 && strlen(rejection.code) > 0);
+        ck_assert(strlen(rejection.message.text) > 0 && strlen(rejection.code) > 0);
     }
 }
 
@@ -275,7 +275,7 @@ TEST(unusual_but_valid_request_heads_pass)
         struct head head;
         struct rejection rejection;
         int status = parse_head(texts[i], strlen(texts[i]), &head, &rejection);
-        ck_assert_msg(status == 0, "case %zu: status %d (%s)", i, status, rejection.message);
+        ck_assert_msg(status == 0, "case %zu: status %d (%s)", i, status, rejection.message.text);
     }
 }
 
@@ -345,7 +345,7 @@ TEST(long_headers_and_a_long_uri_get_different_errors)
     ck_assert_int_eq(scan_head(text, most, 0, HEADERS_MAX, &end, &rejection), SCAN_MORE);
     ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &rejection), SCAN_REFUSED);
     ck_assert_int_eq(rejection.status, 431);
-    ck_assert_ptr_nonnull(strstr(rejection.message, "16384"));
+    ck_assert_ptr_nonnull(strstr(rejection.message.text, "16384"));
     /* One byte too many, and the empty line within the same read. */
     memcpy(text + most - 3, "\r\n\r\n", 4);
     ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &rejection), SCAN_REFUSED);

@@ -4,6 +4,7 @@
 #include "tests/support/test.h"
 
 #include <base/clock.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <http/http.h>
 #include <http/stranger_queue.h>
@@ -135,9 +136,9 @@ static void open_server(uint32_t connections_max)
                                   .idle_timeout_ms = 10 * WAIT_MS,
                                   .write_timeout_ms = 2 * EVICT_AFTER_MS, /* for frequent ticks */
                                   .members_only = true };
-    char message[HTTP_MESSAGE_MAX];
-    ck_assert_msg(http_server_new(base, &config, on_request, NULL, NULL, &server, message) == OK,
-                  "%s", message);
+    struct error_text message;
+    ck_assert_msg(http_server_new(base, &config, on_request, NULL, NULL, &server, &message) == OK,
+                  "%s", message.text);
 }
 
 static struct http_stats stats(void)

@@ -3,6 +3,7 @@
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
 
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <statemachine/statemachine_members.h>
 #include <storage/memory_stores.h>
@@ -47,7 +48,7 @@ struct member {
     bool woken, storage_woken, held;
     uint64_t disk_at_ms[DISK_QUEUES]; /* when the oldest job of each is done; 0: none */
     struct outgoing out[CLUSTER_NODES_MAX][LANES];
-    char refused[REFUSAL_MAX], removed[REFUSAL_MAX];
+    struct error_text refused, removed;
     bool joined; /* it received the initial members when it joined: */
     struct node_peer initial[MEMBERS_MAX];
     uint32_t n_initial;
@@ -121,13 +122,13 @@ static void storage_wake(void *arg)
 static void on_refused(void *arg, const struct refusal *refusal)
 {
     struct member *member = arg;
-    snprintf(member->refused, sizeof member->refused, "%s", refusal->why);
+    error_text_set(&member->refused, "%s", refusal->why.text);
 }
 
 static void on_removed(void *arg, const char *why)
 {
     struct member *member = arg;
-    snprintf(member->removed, sizeof member->removed, "%s", why);
+    snprintf(member->removed.text, sizeof member->removed, "%s", why);
 }
 
 /* ---- the network */
@@ -372,12 +373,12 @@ static void start(struct cluster *cluster, uint32_t i)
                               .refused = on_refused,
                               .removed = on_removed,
                               .arg = member };
-    char message[STORAGE_MESSAGE_MAX];
-    member->refused[0] = '\0';
+    struct error_text message;
+    member->refused.text[0] = '\0';
     enum err err = node_new(&config, &host, member->log, member->state, member->snapshots,
-                            &member->network, &member->node, message);
+                            &member->network, &member->node, &message);
     if (err == ERR_FOREIGN) {
-        snprintf(member->refused, sizeof member->refused, "%s", message);
+        error_text_set(&member->refused, "%s", message.text);
         memory_disk_crash(member->disk, 0, 0);
         return;
     }
@@ -744,12 +745,12 @@ int cluster_await_leader(struct cluster *cluster)
 
 const char *cluster_removed(struct cluster *cluster, uint32_t i)
 {
-    return cluster->members[i].removed[0] != '\0' ? cluster->members[i].removed : NULL;
+    return cluster->members[i].removed.text[0] != '\0' ? cluster->members[i].removed.text : NULL;
 }
 
 const char *cluster_refused(struct cluster *cluster, uint32_t i)
 {
-    return cluster->members[i].refused[0] != '\0' ? cluster->members[i].refused : NULL;
+    return cluster->members[i].refused.text[0] != '\0' ? cluster->members[i].refused.text : NULL;
 }
 
 void cluster_link(struct cluster *cluster, uint32_t from, uint32_t to, bool up)

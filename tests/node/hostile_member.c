@@ -8,6 +8,7 @@
 #include "tests/node/hostile_peer.h"
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <peer/peer.h>
@@ -30,7 +31,7 @@ struct program {
     struct hostile hostile;
     struct network *network;
     uint64_t sent, bodies, refused, frames_left;
-    char reasons[REASONS_MAX][REFUSAL_MAX];
+    char reasons[REASONS_MAX][ERROR_TEXT_MAX];
     uint32_t n_reasons;
 };
 
@@ -63,7 +64,7 @@ static void on_unreachable(void *arg, raft_id peer, enum lane lane)
 
 static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
 {
-    const char *why = refusal->why;
+    const char *why = refusal->why.text;
     struct program *p = arg;
     (void)peer;
     p->refused++;
@@ -71,7 +72,7 @@ static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
         if (strcmp(p->reasons[i], why) == 0)
             return;
     if (p->n_reasons < REASONS_MAX)
-        snprintf(p->reasons[p->n_reasons++], REFUSAL_MAX, "%s", why);
+        snprintf(p->reasons[p->n_reasons++], ERROR_TEXT_MAX, "%s", why);
 }
 
 /* ---- sending */
@@ -107,12 +108,12 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 
 static struct tls *open_tls(const char *key_file)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     if (key_file == NULL)
         return NULL;
-    struct tls *tls = tls_new(&(struct tls_files){ .cluster_key = key_file }, why);
+    struct tls *tls = tls_new(&(struct tls_files){ .cluster_key = key_file }, &why);
     if (tls == NULL)
-        die(key_file, why);
+        die(key_file, why.text);
     return tls;
 }
 
@@ -124,10 +125,10 @@ static struct transport *join(struct program *p, const struct identity *own, con
                                        .response_timeout_ms = 5000,
                                        .tls = open_tls(key_file) };
     struct transport *transport;
-    char message[STORAGE_MESSAGE_MAX + REFUSAL_MAX];
+    struct error_text message;
     memcpy(config.incarnation, own->incarnation, INCARNATION_SIZE);
-    if (transport_new(p->base, &config, own->raft_addr, &transport, message) != OK)
-        die(own->raft_addr, message);
+    if (transport_new(p->base, &config, own->raft_addr, &transport, &message) != OK)
+        die(own->raft_addr, message.text);
     p->network = transport_network(transport);
     return transport;
 }
@@ -167,7 +168,7 @@ int main(int argc, char **argv)
 {
     static struct program p;
     struct identity own;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     const char *key_file = NULL;
     bool lies = false;
     if (argc < 4)
@@ -178,8 +179,8 @@ int main(int argc, char **argv)
         else if (strncmp(argv[i], "--cluster-key-file=", 19) == 0)
             key_file = argv[i] + 19;
     }
-    if (data_directory_identity(argv[1], &own, message) != OK)
-        die(argv[1], message);
+    if (data_directory_identity(argv[1], &own, &message) != OK)
+        die(argv[1], message.text);
     signal(SIGPIPE, SIG_IGN);
     log_set_level(LOG_LEVEL_ERROR);
     p.base = event_base_new();

@@ -3,6 +3,7 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <base/log.h>
 #include <node/shared/node_private.h>
 #include <storage/memory/memory_disk.h>
@@ -735,9 +736,10 @@ TEST(a_node_does_not_start_with_a_state_that_ends_before_its_log_begins)
     struct memory_disk *empty = memory_disk_new(&config.identity);
     struct log_store *log = log_memory_open(cluster_disk(cluster, 0), NULL);
     struct state_store *state = state_memory_open(empty, NULL);
-    char message[STORAGE_MESSAGE_MAX];
-    ck_assert_int_eq(node_new(&config, &host, log, state, NULL, NULL, &node, message), ERR_CORRUPT);
-    ck_assert_ptr_nonnull(strstr(message, "the state directory was lost or replaced"));
+    struct error_text message;
+    ck_assert_int_eq(node_new(&config, &host, log, state, NULL, NULL, &node, &message),
+                     ERR_CORRUPT);
+    ck_assert_ptr_nonnull(strstr(message.text, "the state directory was lost or replaced"));
     log->ops->close(log);
     state->ops->close(state);
     memory_disk_free(empty);
@@ -758,7 +760,7 @@ TEST(a_sender_with_the_id_of_the_receiver_is_refused)
     struct refusal refusal;
     ck_assert_int_eq(events.on_body(events.arg, &envelope, NULL, slice_text(""), &refusal),
                      VERDICT_REFUSED);
-    ck_assert_str_eq(refusal.why, "the sender has the id of this node");
+    ck_assert_str_eq(refusal.why.text, "the sender has the id of this node");
     cluster_free(cluster);
 }
 

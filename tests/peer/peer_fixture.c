@@ -2,6 +2,8 @@
  * text frames. */
 #include "peer_fixture.h"
 
+#include <base/error_text.h>
+
 struct event_base *base;
 struct node nodes[NODES];
 
@@ -127,13 +129,14 @@ void node_open(struct node *node, uint16_t port)
     struct transport_config config = {
         .cluster = 7, .self = node->id, .connect_timeout_ms = 300, .response_timeout_ms = 1500
     };
-    char address[64], message[HTTP_MESSAGE_MAX];
+    char address[64];
+    struct error_text message;
     snprintf(address, sizeof address, "127.0.0.1:%u", port != 0 ? port : tool_reserve_port());
     config.listen = address;
     ck_assert_msg(transport_new(base, &config,
                                 node->advertised != NULL ? node->advertised : address,
-                                &node->transport, message) == OK,
-                  "%s", message);
+                                &node->transport, &message) == OK,
+                  "%s", message.text);
     node->port = transport_port(node->transport);
     if (node->timer == NULL)
         node->timer = event_new(base, -1, 0, on_timer, node);

@@ -1,6 +1,7 @@
 /* A refusal's facts travel beside its sentence, and are read from a peer that may lie. */
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <peer/refusal.h>
 
 #include <string.h>
@@ -18,12 +19,12 @@ static struct refusal round_trip(const struct refusal *sent)
 LOOP_TEST(each_kind_arrives_with_the_lineage_whatever_the_sentence_says, 0, REFUSED_KINDS)
 {
     struct refusal sent;
-    refusal_set(&sent, (enum refusal_kind)_i, "removed: \"%0*d", REFUSAL_MAX, 0);
+    refusal_set(&sent, (enum refusal_kind)_i, "removed: \"%0*d", ERROR_TEXT_MAX, 0);
     sent.lineage = (struct lineage){ .origin = UINT64_MAX, .founded_ms = 1700000000000 };
     strcpy(sent.raft_addr, "[::1]:7000");
     struct refusal received = round_trip(&sent);
     ck_assert_int_eq(received.kind, _i);
-    ck_assert_str_eq(received.why, sent.why);
+    ck_assert_str_eq(received.why.text, sent.why.text);
     ck_assert_str_eq(received.raft_addr, sent.raft_addr);
     ck_assert_mem_eq(&received.lineage, &sent.lineage, sizeof sent.lineage);
 }
@@ -45,7 +46,7 @@ TEST(unknown_and_invalid_fields_cause_no_action)
                                   "\"voters\": -1, \"lineage\": \"1/x\", \"raft_addr\": 7}}"),
                        &received));
     ck_assert_int_eq(received.kind, REFUSED_OTHER);
-    ck_assert_str_eq(received.why, "a b");
+    ck_assert_str_eq(received.why.text, "a b");
     ck_assert(received.voters == 0 && received.lineage.founded_ms == 0);
     ck_assert_str_eq(received.raft_addr, "");
 }

@@ -2,6 +2,7 @@
 #include "peer_fixture.h"
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <http/server_state.h>
 #include <peer/transport.h>
 
@@ -170,7 +171,7 @@ TEST(a_refused_peer_receives_the_reason)
     nodes[1].verdict = VERDICT_REFUSED;
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "hello");
     WAIT(nodes[0].refused, 1);
-    ck_assert_str_eq(nodes[0].refusal.why, "this node takes nothing");
+    ck_assert_str_eq(nodes[0].refusal.why.text, "this node takes nothing");
     ck_assert_uint_ge(stats_of(&nodes[0]).refused_out, 1);
     ck_assert_uint_ge(stats_of(&nodes[1]).refused_in, 1);
 }
@@ -501,13 +502,14 @@ TEST(a_busy_address_is_reported_at_creation)
     struct transport_config config = {
         .cluster = 7, .self = 1, .connect_timeout_ms = 1, .response_timeout_ms = 1
     };
-    char address[64], message[HTTP_MESSAGE_MAX] = "";
+    char address[64];
+    struct error_text message = { "" };
     struct transport *transport;
     snprintf(address, sizeof address, "127.0.0.1:%u", nodes[0].port);
-    ck_assert_int_eq(transport_new(base, &config, address, &transport, message), ERR_IO);
-    ck_assert_ptr_nonnull(strstr(message, "is in use"));
-    ck_assert_int_eq(transport_new(base, &config, "nonsense", &transport, message), ERR_IO);
-    ck_assert_ptr_nonnull(strstr(message, "host:port"));
+    ck_assert_int_eq(transport_new(base, &config, address, &transport, &message), ERR_IO);
+    ck_assert_ptr_nonnull(strstr(message.text, "is in use"));
+    ck_assert_int_eq(transport_new(base, &config, "nonsense", &transport, &message), ERR_IO);
+    ck_assert_ptr_nonnull(strstr(message.text, "host:port"));
 }
 
 TEST(before_the_start_nothing_is_delivered_and_nothing_is_lost)

@@ -2,6 +2,7 @@
  * changing lookups, late or lost replies, and nodes that see different sets. */
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <raft/raft.h>
 #include <server/bootstrap/join.h>
 #include <server/discovery/discover_rules.h>
@@ -15,7 +16,7 @@
 
 static struct discovery discovery;
 static struct round round_now;
-static char why[WHY_MAX];
+static struct error_text why;
 
 static void name_of(unsigned node, char *out)
 {
@@ -70,13 +71,13 @@ static struct whois_reply *add_member_reply(unsigned node, const char *first)
 
 static enum discovery_verdict decide(void)
 {
-    return discovery_decide(&discovery, &round_now, why);
+    return discovery_decide(&discovery, &round_now, &why);
 }
 
 #define ck_waits(sentence)                                                                         \
     do {                                                                                           \
         ck_assert_int_eq(decide(), DISCOVERY_WAIT);                                                \
-        ck_assert_msg(strstr(why, sentence) != NULL, "it says: %s", why);                          \
+        ck_assert_msg(strstr(why.text, sentence) != NULL, "it says: %s", why.text);                          \
     } while (0)
 
 static void see_all_wait(const char *nodes, const char *ready)
@@ -299,7 +300,7 @@ static void step(struct sim_node *sim_node)
         get_reply(sim_node, &sim_node->round.replies[sim_node->next++]);
         return;
     }
-    switch (discovery_decide(&sim_node->discovery, &sim_node->round, why)) {
+    switch (discovery_decide(&sim_node->discovery, &sim_node->round, &why)) {
     case DISCOVERY_BOOTSTRAP:
         sim_node->begun = true;
         sim_node->first = sim_node->discovery.ready;

@@ -2,6 +2,7 @@
  * messages. */
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <server/options/options.h>
 
 #include <stdarg.h>
@@ -11,7 +12,7 @@
 #include <unistd.h>
 
 static struct options options;
-static char why[WHY_MAX];
+static struct error_text why;
 
 /* Loads a command line given as words; the last is NULL. */
 static bool load(const char *first, ...)
@@ -23,9 +24,9 @@ static bool load(const char *first, ...)
     for (const char *word = first; word != NULL; word = va_arg(words, const char *))
         argv[argc++] = strdup(word);
     va_end(words);
-    why[0] = '\0';
+    why.text[0] = '\0';
     int n = argc;
-    bool fine = options_load(&n, argv, &options, why) == FLAGS_READ;
+    bool fine = options_load(&n, argv, &options, &why) == FLAGS_READ;
     for (int i = 1; i < argc; i++)
         free(argv[i]);
     return fine;
@@ -60,14 +61,14 @@ static void no_config(void)
 #define ck_refused(sentence, ...)                                                                  \
     do {                                                                                           \
         ck_assert_msg(!load(__VA_ARGS__), "it was accepted");                                      \
-        ck_assert_msg(strstr(why, sentence), "said: %s", why);                                     \
+        ck_assert_msg(strstr(why.text, sentence), "said: %s", why.text);                                     \
     } while (0)
 
 TEST_SETTINGS(.tear_down = no_config);
 
 TEST(the_defaults_give_a_single_node_cluster)
 {
-    ck_assert_msg(load(NULL), "%s", why);
+    ck_assert_msg(load(NULL), "%s", why.text);
     ck_assert_str_eq(options.id, "node1");
     ck_assert_str_eq(options.http_addr, "localhost:8001");
     ck_assert_str_eq(options.raft_addr, "localhost:9001");
@@ -84,7 +85,7 @@ TEST(flags_are_accepted_with_one_dash)
 {
     ck_assert_msg(load("-id=node1", "-raft-addr=localhost:9001", "-http-addr=localhost:8001",
                        "-data-dir=./data", "-peers=localhost:9002,localhost:9003", NULL),
-                  "%s", why);
+                  "%s", why.text);
     ck_assert_uint_eq(options.peers.n, 2);
     ck_assert_str_eq(options.peers.at[0], "localhost:9002");
     ck_assert_str_eq(options.peers.at[1], "localhost:9003");
@@ -92,7 +93,8 @@ TEST(flags_are_accepted_with_one_dash)
 
 TEST(the_nodes_own_address_is_dropped_from_its_peers)
 {
-    ck_assert_msg(load("--peers=localhost:9001,localhost:9002, LOCALHOST:9003", NULL), "%s", why);
+    ck_assert_msg(load("--peers=localhost:9001,localhost:9002, LOCALHOST:9003", NULL), "%s",
+                  why.text);
     ck_assert_uint_eq(options.peers.n, 2);
     ck_assert_str_eq(options.peers.at[0], "localhost:9002");
     ck_assert_str_eq(options.peers.at[1], "localhost:9003");
@@ -100,7 +102,7 @@ TEST(the_nodes_own_address_is_dropped_from_its_peers)
 
 TEST(listen_and_advertised_addresses_may_differ)
 {
-    ck_assert_msg(load("--http-addr=db1:8155", "--http-listen=0.0.0.0:8001", NULL), "%s", why);
+    ck_assert_msg(load("--http-addr=db1:8155", "--http-listen=0.0.0.0:8001", NULL), "%s", why.text);
     ck_assert_str_eq(options.http_addr, "db1:8155");
     ck_assert_str_eq(options.http_listen, "0.0.0.0:8001");
     ck_assert_str_eq(options.raft_listen, "localhost:9001");
@@ -108,32 +110,33 @@ TEST(listen_and_advertised_addresses_may_differ)
 
 TEST(an_empty_list_of_peers_is_one_node)
 {
-    ck_assert_msg(load("--peers=", NULL), "%s", why);
+    ck_assert_msg(load("--peers=", NULL), "%s", why.text);
     ck_assert_uint_eq(options.peers.n, 0);
 }
 
 TEST(values_that_would_be_capped_or_ignored_are_refused)
 {
-    ck_assert_msg(load("--write-buffer=640MiB", NULL), "%s", why);
+    ck_assert_msg(load("--write-buffer=640MiB", NULL), "%s", why.text);
     ck_refused("from 8MiB to 640MiB", "--write-buffer=641MiB", NULL);
-    ck_assert_msg(load("--degraded-after=1s", NULL) && load("--degraded-after=0", NULL), "%s", why);
+    ck_assert_msg(load("--degraded-after=1s", NULL) && load("--degraded-after=0", NULL), "%s",
+                  why.text);
     ck_refused("at least 1000ms, or 0", "--degraded-after=999ms", NULL);
     ck_assert_msg(load("--remove-dead-after=1s", NULL) && load("--remove-dead-after=0", NULL), "%s",
-                  why);
+                  why.text);
     ck_refused("at least 1000ms, or 0", "--remove-dead-after=999ms", NULL);
-    ck_assert_msg(load("--remove-dead-after=8760h", NULL), "%s", why);
+    ck_assert_msg(load("--remove-dead-after=8760h", NULL), "%s", why.text);
     ck_refused("out of range", "--remove-dead-after=8761h", NULL);
-    ck_assert_msg(load("--min-voters=1", NULL) && load("--min-voters=7", NULL), "%s", why);
+    ck_assert_msg(load("--min-voters=1", NULL) && load("--min-voters=7", NULL), "%s", why.text);
     ck_refused("out of range", "--min-voters=0", NULL);
     ck_refused("out of range", "--min-voters=8", NULL);
-    ck_assert_msg(load("--trace-rate=1", "--trace-collector=http://a", NULL), "%s", why);
+    ck_assert_msg(load("--trace-rate=1", "--trace-collector=http://a", NULL), "%s", why.text);
     ck_refused("without trace-collector", "--trace-rate=1", NULL);
     ck_assert_msg(load("--tls-min-version=TLSv1.3", "--tls-cert=a", "--tls-key=b", NULL), "%s",
-                  why);
+                  why.text);
     ck_refused("does not turn TLS on", "--tls-min-version=1.3", NULL);
     ck_refused("--peers is repeated", "--peers=a:1", "--peers=b:1", NULL);
     ck_refused("--join is repeated", "--join", "a:1", "-join", "b:1", NULL);
-    ck_assert_msg(load("--peers=a:1", "--peers=", "--peers=b:1", NULL), "%s", why);
+    ck_assert_msg(load("--peers=a:1", "--peers=", "--peers=b:1", NULL), "%s", why.text);
     ck_refused("--allow-host is repeated", "--allow-host=a", "--allow-host=b", NULL);
     ck_refused("--allow-origin is repeated", "--allow-origin=http://a", "--allow-origin=http://b",
                NULL);
@@ -144,7 +147,7 @@ TEST(errors_for_invalid_values_name_the_valid_ones)
 {
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
     ck_refused("write-buffer is above memory", "--memory=64MiB", "--write-buffer=65MiB", NULL);
-    ck_assert_msg(load("--memory=64MiB", "--write-buffer=64MiB", NULL), "%s", why);
+    ck_assert_msg(load("--memory=64MiB", "--write-buffer=64MiB", NULL), "%s", why.text);
     ck_refused("server has no flag --colour", "--colour=red", NULL);
     ck_refused("server has no flag -name; did you mean --id?", "-name=a", NULL);
     ck_refused("--id needs a value", "--id", NULL);
@@ -181,18 +184,19 @@ TEST(errors_for_invalid_values_name_the_valid_ones)
 
 TEST(discovery_sources_are_parsed)
 {
-    ck_assert_msg(load("--discover=dns:holdfast.default.svc:9001", "--expect=3", NULL), "%s", why);
+    ck_assert_msg(load("--discover=dns:holdfast.default.svc:9001", "--expect=3", NULL), "%s",
+                  why.text);
     ck_assert_int_eq(options.discover.kind, DISCOVER_DNS);
     ck_assert_str_eq(options.discover.name, "holdfast.default.svc");
     ck_assert_uint_eq(options.discover.port, 9001);
     ck_assert_uint_eq(options.expect, 3);
     ck_assert_msg(load("--discover=dns-srv:_raft._tcp.holdfast", "--dns-server=10.0.0.1:53", NULL),
-                  "%s", why);
+                  "%s", why.text);
     ck_assert_int_eq(options.discover.kind, DISCOVER_SRV);
     ck_assert_str_eq(options.discover.name, "_raft._tcp.holdfast");
     ck_assert_str_eq(options.dns_server, "10.0.0.1:53");
     ck_assert_uint_eq(options.expect, 0);
-    ck_assert_msg(load("--discover=dns:a:1", "--replace=node2", NULL), "%s", why);
+    ck_assert_msg(load("--discover=dns:a:1", "--replace=node2", NULL), "%s", why.text);
     ck_refused("is not a discovery source", "--discover=holdfast:9001", NULL);
     ck_refused("is not a discovery source", "--discover=dns-srv:", NULL);
     ck_refused("is not a discovery source", "--discover=dns-srv:a b", NULL);
@@ -213,7 +217,7 @@ TEST(contradictory_ways_of_joining_are_refused)
 {
     ck_refused("learner requires join", "--learner", NULL);
     ck_refused("replace requires join", "--replace=node2", NULL);
-    ck_assert_msg(load("--rejoin", NULL), "%s", why);
+    ck_assert_msg(load("--rejoin", NULL), "%s", why.text);
     ck_refused("requires a data directory", "--join=a:1", "--rejoin", "--storage=memory", NULL);
     ck_refused("a witness only votes", "--join=a:1", "--witness", "--learner", NULL);
     ck_refused("cannot replace a member", "--join=a:1", "--replace=b", "--storage=memory", NULL);
@@ -221,7 +225,7 @@ TEST(contradictory_ways_of_joining_are_refused)
 
 TEST(a_quota_must_fit_in_the_map)
 {
-    ck_assert_msg(load("--quota=1GiB", "--state-map-size=1GiB", NULL), "%s", why);
+    ck_assert_msg(load("--quota=1GiB", "--state-map-size=1GiB", NULL), "%s", why.text);
     ck_refused("is never reached", "--quota=1025MiB", "--state-map-size=1GiB", NULL);
 }
 
@@ -235,7 +239,7 @@ TEST(malformed_members_lists_and_urls_are_refused)
 TEST(more_than_seven_members_are_refused)
 {
     const char *six = "--peers=a:1,b:1,c:1,d:1,e:1,f:1";
-    ck_assert_msg(load(six, NULL), "%s", why);
+    ck_assert_msg(load(six, NULL), "%s", why.text);
     ck_refused("at most 7", "--peers=a:1,b:1,c:1,d:1,e:1,f:1,g:1", NULL);
 }
 
@@ -243,7 +247,7 @@ TEST(more_than_seven_members_are_refused)
 
 TEST(join_can_name_every_member_of_the_largest_cluster)
 {
-    ck_assert_msg(load("--join=" SIXTEEN, NULL), "%s", why);
+    ck_assert_msg(load("--join=" SIXTEEN, NULL), "%s", why.text);
     ck_refused("16 members", "--join=" SIXTEEN ",q:1", NULL);
     ck_refused("at most 7", "--peers=" SIXTEEN, NULL);
 }
@@ -253,13 +257,13 @@ TEST(durations_and_sizes_are_parsed)
     ck_refused("out of range", "--election-timeout=1-2s", "--flush-interval=2m", NULL);
     ck_assert_msg(load("--election-timeout=1s-1500ms", "--flush-interval=1m", "--log-map-size=1GiB",
                        "--redirect", NULL),
-                  "%s", why);
+                  "%s", why.text);
     ck_assert_uint_eq(options.election.min_ms, 1000);
     ck_assert_uint_eq(options.election.max_ms, 1500);
     ck_assert_uint_eq(options.flush_ms, 60000);
     ck_assert_uint_eq(options.log_map_bytes, 1ULL << 30);
     ck_assert(options.redirect);
-    ck_assert_msg(load("--election-timeout=0.5-1.5s", "--history-age=1h30m", NULL), "%s", why);
+    ck_assert_msg(load("--election-timeout=0.5-1.5s", "--history-age=1h30m", NULL), "%s", why.text);
     ck_assert_uint_eq(options.election.min_ms, 500);
     ck_assert_uint_eq(options.election.max_ms, 1500);
     ck_assert_uint_eq(options.history_age_ms, 90 * 60 * 1000);
@@ -279,13 +283,13 @@ TEST(units_of_sizes_mean_the_same_however_written)
     for (size_t i = 0; i < sizeof eight / sizeof eight[0]; i++) {
         char flag[64];
         snprintf(flag, sizeof flag, "--quota=%s", eight[i]);
-        ck_assert_msg(load(flag, NULL), "%s", why);
+        ck_assert_msg(load(flag, NULL), "%s", why.text);
         ck_assert_uint_eq(options.quota, 8ULL << 30);
     }
     ck_refused("not a size", "--quota=8iB", NULL);
-    ck_assert_msg(load("--quota=1.5GiB", NULL), "%s", why);
+    ck_assert_msg(load("--quota=1.5GiB", NULL), "%s", why.text);
     ck_assert_uint_eq(options.quota, 3ULL << 29);
-    ck_assert_msg(load("--quota=0.2500000000000000000000001Ti", NULL), "%s", why);
+    ck_assert_msg(load("--quota=0.2500000000000000000000001Ti", NULL), "%s", why.text);
     ck_assert_uint_eq(options.quota, 1ULL << 38);
     ck_refused("not a size", "--quota=1.5", NULL);
     ck_refused("not a size", "--quota=1.GiB", NULL);
@@ -306,7 +310,7 @@ TEST(flags_override_the_environment_which_overrides_the_file)
     setenv("HOLDFAST_RAFT_ADDR", "localhost:7004", 1);
     char flag[80];
     snprintf(flag, sizeof flag, "--config=%s", config_path);
-    ck_assert_msg(load("--raft-addr=localhost:7005", flag, NULL), "%s", why);
+    ck_assert_msg(load("--raft-addr=localhost:7005", flag, NULL), "%s", why.text);
     ck_assert_str_eq(options.id, "filed");
     ck_assert_str_eq(options.http_addr, "localhost:7003");
     ck_assert_str_eq(options.raft_addr, "localhost:7005");
@@ -319,16 +323,16 @@ LOOP_TEST(the_join_flag_overrides_lower_priority_peers_and_discover_flags, 0, 2)
     with_config(_i == 0 ? "peers = a:1, b:1\n"
                         : "discover = dns:a:1\nexpect = 3\ndns-server = 10.0.0.1:53\n");
     setenv("HOLDFAST_CONFIG", config_path, 1);
-    ck_assert_msg(load("--join=a:1", "--replace=b", NULL), "%s", why);
+    ck_assert_msg(load("--join=a:1", "--replace=b", NULL), "%s", why.text);
     ck_assert(options.join.n == 1 && options.peers.n == 0 && options.expect == 0);
     ck_refused("only one of them", "--join=a:1", "--peers=b:1", NULL);
     setenv("HOLDFAST_JOIN", "a:1", 1);
-    ck_assert_msg(load(NULL), "%s", why);
+    ck_assert_msg(load(NULL), "%s", why.text);
     ck_assert(options.join.n == 1 && options.peers.n == 0 && options.expect == 0);
     ck_refused("only one of them", "--peers=b:1", NULL);
     setenv("HOLDFAST_PEERS", "b:1", 1);
     ck_refused("only one of them", NULL);
-    ck_assert_msg(load("--join=c:1", NULL), "%s", why);
+    ck_assert_msg(load("--join=c:1", NULL), "%s", why.text);
 }
 
 TEST(a_configuration_file_may_have_comments_and_blank_lines)
@@ -339,7 +343,7 @@ TEST(a_configuration_file_may_have_comments_and_blank_lines)
     snprintf(sentence, sizeof sentence, "%s:3: id: \"n#1.x\"", config_path);
     ck_refused(sentence, flag, NULL);
     write_file(config_path, "\t id\t=  n1  # its name\r\n#id = n2\nredirect = yes");
-    ck_assert_msg(load(flag, NULL), "%s", why);
+    ck_assert_msg(load(flag, NULL), "%s", why.text);
     ck_assert_str_eq(options.id, "n1");
     ck_assert(options.redirect);
 }
@@ -376,7 +380,7 @@ TEST(flags_and_arguments_may_be_mixed)
                      (char[]){ "-5" },    (char[]){ "--col" },  (char[]){ "-red" },
                      (char[]){ "--" },    (char[]){ "--count" } };
     int argc = sizeof argv / sizeof argv[0];
-    ck_assert_msg(flags_read(table, 0, &argc, argv, &out, why) == FLAGS_READ, "%s", why);
+    ck_assert_msg(flags_read(table, 0, &argc, argv, &out, &why) == FLAGS_READ, "%s", why.text);
     ck_assert_int_eq(argc, 3);
     ck_assert_str_eq(argv[0], "a");
     ck_assert_str_eq(argv[1], "-5");
@@ -385,8 +389,8 @@ TEST(flags_and_arguments_may_be_mixed)
     ck_assert_str_eq(out.colour, "-red");
     char *ambiguous[] = { (char[]){ "paint" }, (char[]){ "--co=1" } };
     argc = 2;
-    ck_assert_int_eq(flags_read(table, 0, &argc, ambiguous, &out, why), FLAGS_INVALID);
-    ck_assert_str_eq(why, "paint has no flag --co; see: holdfast help paint");
+    ck_assert_int_eq(flags_read(table, 0, &argc, ambiguous, &out, &why), FLAGS_INVALID);
+    ck_assert_str_eq(why.text, "paint has no flag --co; see: holdfast help paint");
 }
 
 TEST(a_typo_gets_a_suggestion)

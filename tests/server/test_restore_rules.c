@@ -1,6 +1,7 @@
 /* test_restore_rules.c - which replies let a waiting node agree to `holdfast restore --running`. */
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <server/discovery/discover_rules.h>
 
 #include <stdio.h>
@@ -34,17 +35,18 @@ static struct round *round_of(const char *nodes)
 
 static void ck_refuses(const struct round *round, uint32_t n_nodes, const char *reason)
 {
-    char why[WHY_MAX] = "";
-    ck_assert_msg(!discovery_allows_restore(&self, round, n_nodes, why), "allowed: %s", reason);
-    ck_assert_msg(strstr(why, reason) != NULL, "expected \"%s\" in \"%s\"", reason, why);
+    struct error_text why = { "" };
+    ck_assert_msg(!discovery_allows_restore(&self, round, n_nodes, &why), "allowed: %s", reason);
+    ck_assert_msg(strstr(why.text, reason) != NULL, "expected \"%s\" in \"%s\"", reason, why.text);
 }
 
 TEST(a_restore_is_allowed_if_all_nodes_are_empty)
 {
     static const char *const rounds[] = { "Iee", "eeeI", "e2I2e2" };
-    char why[WHY_MAX] = "";
+    struct error_text why = { "" };
     for (size_t i = 0; i < sizeof rounds / sizeof rounds[0]; i++)
-        ck_assert_msg(discovery_allows_restore(&self, round_of(rounds[i]), 3, why), "%s", why);
+        ck_assert_msg(discovery_allows_restore(&self, round_of(rounds[i]), 3, &why), "%s",
+                      why.text);
 }
 
 TEST(one_node_stops_a_restore_even_if_enough_others_are_empty)

@@ -4,6 +4,7 @@
 #include "tests/support/test.h"
 
 #include <base/clock.h>
+#include <base/error_text.h>
 #include <storage/lmdb_stores.h>
 #include <storage/memory_stores.h>
 #include <storage/snapshot/snapshot_file.h>
@@ -67,14 +68,14 @@ void harness_open(struct harness *h)
         return;
     }
     enum err err =
-        data_directory_open(h->dir, &h->identity, CHECK_NONE, &h->data_directory, h->message);
-    ck_assert_msg(err == OK, "%s", h->message);
-    err = log_lmdb_open(h->data_directory, &options, &h->log, h->message);
-    ck_assert_msg(err == OK, "%s", h->message);
-    err = state_lmdb_open(h->data_directory, &options, &h->state, h->message);
-    ck_assert_msg(err == OK, "%s", h->message);
-    err = snapshot_lmdb_open(h->data_directory, h->state, &options, &h->snapshots, h->message);
-    ck_assert_msg(err == OK, "%s", h->message);
+        data_directory_open(h->dir, &h->identity, CHECK_NONE, &h->data_directory, &h->message);
+    ck_assert_msg(err == OK, "%s", h->message.text);
+    err = log_lmdb_open(h->data_directory, &options, &h->log, &h->message);
+    ck_assert_msg(err == OK, "%s", h->message.text);
+    err = state_lmdb_open(h->data_directory, &options, &h->state, &h->message);
+    ck_assert_msg(err == OK, "%s", h->message.text);
+    err = snapshot_lmdb_open(h->data_directory, h->state, &options, &h->snapshots, &h->message);
+    ck_assert_msg(err == OK, "%s", h->message.text);
 }
 
 void harness_init(struct harness *h, enum kind kind)
@@ -279,13 +280,14 @@ enum err rewrite_log(struct harness *h, struct log_job *next)
     return (enum err)err;
 }
 
-enum err restore_file(const char *path, struct identity *identity, const char *file, char *message)
+enum err restore_file(const char *path, struct identity *identity, const char *file,
+                      struct error_text *message)
 {
     struct snapshot_file opened;
     struct verifier verifier;
     verifier_init(&verifier, NULL);
     enum err err = snapshot_file_open(file, &verifier, &opened);
-    strcpy(message, verifier.fault);
+    strcpy(message->text, verifier.fault.text);
     if (err == OK)
         err = data_directory_restore(path, identity, &opened, &(struct adoption){ 0 }, message);
     snapshot_file_close(&opened);

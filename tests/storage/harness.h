@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_TESTS_STORAGE_HARNESS_H
 #define HOLDFAST_TESTS_STORAGE_HARNESS_H
 
+#include <base/error_text.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
 #include <storage/log_store.h>
@@ -18,7 +19,7 @@ enum { DONE_MAX = 4096 };
 struct harness {
     enum kind kind;
     char dir[64]; /* LMDB: a fresh directory under TMPDIR or /tmp; "" before the first open */
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     struct identity identity;
     uint64_t map_bytes; /* of both stores, from the next open on; 0: the default */
     struct data_directory *data_directory;
@@ -86,7 +87,8 @@ enum err rewrite_log(struct harness *h, struct log_job *next);
 enum err rewrite_state(struct harness *h);
 
 /* Verifies `file`, and restores it to the directory `path`. */
-enum err restore_file(const char *path, struct identity *identity, const char *file, char *message);
+enum err restore_file(const char *path, struct identity *identity, const char *file,
+                      struct error_text *message);
 
 void expect_slice(struct slice bytes, const char *text);
 

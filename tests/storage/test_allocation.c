@@ -105,8 +105,8 @@ static void reopen_checked(void)
 {
     harness_close(&h);
     enum err err =
-        data_directory_open(h.dir, &h.identity, CHECK_REQUESTED, &h.data_directory, h.message);
-    ck_assert_msg(err == OK, "%s", h.message);
+        data_directory_open(h.dir, &h.identity, CHECK_REQUESTED, &h.data_directory, &h.message);
+    ck_assert_msg(err == OK, "%s", h.message.text);
     harness_reopen(&h);
 }
 
@@ -173,7 +173,7 @@ static void expect_entries(raft_index base, raft_index last)
     struct readonly *readonly;
     uint64_t count = 0;
     harness_close(&h);
-    ck_assert_int_eq(readonly_open(h.dir, READONLY_LOG, &readonly, h.message), OK);
+    ck_assert_int_eq(readonly_open(h.dir, READONLY_LOG, &readonly, &h.message), OK);
     ck_assert_int_eq(readonly_begin(readonly), OK);
     ck_assert_int_eq(readonly_entries(readonly, 0, count_sound, &count), OK);
     readonly_close(readonly);
@@ -259,7 +259,7 @@ LOOP_TEST(many_pages_can_be_freed_without_adjacent_free_pages, 0, 2)
     MDB_env *env;
     unsigned n = 0;
     harness_close(&h);
-    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, h.message), OK);
+    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, &h.message), OK);
     ck_assert_int_eq(loop_reader_attach(env), 0);
     attach(&committer, env);
     for (unsigned more = 1024; more >= 16; more /= 2)
@@ -277,7 +277,7 @@ LOOP_TEST(many_pages_can_be_freed_without_adjacent_free_pages, 0, 2)
     committer_fini(&committer);
     lmdb_env_close(env);
     struct readonly *readonly;
-    ck_assert_int_eq(readonly_open(h.dir, READONLY_LOG, &readonly, h.message), OK);
+    ck_assert_int_eq(readonly_open(h.dir, READONLY_LOG, &readonly, &h.message), OK);
     ck_assert_int_eq(readonly_check_pages(readonly), OK);
     readonly_close(readonly);
 }
@@ -315,7 +315,7 @@ TEST(a_commit_that_frees_later_is_refused_if_the_file_cannot_be_lengthened)
     struct committer committer = { 0 };
     MDB_env *env;
     harness_close(&h);
-    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, h.message), OK);
+    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, &h.message), OK);
     ck_assert_int_eq(loop_reader_attach(env), 0);
     attach(&committer, env);
     if (refuse_system_call(SYS_ftruncate, 0)) {
@@ -334,7 +334,7 @@ TEST(the_pieces_before_a_failed_one_count_as_allocated)
     struct in_place blocks = { 0 };
     MDB_env *env;
     harness_close(&h);
-    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, h.message), OK);
+    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, &h.message), OK);
     in_place_start(&blocks, env, MIB);
     uint64_t before = blocks.allocated_end;
     /* The third argument of fallocate is the offset. */
@@ -418,8 +418,8 @@ TEST(recover_fails_on_a_full_disk)
     harness_close(&h);
     fill_disk();
     const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
-    ck_assert_int_eq(data_directory_recover(h.dir, &request, &recovery, h.message), ERR_NO_SPACE);
-    ck_assert_msg(strstr(h.message, "the disk is full") != NULL, "%s", h.message);
+    ck_assert_int_eq(data_directory_recover(h.dir, &request, &recovery, &h.message), ERR_NO_SPACE);
+    ck_assert_msg(strstr(h.message.text, "the disk is full") != NULL, "%s", h.message.text);
 }
 
 LOOP_TEST(a_file_system_without_a_size_is_not_full, 0, 2)

@@ -333,9 +333,10 @@ static void expect_open_error(enum err expected, const char *part)
 {
     struct storage_options options = { 0 };
     ck_assert_int_eq(
-        data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
-    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), expected);
-    ck_assert_msg(strstr(h.message, part) != NULL, "\"%s\" does not say \"%s\"", h.message, part);
+        data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, &h.message), OK);
+    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, &h.message), expected);
+    ck_assert_msg(strstr(h.message.text, part) != NULL, "\"%s\" does not say \"%s\"",
+                  h.message.text, part);
     h.log = NULL;
 }
 
@@ -370,7 +371,7 @@ LOOP_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit, 0, 2)
             continue;
         ck_assert_int_eq(pwrite(fd, &damaged, 8, at), 8);
         ck_assert_int_eq(
-            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
+            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, &h.message),
             ERR_CORRUPT);
         h.data_directory = NULL;
         ck_assert_int_eq(pwrite(fd, &number, 8, at), 8);
@@ -394,9 +395,9 @@ TEST(a_truncated_file_is_corruption)
         path_of(names[i], path);
         ck_assert_int_eq(truncate(path, 3 * 4096), 0);
         ck_assert_int_eq(
-            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
+            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, &h.message),
             ERR_CORRUPT);
-        ck_assert_msg(strstr(h.message, "is truncated") != NULL, "%s", h.message);
+        ck_assert_msg(strstr(h.message.text, "is truncated") != NULL, "%s", h.message.text);
         h.data_directory = NULL;
         harness_fini(&h);
     }
@@ -421,7 +422,7 @@ static const char *open_with_rows(int environment)
 static enum err try_opening(void)
 {
     struct data_directory *dir = NULL;
-    enum err err = data_directory_open(h.dir, &h.identity, CHECK_NONE, &dir, h.message);
+    enum err err = data_directory_open(h.dir, &h.identity, CHECK_NONE, &dir, &h.message);
     data_directory_close(dir);
     return err;
 }
@@ -472,7 +473,7 @@ LOOP_TEST(each_changed_byte_of_a_meta_row_is_corruption, 0, 2)
         for (size_t byte = 0; byte < rows[i].size; byte++) {
             add_to_byte(environment, rows[i].at + (off_t)byte, 1);
             ck_assert_msg(try_opening() == ERR_CORRUPT, "row %zu, byte %zu: %s", i, byte,
-                          h.message);
+                          h.message.text);
             add_to_byte(environment, rows[i].at + (off_t)byte, -1);
         }
     }
@@ -487,7 +488,7 @@ LOOP_TEST(a_meta_row_that_its_page_has_lost_is_corruption, 0, 2)
     edit(environment, "meta", locate_rows);
     add_to_byte(environment, rows[0].at - rows[0].at % getpagesize() + END_OF_POINTERS, -2);
     ck_assert_int_eq(try_opening(), ERR_CORRUPT);
-    ck_assert_msg(strstr(h.message, "is damaged or missing") != NULL, "%s", h.message);
+    ck_assert_msg(strstr(h.message.text, "is damaged or missing") != NULL, "%s", h.message.text);
     harness_fini(&h);
 }
 
@@ -504,6 +505,6 @@ TEST(the_value_of_another_meta_row_is_corruption)
 {
     edit(open_with_rows(0), "meta", copy_cluster_to_vote);
     ck_assert_int_eq(try_opening(), ERR_CORRUPT);
-    ck_assert_msg(strstr(h.message, "\"vote\"") != NULL, "%s", h.message);
+    ck_assert_msg(strstr(h.message.text, "\"vote\"") != NULL, "%s", h.message.text);
     harness_fini(&h);
 }

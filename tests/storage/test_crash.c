@@ -6,6 +6,7 @@
 #include "workload.h"
 
 #include <base/clock.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <storage/lmdb_stores.h>
 
@@ -112,8 +113,9 @@ static void open_and_report(void *arg)
 {
     struct identity identity = identity_example();
     struct data_directory *dir;
-    char message[STORAGE_MESSAGE_MAX];
-    crash_require(data_directory_open(arg, &identity, CHECK_NONE, &dir, message) == OK, message);
+    struct error_text message;
+    crash_require(data_directory_open(arg, &identity, CHECK_NONE, &dir, &message) == OK,
+                  message.text);
     memcpy(crash_shared->incarnation, identity.incarnation, INCARNATION_SIZE);
     atomic_store(&crash_shared->opened, true);
     data_directory_close(dir);
@@ -136,9 +138,10 @@ static void verify_creation(char *path, const struct crash_shared *shared)
     struct log_store *log;
     struct state_store *state;
     struct storage_options options = { 0 };
-    char message[STORAGE_MESSAGE_MAX];
-    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, message);
-    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
+    struct error_text message;
+    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, &message);
+    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where,
+                  message.text);
     ck_assert_msg(dir->created == !was_there, "died at step %u (%s): log was %s, created is %d",
                   shared->die_at, shared->where, was_there ? "there" : "absent", dir->created);
     if (atomic_load(&shared->opened)) {
@@ -146,10 +149,12 @@ static void verify_creation(char *path, const struct crash_shared *shared)
         ck_assert_mem_eq(identity.incarnation, shared->incarnation, INCARNATION_SIZE);
     }
     ck_assert(!exists(path, "creating"));
-    err = log_lmdb_open(dir, &options, &log, message);
-    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
-    err = state_lmdb_open(dir, &options, &state, message);
-    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
+    err = log_lmdb_open(dir, &options, &log, &message);
+    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where,
+                  message.text);
+    err = state_lmdb_open(dir, &options, &state, &message);
+    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where,
+                  message.text);
     log->ops->close(log);
     state->ops->close(state);
     data_directory_close(dir);

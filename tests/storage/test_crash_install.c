@@ -5,6 +5,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <wire/checksum.h>
 
 #include <errno.h>
@@ -276,8 +277,8 @@ static void make_directory(const char *dir)
 {
     struct identity identity = identity_example();
     struct data_directory *made;
-    char message[STORAGE_MESSAGE_MAX];
-    ck_assert_int_eq(data_directory_open(dir, &identity, CHECK_NONE, &made, message), OK);
+    struct error_text message;
+    ck_assert_int_eq(data_directory_open(dir, &identity, CHECK_NONE, &made, &message), OK);
     data_directory_close(made);
 }
 

@@ -5,6 +5,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <storage/datadir/directory_recover.h>
 
 #include <stdio.h>
@@ -15,7 +16,7 @@ enum { LAST = 20, APPLIED = 5 };
 
 static char base[64], file[128], restored[128];
 static struct harness node; /* one that is stopped */
-static char message[STORAGE_MESSAGE_MAX];
+static struct error_text message;
 
 static void set_up(void)
 {
@@ -77,7 +78,7 @@ static void run_restore(void *arg)
 {
     struct identity identity = new_cluster_identity();
     (void)arg;
-    crash_require(restore_file(restored, &identity, file, message) == OK, message);
+    crash_require(restore_file(restored, &identity, file, &message) == OK, message.text);
 }
 
 /* It has the file's state, a log that starts after it, and the new cluster's id. */
@@ -117,8 +118,8 @@ LOOP_TEST(a_killed_restore_leaves_a_complete_node_or_nothing, 0, 2)
         ck_assert_msg(has_restored("log") || has_restored(RESTORING_FILE) || !has_restored("LOCK"),
                       "step %u: nothing shows that a restore is unfinished", step);
         struct identity identity = new_cluster_identity();
-        enum err err = restore_file(restored, &identity, file, message);
-        ck_assert_msg(err == OK || err == ERR_FOREIGN, "step %u: %s", step, message);
+        enum err err = restore_file(restored, &identity, file, &message);
+        ck_assert_msg(err == OK || err == ERR_FOREIGN, "step %u: %s", step, message.text);
         whole += err == ERR_FOREIGN;
         verify_restored();
         ck_assert(!has_restored(RESTORING_FILE));
@@ -137,7 +138,8 @@ static void run_recover(void *arg)
 {
     struct recovery recovery;
     (void)arg;
-    crash_require(data_directory_recover(node.dir, &request, &recovery, message) == OK, message);
+    crash_require(data_directory_recover(node.dir, &request, &recovery, &message) == OK,
+                  message.text);
 }
 
 static const struct {
@@ -148,7 +150,7 @@ static const struct {
 /* As the node would start. */
 static void open_node(void)
 {
-    ck_assert_int_eq(data_directory_identity(node.dir, &node.identity, message), OK);
+    ck_assert_int_eq(data_directory_identity(node.dir, &node.identity, &message), OK);
     harness_open(&node);
 }
 
@@ -170,8 +172,8 @@ LOOP_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster, 0, 6)
             open_node();
             harness_close(&node);
         }
-        enum err err = data_directory_recover(node.dir, &request, &found, message);
-        ck_assert_msg(err == OK, "step %u: %s", step, message);
+        enum err err = data_directory_recover(node.dir, &request, &found, &message);
+        ck_assert_msg(err == OK, "step %u: %s", step, message.text);
         ck_assert_uint_eq(found.last, found.identity.recovered_at != 0 ? last + 2 : last);
         done += found.done;
         open_node();

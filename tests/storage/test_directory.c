@@ -3,6 +3,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <storage/datadir/directory_release.h>
 #include <storage/value_checksum.h>
 
@@ -17,7 +18,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static char base[64], path[128], message[STORAGE_MESSAGE_MAX];
+static char base[64], path[128];
+static struct error_text message;
 static struct identity identity;
 
 static void setup(void)
@@ -41,8 +43,8 @@ static void path_in_directory(char out[256], const char *name)
 static bool must_open(void)
 {
     struct data_directory *dir;
-    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, message);
-    ck_assert_msg(err == OK, "%s", message);
+    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, &message);
+    ck_assert_msg(err == OK, "%s", message.text);
     bool created = dir->created;
     data_directory_close(dir);
     return created;
@@ -50,18 +52,20 @@ static bool must_open(void)
 
 static void expect_message(const char *part)
 {
-    ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
+    ck_assert_msg(strstr(message.text, part) != NULL, "\"%s\" does not say \"%s\"", message.text,
+                  part);
 }
 
 static void expect_refused(enum err expected, const char *part)
 {
     struct data_directory *dir;
     struct identity asked = identity;
-    enum err err = data_directory_open(path, &asked, CHECK_NONE, &dir, message);
+    enum err err = data_directory_open(path, &asked, CHECK_NONE, &dir, &message);
     ck_assert_msg(err == expected, "expected %s, got %s: %s", err_name(expected), err_name(err),
-                  message);
+                  message.text);
     expect_message(part);
-    ck_assert_msg(strstr(message, "; ") != NULL, "\"%s\" does not say what to do", message);
+    ck_assert_msg(strstr(message.text, "; ") != NULL, "\"%s\" does not say what to do",
+                  message.text);
 }
 
 static void make_file(const char *name, const char *text)
@@ -208,9 +212,10 @@ static void as_nobody(void (*fn)(void))
 static void expect_within(enum err expected, const char *part, const char *advice)
 {
     struct data_directory *dir;
-    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, message);
-    if (err != expected || strstr(message, part) == NULL || strstr(message, advice) == NULL) {
-        fprintf(stderr, "%s: %s\n", err_name(err), message);
+    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, &message);
+    if (err != expected || strstr(message.text, part) == NULL ||
+        strstr(message.text, advice) == NULL) {
+        fprintf(stderr, "%s: %s\n", err_name(err), message.text);
         _exit(1);
     }
 }
@@ -288,8 +293,8 @@ TEST(a_path_that_is_too_long_or_empty_is_refused)
     char *longest = malloc(5000);
     memset(longest, 'a', 4999);
     longest[4999] = '\0';
-    ck_assert_int_eq(data_directory_open(longest, &identity, CHECK_NONE, &dir, message), ERR_IO);
-    ck_assert_int_eq(data_directory_open("", &identity, CHECK_NONE, &dir, message), ERR_IO);
+    ck_assert_int_eq(data_directory_open(longest, &identity, CHECK_NONE, &dir, &message), ERR_IO);
+    ck_assert_int_eq(data_directory_open("", &identity, CHECK_NONE, &dir, &message), ERR_IO);
     free(longest);
 }
 
@@ -459,7 +464,7 @@ static pid_t hold_in_child(int ready[2])
     if (pid > 0)
         return pid;
     struct data_directory *dir;
-    if (data_directory_open(path, &identity, CHECK_NONE, &dir, message) != OK ||
+    if (data_directory_open(path, &identity, CHECK_NONE, &dir, &message) != OK ||
         write(ready[1], "x", 1) != 1)
         _exit(1);
     for (;;)
@@ -484,7 +489,7 @@ TEST(a_locked_directory_reports_the_pid_of_its_holder)
 TEST(one_process_cannot_open_a_directory_twice)
 {
     struct data_directory *dir;
-    ck_assert_int_eq(data_directory_open(path, &identity, CHECK_NONE, &dir, message), OK);
+    ck_assert_int_eq(data_directory_open(path, &identity, CHECK_NONE, &dir, &message), OK);
     expect_refused(ERR_LOCKED, "in use by process");
     data_directory_close(dir);
     ck_assert(!must_open());
@@ -495,7 +500,7 @@ TEST(only_a_write_lock_requests_the_release_of_a_directory)
 {
     struct data_directory *dir;
     char full[256];
-    ck_assert_int_eq(data_directory_open(path, &identity, CHECK_NONE, &dir, message), OK);
+    ck_assert_int_eq(data_directory_open(path, &identity, CHECK_NONE, &dir, &message), OK);
     path_in_directory(full, "LOCK");
     int reader = open(full, O_RDONLY);
     /* The node locks bytes 0 and 1.  This lock covers all later bytes. */
@@ -505,7 +510,7 @@ TEST(only_a_write_lock_requests_the_release_of_a_directory)
     ck_assert(!directory_release_is_pending(path));
     close(reader);
 
-    ck_assert_int_eq(directory_request_release(path, 0, message), ERR_TIMEOUT);
+    ck_assert_int_eq(directory_request_release(path, 0, &message), ERR_TIMEOUT);
     ck_assert(directory_release_is_requested(dir));
     data_directory_close(dir);
     ck_assert(directory_release_is_pending(path));

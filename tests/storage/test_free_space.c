@@ -94,8 +94,8 @@ static void setup(void)
     harness_close(&h);
     struct storage_options options = { .log_map_bytes = MAP };
     ck_assert_int_eq(
-        data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
-    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
+        data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, &h.message), OK);
+    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, &h.message), OK);
     write_entry();
     ck_assert(all_written(HANG_MS));
 }
@@ -157,7 +157,7 @@ TEST(a_log_that_waits_for_space_can_be_closed)
     h.log->ops->close(h.log);
     end_reader(reader);
     struct storage_options options = { .log_map_bytes = MAP };
-    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
+    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, &h.message), OK);
 }
 
 TEST(the_loops_own_read_pins_no_pages)

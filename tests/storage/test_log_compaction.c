@@ -252,11 +252,11 @@ TEST(a_log_that_does_not_start_after_the_compacted_index_is_refused)
         edit_log(damages[i].key, damages[i].text, damages[i].erased);
         struct log_store *log;
         enum err err =
-            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message);
+            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, &h.message);
         if (err == OK)
-            err = log_lmdb_open(h.data_directory, &options, &log, h.message);
+            err = log_lmdb_open(h.data_directory, &options, &log, &h.message);
         ck_assert_msg(err == ERR_CORRUPT, "damage %zu is taken for %s %s", i, err_name(err),
-                      h.message);
+                      h.message.text);
         harness_close(&h);
         edit_log("base_index", "3", 0);
         edit_log("base_term", "1", 0);

@@ -227,7 +227,7 @@ static bool visit_item(void *arg, const struct readonly_item *item)
 static struct readonly *open_readonly(void)
 {
     struct readonly *readonly;
-    ck_assert_int_eq(readonly_open(lmdb.dir, READONLY_STATE, &readonly, lmdb.message), OK);
+    ck_assert_int_eq(readonly_open(lmdb.dir, READONLY_STATE, &readonly, &lmdb.message), OK);
     return readonly;
 }
 

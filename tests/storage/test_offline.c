@@ -3,6 +3,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
+#include <base/error_text.h>
 #include <storage/datadir/directory_recover.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/readonly.h>
@@ -14,7 +15,8 @@
 #include <unistd.h>
 
 static struct harness a;
-static char file[128], base[64], path[128], message[STORAGE_MESSAGE_MAX];
+static char file[128], base[64], path[128];
+static struct error_text message;
 static struct identity identity;
 
 /* A state at index 42, term 6, with three keys; a copy of it at `file`, as a backup would be. */
@@ -79,7 +81,8 @@ static enum err verify(struct snapshot_info *info)
 
 static void expect_message(const char *part)
 {
-    ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
+    ck_assert_msg(strstr(message.text, part) != NULL, "\"%s\" does not say \"%s\"", message.text,
+                  part);
 }
 
 TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .before_all = test_keep_files_in_ram);
@@ -87,8 +90,8 @@ TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .before_all = test_keep_fi
 TEST(a_directory_is_restored_from_a_snapshot)
 {
     struct snapshot_info info;
-    enum err err = restore_file(path, &identity, file, message);
-    ck_assert_msg(err == OK, "%s", message);
+    enum err err = restore_file(path, &identity, file, &message);
+    ck_assert_msg(err == OK, "%s", message.text);
     ck_assert_int_eq(verify(&info), OK);
     ck_assert_uint_eq(info.index, 42);
     ck_assert_uint_eq(info.keys, 3);
@@ -106,7 +109,7 @@ TEST(a_directory_is_restored_from_a_snapshot)
     expect_value(&b, TABLE_KEYS, "c", "three");
     expect_value(&b, TABLE_MEMBERS, "m", "member");
     harness_close(&b);
-    err = restore_file(path, &identity, file, message);
+    err = restore_file(path, &identity, file, &message);
     ck_assert_int_eq(err, ERR_FOREIGN); /* never over a node that is there */
     expect_message("already holds a node");
 }
@@ -119,8 +122,9 @@ TEST(a_backup_that_changes_after_its_verification_is_not_restored)
     ck_assert_int_eq(snapshot_file_open(file, &verifier, &opened), OK);
     flip((char *)memmem(opened.map, opened.map_bytes, "three", 5) - (char *)opened.map);
     ck_assert_int_eq(
-        data_directory_restore(path, &identity, &opened, &(struct adoption){ 0 }, message), ERR_IO);
-    ck_assert_int_eq(data_directory_identity(path, &identity, message), ERR_NOT_FOUND);
+        data_directory_restore(path, &identity, &opened, &(struct adoption){ 0 }, &message),
+        ERR_IO);
+    ck_assert_int_eq(data_directory_identity(path, &identity, &message), ERR_NOT_FOUND);
     snapshot_file_close(&opened);
 }
 
@@ -132,12 +136,12 @@ TEST(every_changed_byte_and_every_cut_is_refused_with_its_place)
         for (long at = (long)info.size - 1; at >= 0; at--) {
             flip(at);
             ck_assert(!cuts || truncate(file, at) == 0);
-            ck_assert_int_eq(restore_file(path, &identity, file, message), ERR_CORRUPT);
+            ck_assert_int_eq(restore_file(path, &identity, file, &message), ERR_CORRUPT);
             expect_message(cuts ? "cut off at byte " : "at byte ");
-            ck_assert(!cuts || atol(strstr(message, "byte ") + 5) == at);
-            const char *begins = strstr(message, "begins at byte ");
-            long place = atol(strstr(begins != NULL ? begins : message, "byte ") + 5);
-            ck_assert_msg(place <= at && (place > 0 || at < 32), "byte %ld: %s", at, message);
+            ck_assert(!cuts || atol(strstr(message.text, "byte ") + 5) == at);
+            const char *begins = strstr(message.text, "begins at byte ");
+            long place = atol(strstr(begins != NULL ? begins : message.text, "byte ") + 5);
+            ck_assert_msg(place <= at && (place > 0 || at < 32), "byte %ld: %s", at, message.text);
             if (!cuts)
                 flip(at);
         }
@@ -150,7 +154,7 @@ TEST(a_later_version_is_not_called_damaged)
     little_endian_put(header + 24, checksum(0, slice_of(header, 24)), 8);
     FILE *out = fopen(file, "r+");
     ck_assert(fwrite(header, sizeof header, 1, out) == 1 && fclose(out) == 0);
-    ck_assert_int_ne(restore_file(path, &identity, file, message), OK);
+    ck_assert_int_ne(restore_file(path, &identity, file, &message), OK);
     expect_message("use the version of the program that wrote it");
 }
 
@@ -159,7 +163,7 @@ TEST(restoring_a_corrupt_snapshot_creates_nothing)
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
     ck_assert_int_eq(truncate(file, (off_t)info.size - 1), 0);
-    ck_assert_int_eq(restore_file(path, &identity, file, message), ERR_CORRUPT);
+    ck_assert_int_eq(restore_file(path, &identity, file, &message), ERR_CORRUPT);
     expect_message("is cut off");
     FILE *text = fopen(file, "w");
     fputs("no snapshot at all", text);
@@ -190,7 +194,8 @@ static enum err verify_restored(void)
 {
     struct verifier verifier;
     struct readonly *readonly;
-    ck_assert_msg(readonly_open(path, READONLY_STATE, &readonly, message) == OK, "%s", message);
+    ck_assert_msg(readonly_open(path, READONLY_STATE, &readonly, &message) == OK, "%s",
+                  message.text);
     verifier_init(&verifier, NULL);
     enum err err = readonly_verify(readonly, &verifier);
     readonly_close(readonly);
@@ -213,8 +218,8 @@ TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
                 refused++;
             } else {
                 identity = identity_example();
-                ck_assert_msg(restore_file(path, &identity, file, message) == OK, "byte %ld: %s",
-                              at, message);
+                ck_assert_msg(restore_file(path, &identity, file, &message) == OK, "byte %ld: %s",
+                              at, message.text);
                 ck_assert_msg(verify_restored() == OK, "byte %ld", at);
                 remove_tree(path);
             }
@@ -230,12 +235,12 @@ TEST(recovery_turns_a_node_into_a_single_node_cluster)
 {
     struct recovery before, after;
     harness_close(&a);
-    ck_assert_int_eq(data_directory_recover(a.dir, &request, &before, message), OK);
+    ck_assert_int_eq(data_directory_recover(a.dir, &request, &before, &message), OK);
     ck_assert_uint_eq(before.last, 50);
     ck_assert_uint_eq(before.last_term, 6);
     ck_assert_uint_eq(before.applied, 42);
     ck_assert_uint_eq(before.revision, 9);
-    ck_assert_int_eq(data_directory_recover(a.dir, &request, &after, message), OK);
+    ck_assert_int_eq(data_directory_recover(a.dir, &request, &after, &message), OK);
     ck_assert(!before.done && after.done);
     ck_assert_uint_ne(after.identity.cluster, before.identity.cluster);
     ck_assert_uint_eq(after.identity.recovered_from, before.identity.cluster);
@@ -253,9 +258,9 @@ TEST(recovery_turns_a_node_into_a_single_node_cluster)
 TEST(recovery_refuses_a_missing_or_locked_directory)
 {
     struct recovery recovery;
-    ck_assert_int_eq(data_directory_recover(path, &request, &recovery, message), ERR_NOT_FOUND);
+    ck_assert_int_eq(data_directory_recover(path, &request, &recovery, &message), ERR_NOT_FOUND);
     expect_message("there is no node");
-    ck_assert_int_eq(data_directory_recover(a.dir, &request, &recovery, message), ERR_LOCKED);
+    ck_assert_int_eq(data_directory_recover(a.dir, &request, &recovery, &message), ERR_LOCKED);
 }
 
 struct seen {
@@ -294,8 +299,8 @@ static bool on_entry(void *arg, const struct readonly_entry *entry)
 static struct readonly *open_readonly(enum readonly_env which)
 {
     struct readonly *readonly;
-    enum err err = readonly_open(a.dir, which, &readonly, message);
-    ck_assert_msg(err == OK, "%s", message);
+    enum err err = readonly_open(a.dir, which, &readonly, &message);
+    ck_assert_msg(err == OK, "%s", message.text);
     ck_assert_int_eq(readonly_begin(readonly), OK);
     return readonly;
 }
@@ -345,7 +350,7 @@ TEST(a_state_can_be_opened_read_only)
     ck_assert_uint_eq(stats.entries[TABLE_KEYS], 3);
     ck_assert_uint_eq(stats.entries[TABLE_MEMBERS], 1);
     readonly_close(state);
-    ck_assert_int_eq(readonly_open(base, READONLY_STATE, &state, message), ERR_NOT_FOUND);
+    ck_assert_int_eq(readonly_open(base, READONLY_STATE, &state, &message), ERR_NOT_FOUND);
     expect_message("there is no");
 }
 
@@ -353,12 +358,12 @@ TEST(a_state_can_be_opened_read_only)
 TEST(a_directory_scan_finds_the_lock_holder)
 {
     struct directory_scan found;
-    ck_assert_int_eq(directory_scan(a.dir, &found, message), OK);
+    ck_assert_int_eq(directory_scan(a.dir, &found, &message), OK);
     ck_assert(found.log && found.state && found.lock && found.running);
     ck_assert_int_eq(found.holder, getpid());
     ck_assert_str_eq(found.other, "");
     harness_close(&a);
-    ck_assert_int_eq(directory_scan(a.dir, &found, message), OK);
+    ck_assert_int_eq(directory_scan(a.dir, &found, &message), OK);
     ck_assert(!found.running && !found.creating && !found.old_state && !found.incoming);
-    ck_assert_int_eq(directory_scan("/nowhere/at/all", &found, message), ERR_NOT_FOUND);
+    ck_assert_int_eq(directory_scan("/nowhere/at/all", &found, &message), ERR_NOT_FOUND);
 }

@@ -55,7 +55,7 @@ static enum err close_and_verify(void)
     struct readonly *readonly;
     struct verifier verifier;
     harness_close(&h);
-    ck_assert_int_eq(readonly_open(h.dir, READONLY_STATE, &readonly, h.message), OK);
+    ck_assert_int_eq(readonly_open(h.dir, READONLY_STATE, &readonly, &h.message), OK);
     verifier_init(&verifier, NULL);
     enum err err = readonly_verify(readonly, &verifier);
     readonly_close(readonly);
@@ -115,7 +115,7 @@ TEST(a_long_row_of_meta_is_shown_whole)
     flush(&h, rows, 1);
     expect_value(&h, TABLE_META, "configuration", text);
     ck_assert_int_eq(close_and_verify(), OK);
-    ck_assert_int_eq(readonly_open(h.dir, READONLY_STATE, &readonly, h.message), OK);
+    ck_assert_int_eq(readonly_open(h.dir, READONLY_STATE, &readonly, &h.message), OK);
     ck_assert_int_eq(readonly_begin(readonly), OK);
     ck_assert_int_eq(readonly_rows(readonly, find_configuration, &size), OK);
     ck_assert_uint_eq(size, strlen(text));

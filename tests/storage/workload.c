@@ -1,9 +1,10 @@
 /* workload.c - generates log jobs and state flushes from a seed, runs them in a child process, and
  * compares the directory with a model afterwards.  Job n depends on the seed, n and the jobs before
  * it. */
-#include "harness.h"
 #include "workload.h"
+#include "harness.h"
 
+#include <base/error_text.h>
 #include <storage/lmdb_stores.h>
 #include <wire/log_record.h>
 
@@ -199,17 +200,17 @@ void workload_run(void *arg)
     struct data_directory *dir;
     struct log_store *log;
     struct state_store *state;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     options.wake = on_wake;
     wake_fd = eventfd(0, EFD_CLOEXEC);
     atomic_store(&crash_shared->submitted, work->log_from);
     atomic_store(&crash_shared->durable, work->log_from);
     atomic_store(&crash_shared->state_submitted, work->state_from);
     atomic_store(&crash_shared->flushed, work->state_from);
-    crash_require(data_directory_open(work->dir, &identity, CHECK_NONE, &dir, message) == OK,
-                  message);
-    crash_require(log_lmdb_open(dir, &options, &log, message) == OK, message);
-    crash_require(state_lmdb_open(dir, &options, &state, message) == OK, message);
+    crash_require(data_directory_open(work->dir, &identity, CHECK_NONE, &dir, &message) == OK,
+                  message.text);
+    crash_require(log_lmdb_open(dir, &options, &log, &message) == OK, message.text);
+    crash_require(state_lmdb_open(dir, &options, &state, &message) == OK, message.text);
     crash_shared->fail_flush = work->fail_flush;
     crash_shared->fail_write = work->fail_write;
     atomic_store(&crash_shared->no_space, work->no_space);
@@ -336,13 +337,16 @@ void workload_verify(const struct workload *work, const struct crash_shared *sha
     struct data_directory *dir;
     struct log_store *log;
     struct state_store *state;
-    char message[STORAGE_MESSAGE_MAX];
-    enum err err = data_directory_open(work->dir, &identity, CHECK_NONE, &dir, message);
-    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
-    err = log_lmdb_open(dir, &options, &log, message);
-    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
-    err = state_lmdb_open(dir, &options, &state, message);
-    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
+    struct error_text message;
+    enum err err = data_directory_open(work->dir, &identity, CHECK_NONE, &dir, &message);
+    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where,
+                  message.text);
+    err = log_lmdb_open(dir, &options, &log, &message);
+    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where,
+                  message.text);
+    err = state_lmdb_open(dir, &options, &state, &message);
+    ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where,
+                  message.text);
     *log_at = verify_log(work, shared, log);
     *state_at = verify_state(work, shared, state);
     log->ops->close(log);

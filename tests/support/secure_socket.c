@@ -3,6 +3,7 @@
 #include "secure_socket.h"
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 
 #include <check.h>
 #include <errno.h>
@@ -56,16 +57,16 @@ static void write_file(char *path, const char *text)
 struct tls *secure_server(void)
 {
     char certificate_file[] = "/tmp/holdfast-test-XXXXXX", key_file[] = "/tmp/holdfast-test-XXXXXX";
-    char why[WHY_MAX];
+    struct error_text why;
     if (!secure_wanted())
         return NULL;
     write_file(certificate_file, certificate);
     write_file(key_file, key);
     struct tls *tls =
-        tls_new(&(struct tls_files){ .certificate = certificate_file, .key = key_file }, why);
+        tls_new(&(struct tls_files){ .certificate = certificate_file, .key = key_file }, &why);
     unlink(certificate_file);
     unlink(key_file);
-    ck_assert_msg(tls != NULL, "%s", why);
+    ck_assert_msg(tls != NULL, "%s", why.text);
     return tls;
 }
 

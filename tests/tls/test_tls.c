@@ -5,6 +5,7 @@
 
 #include <base/clock.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <http/http.h>
 #include <tls/tls.h>
@@ -25,7 +26,8 @@ enum { HANDSHAKE_MS = 300, WAIT_MS = 5000 };
 static struct event_base *base;
 static struct http_server *server;
 static struct tls *tls; /* the server's */
-static char dir[64], why[WHY_MAX];
+static char dir[64];
+static struct error_text why;
 static uint32_t n_handled;
 static int receive_buffer_bytes; /* of new clients' sockets; 0: the system's default */
 
@@ -76,11 +78,11 @@ static void open_server(const struct tls_files *files)
                                   .idle_timeout_ms = WAIT_MS * 10,
                                   .write_timeout_ms = WAIT_MS,
                                   .priority = 1 };
-    char message[HTTP_MESSAGE_MAX];
-    config.tls = tls = tls_new(files, why);
-    ck_assert_msg(tls != NULL, "%s", why);
-    ck_assert_msg(http_server_new(base, &config, on_request, NULL, NULL, &server, message) == OK,
-                  "%s", message);
+    struct error_text message;
+    config.tls = tls = tls_new(files, &why);
+    ck_assert_msg(tls != NULL, "%s", why.text);
+    ck_assert_msg(http_server_new(base, &config, on_request, NULL, NULL, &server, &message) == OK,
+                  "%s", message.text);
 }
 
 static void setup(void)
@@ -138,8 +140,8 @@ static void client_open(struct client *client, const struct tls_files *files, un
                                    .sin_port = htons(http_server_port(server)) };
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     memset(client, 0, sizeof *client);
-    client->tls = tls_new(files, why);
-    ck_assert_msg(client->tls != NULL, "%s", why);
+    client->tls = tls_new(files, &why);
+    ck_assert_msg(client->tls != NULL, "%s", why.text);
     client->bev = tls_connect(client->tls, base, "127.0.0.1", key, BEV_OPT_DEFER_CALLBACKS);
     if (receive_buffer_bytes > 0) {
         int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
@@ -262,10 +264,10 @@ TEST(a_revoked_certificate_loses_its_open_connections)
     ck_assert_str_eq(client_request(&alice), "alice");
     ck_assert_str_eq(client_request(&thief), "thief");
     certificate_revoke(dir, "thief", "ca");
-    ck_assert_int_eq(tls_reload(tls, false, why),
+    ck_assert_int_eq(tls_reload(tls, false, &why),
                      TLS_UNCHANGED); /* perhaps others are on their way */
-    ck_assert_int_eq(tls_reload(tls, false, why), TLS_RELOADED);
-    ck_assert_int_eq(tls_reload(tls, false, why), TLS_UNCHANGED);
+    ck_assert_int_eq(tls_reload(tls, false, &why), TLS_RELOADED);
+    ck_assert_int_eq(tls_reload(tls, false, &why), TLS_UNCHANGED);
     tool_turn(base, 200);
     ck_assert(thief.ended);
     ck_assert_str_eq(client_request(&alice), "alice");
@@ -290,7 +292,7 @@ static void check_revoked_intermediate(bool peers)
     client_open(&open, &thief, 0);
     ck_assert_str_eq(client_request(&open), "thief");
     certificate_revoke(dir, "stolen", "ca");
-    ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOADED);
+    ck_assert_int_eq(tls_reload(tls, true, &why), TLS_RELOADED);
     tool_turn(base, 200);
     ck_assert(open.ended);
     client_close(&open);
@@ -340,11 +342,11 @@ TEST(invalid_tls_files_leave_the_old_ones_in_use)
     open_server(&files);
     int64_t expires = tls_expires(tls);
     write_text("node.crt", "not a certificate\n");
-    ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOAD_FAILED);
-    ck_assert_ptr_nonnull(strstr(why, "node.crt"));
+    ck_assert_int_eq(tls_reload(tls, true, &why), TLS_RELOAD_FAILED);
+    ck_assert_ptr_nonnull(strstr(why.text, "node.crt"));
     check_response(&alice, "alice");
     certificate_make(dir, "node", "ca", "127.0.0.1", 90);
-    ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOADED);
+    ck_assert_int_eq(tls_reload(tls, true, &why), TLS_RELOADED);
     ck_assert_int_eq((tls_expires(tls) - expires + 1000) / 86400, 40);
     check_response(&alice, "alice");
 }
@@ -353,27 +355,27 @@ TEST(unusable_tls_files_are_explained)
 {
     struct tls_files files = identity("node", "ca.crt");
     ck_assert_int_eq(chmod(path("node.key"), 0644), 0);
-    struct tls *accepted = tls_new(&files, why);
+    struct tls *accepted = tls_new(&files, &why);
     struct stat key;
-    ck_assert_msg(accepted != NULL, "%s", why);
+    ck_assert_msg(accepted != NULL, "%s", why.text);
     tls_free(accepted);
     ck_assert(stat(path("node.key"), &key) == 0 && (key.st_mode & 0777) == 0600);
     files.key = path("alice.key");
-    ck_assert_ptr_null(tls_new(&files, why));
-    ck_assert_msg(strstr(why, "does not belong to") != NULL, "%s", why);
+    ck_assert_ptr_null(tls_new(&files, &why));
+    ck_assert_msg(strstr(why.text, "does not belong to") != NULL, "%s", why.text);
     char command[512];
     snprintf(command, sizeof command,
              "openssl pkey -in %s -aes128 -passout pass:secret -out %s && chmod 600 %s",
              path("node.key"), path("locked.key"), path("locked.key"));
     ck_assert_int_eq(system(command), 0);
     files.key = path("locked.key");
-    ck_assert_ptr_null(tls_new(&files, why));
-    ck_assert_msg(strstr(why, "passphrase") != NULL, "%s", why);
+    ck_assert_ptr_null(tls_new(&files, &why));
+    ck_assert_msg(strstr(why.text, "passphrase") != NULL, "%s", why.text);
     write_text("k", "hfk1_short\n");
-    ck_assert_ptr_null(tls_new(&(struct tls_files){ .cluster_key = path("k") }, why));
-    ck_assert_msg(strstr(why, "holdfast keygen") != NULL, "%s", why);
+    ck_assert_ptr_null(tls_new(&(struct tls_files){ .cluster_key = path("k") }, &why));
+    ck_assert_msg(strstr(why.text, "holdfast keygen") != NULL, "%s", why.text);
     write_text("k", KEY_A KEY_B KEY_C);
-    ck_assert_ptr_null(tls_new(&(struct tls_files){ .cluster_key = path("k") }, why));
+    ck_assert_ptr_null(tls_new(&(struct tls_files){ .cluster_key = path("k") }, &why));
 }
 
 /* ---- cluster keys */
@@ -428,7 +430,7 @@ TEST(removing_a_pre_shared_key_closes_its_connections)
     ck_assert_str_eq(client_request(&old), "nobody");
     ck_assert_str_eq(client_request(&new), "nobody");
     write_text("server", KEY_B);
-    ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOADED);
+    ck_assert_int_eq(tls_reload(tls, true, &why), TLS_RELOADED);
     tool_turn(base, 200);
     ck_assert(old.ended);
     ck_assert_str_eq(client_request(&new), "nobody");

@@ -325,7 +325,7 @@ static void grant_lease_if_free(struct call *call)
 static void on_denied(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
-    char needed[AUTH_WHY_MAX + 1];
+    char needed[MISSING_PERMISSION_MAX + 1];
     /* Whichever step was denied, the 403's message says that write access to the lock's prefix is
      * needed.  That one permission is enough for all steps. */
     auth_describe_prefix(ACCESS_WRITE, waiter->prefix, needed);

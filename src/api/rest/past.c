@@ -19,6 +19,7 @@
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <http/http.h>
@@ -36,15 +37,16 @@ bool past_read_when(const struct json_value *value, const char *name, struct whe
                     struct problem *problem)
 {
     struct json_value read;
-    char why[WHY_MAX], digits[24];
+    char digits[24];
+    struct error_text why;
     if (value->present && json_read_any(value->any, JSON_COUNT, "", &read, problem)) {
         read.text = text_number(read.count, digits);
     } else if (!value->present || !json_read_any(value->any, JSON_STRING, "", &read, problem)) {
         return problem_invalid(problem,
                                "member \"%s\" must be a revision, a time, an age or \"now\"", name);
     }
-    return when_parse(read.text, out, why) ||
-           problem_invalid(problem, "member \"%s\": %s", name, why);
+    return when_parse(read.text, out, &why) ||
+           problem_invalid(problem, "member \"%s\": %s", name, why.text);
 }
 
 /* ---- GET /history

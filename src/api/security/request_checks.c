@@ -21,6 +21,7 @@
 #include <api/security/watch_cookie.h>
 #include <base/config/values.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/overload.h>
 #include <base/slice.h>
@@ -145,7 +146,7 @@ void call_explain_denial(const struct call *call, struct problem *problem)
 /* ---- Identifying the client, and handling a denial by the node */
 
 static bool parse_credential(const struct call *call, const char *header, const char *certificate,
-                             struct credential *out, char *why)
+                             struct credential *out, struct error_text *why)
 {
     struct admission *admission = call->worker->api->config.admission;
     if (!admission_identify(admission, header, certificate, call_now_ms(call), out, why))
@@ -157,7 +158,7 @@ static bool parse_credential(const struct call *call, const char *header, const 
 }
 
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
-                      char *why)
+                      struct error_text *why)
 {
     /* No valid token is nearly this long, so truncating a longer one cannot make it valid. */
     char header[512] = "Bearer ";
@@ -165,7 +166,7 @@ bool call_parse_token(const struct call *call, const char *token, struct credent
     return parse_credential(call, header, NULL, credential, why);
 }
 
-static bool read_credential(struct call *call, char *why)
+static bool read_credential(struct call *call, struct error_text *why)
 {
     const char *given = is_etcd_call(call) ? call->dialect->credential(call)
                                            : http_request_header(call->http, "Authorization");
@@ -190,10 +191,10 @@ static bool read_credential(struct call *call, char *why)
 static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
-    char why[WHY_MAX];
+    struct error_text why;
     bool repeatable = op_is_read(op) || (op_is_write(op) && op->outcome == OUTCOME_NOT_APPLIED);
     if (op->credential.kind != CREDENTIAL_UNCHECKED || !repeatable || call->worker->stopping ||
-        !read_credential(call, why) || op->credential.kind == CREDENTIAL_NONE)
+        !read_credential(call, &why) || op->credential.kind == CREDENTIAL_NONE)
         return false;
     op->need.areas = areas_of(call->route->needs);
     call_submit_again(call);
@@ -298,7 +299,7 @@ static bool is_public_route(const struct call *call)
 
 static bool identify(struct call *call, struct problem *problem)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     if (call->route != NULL && is_public_route(call)) {
         call->op.credential.kind =
             call_auth_is_enabled(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
@@ -311,8 +312,8 @@ static bool identify(struct call *call, struct problem *problem)
     call->op.need.identity = true;
     if (!call_auth_is_enabled(call))
         return true;
-    if (!read_credential(call, why))
-        return refuse_credential(call, why, problem);
+    if (!read_credential(call, &why))
+        return refuse_credential(call, why.text, problem);
     if (call->op.credential.kind != CREDENTIAL_NONE)
         return true;
     if (!call_may_omit_credential(call))

@@ -6,6 +6,7 @@
 #include <api/http_worker.h>
 #include <api/problem.h>
 #include <auth/auth.h>
+#include <base/error_text.h>
 
 #include <stdbool.h>
 
@@ -21,7 +22,7 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
 /* Parses a bare token, without the "Bearer " prefix, into `credential`.  Returns false, with the
  * reason in `why`, if the token is malformed or is an expired login token. */
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
-                      char *why);
+                      struct error_text *why);
 /* Call after the node has denied `call->op`.  Fills `problem` with an error that says which
  * identity or permission the client lacks. */
 void call_explain_denial(const struct call *call, struct problem *problem);

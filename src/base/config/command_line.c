@@ -3,6 +3,7 @@
 #include <base/config/command_line.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/log.h>
 
 #include <errno.h>
@@ -72,10 +73,10 @@ int command_check(const struct usage *usage, const char *name, enum flags_end en
 int command_read(const struct usage *usage, int *argc, char **argv, void *out)
 {
     const char *name = argv[0];
-    char why[WHY_MAX];
+    struct error_text why;
     flags_set_defaults(usage->flags, usage->groups, out);
-    enum flags_end end = flags_read(usage->flags, usage->groups, argc, argv, out, why);
-    return command_check(usage, name, end, why, *argc, argv);
+    enum flags_end end = flags_read(usage->flags, usage->groups, argc, argv, out, &why);
+    return command_check(usage, name, end, why.text, *argc, argv);
 }
 
 int command_finish(int status)

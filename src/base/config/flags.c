@@ -6,6 +6,7 @@
 
 #include <base/config/values.h>
 #include <base/config/when.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 
 #include <stdio.h>
@@ -15,26 +16,26 @@ enum { HELP_FLAG_MAX = 64 };
 
 /* ---- values */
 
-bool flag_text(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_text(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
-    (void)flag, (void)why;
+    (void)flag, (void)why->text;
     *(const char **)at = text;
     return true;
 }
 
-bool flag_when(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_when(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     struct when when;
     return when_parse(slice_text(text), &when, why) && flag_text(flag, text, at, why);
 }
 
-bool flag_true(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_true(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     (void)flag;
     return value_flag(text, at, why);
 }
 
-bool flag_output(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_output(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     static const char *const words[] = { "text", "json", NULL };
     size_t index = 0;
@@ -44,22 +45,22 @@ bool flag_output(const struct flag *flag, const char *text, void *at, char *why)
     return ok;
 }
 
-bool flag_count(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_count(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     return value_count(text, flag->min, flag->max, at, why);
 }
 
-bool flag_duration(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_duration(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     return value_duration(text, flag->min, flag->max, at, why);
 }
 
-bool flag_size(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_size(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     return value_size(text, flag->min, flag->max, at, why);
 }
 
-bool flag_choice(const struct flag *flag, const char *text, void *at, char *why)
+bool flag_choice(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     return value_choice(text, flag->words, at, why);
 }
@@ -198,7 +199,7 @@ const char *flags_nearest(const struct flag *flags, unsigned groups, const char 
 /* ---- a command line */
 
 static enum flags_end unknown(const struct flag *flags, unsigned groups, const char *command,
-                              const char *word, char *why)
+                              const char *word, struct error_text *why)
 {
     char name[64];
     const char *bare = word + strspn(word, "-");
@@ -207,14 +208,14 @@ static enum flags_end unknown(const struct flag *flags, unsigned groups, const c
     const char *dashes = word[1] == '-' ? "--" : "-";
     const char *advice = advice_for(command, name);
     if (advice != NULL)
-        snprintf(why, WHY_MAX, "%s has no flag %s%s; %s", command, dashes, name, advice);
+        error_text_set(why, "%s has no flag %s%s; %s", command, dashes, name, advice);
     else if (nearest != NULL)
-        snprintf(why, WHY_MAX, "%s has no flag %s%s; did you mean --%s?", command, dashes, name,
-                 nearest);
+        error_text_set(why, "%s has no flag %s%s; did you mean --%s?", command, dashes, name,
+                       nearest);
     else
-        snprintf(why, WHY_MAX, "%s has no flag %s%s; see: holdfast help %s%s", command, dashes,
-                 name, command,
-                 word[1] == '-' ? "" : ", and put -- before an argument that begins with a dash");
+        error_text_set(
+            why, "%s has no flag %s%s; see: holdfast help %s%s", command, dashes, name, command,
+            word[1] == '-' ? "" : ", and put -- before an argument that begins with a dash");
     return FLAGS_INVALID;
 }
 
@@ -241,12 +242,12 @@ static bool asks_for_help(const char *word)
 }
 
 enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, char **argv,
-                          void *out, char *why)
+                          void *out, struct error_text *why)
 {
     const char *command = argv[0];
     int n = 0, i = 1;
     for (; i < *argc && strcmp(argv[i], "--") != 0; i++) {
-        char reason[WHY_MAX];
+        struct error_text reason;
         const char *value;
         if (is_argument(argv[i])) {
             argv[n++] = argv[i];
@@ -269,12 +270,12 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             value = argv[i];
         }
         if (value == NULL) {
-            snprintf(why, WHY_MAX, "--%s needs a value, as in --%s=%s", flag->name, flag->name,
-                     flag->argument);
+            error_text_set(why, "--%s needs a value, as in --%s=%s", flag->name, flag->name,
+                           flag->argument);
             return FLAGS_INVALID;
         }
-        if (!flag->read(flag, value, (char *)out + flag->at, reason)) {
-            snprintf(why, WHY_MAX, "--%s: %.600s", flag->name, reason);
+        if (!flag->read(flag, value, (char *)out + flag->at, &reason)) {
+            error_text_set(why, "--%s: %.600s", flag->name, reason.text);
             return FLAGS_INVALID;
         }
     }
@@ -289,11 +290,11 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
 
 void flags_set_defaults(const struct flag *flags, unsigned groups, void *out)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     FOR_EACH_FLAG(flag, flags, groups)
     {
         if (flag->fallback != NULL)
-            ASSERT(flag->read(flag, flag->fallback, (char *)out + flag->at, why));
+            ASSERT(flag->read(flag, flag->fallback, (char *)out + flag->at, &why));
     }
 }
 

@@ -6,14 +6,16 @@
 #ifndef HOLDFAST_FLAGS_H
 #define HOLDFAST_FLAGS_H
 
+#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <stdio.h>
 
 struct flag;
 /* Parses `text`, the value of a flag, and stores the result at the address `at`.  If the value is
- * invalid, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
-typedef bool flag_read_fn(const struct flag *flag, const char *text, void *at, char *why);
+ * invalid, returns false and writes a message to `why`. */
+typedef bool flag_read_fn(const struct flag *flag, const char *text, void *at,
+                          struct error_text *why);
 
 /* One row in a table of flags.  The table ends with a row whose `name` is NULL. */
 struct flag {
@@ -64,7 +66,7 @@ enum flags_end { FLAGS_INVALID, FLAGS_READ, FLAGS_HELP, FLAGS_HELP_ALL };
  * The arguments that are not flags move to the front of argv, and *argc becomes their number.
  * After a mistake, returns FLAGS_INVALID and writes a message to `why`. */
 enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, char **argv,
-                          void *out, char *why);
+                          void *out, struct error_text *why);
 /* Returns the flag that `word` names or abbreviates, or NULL if there is no such flag.  Leading
  * dashes are optional.  Sets *value to the text after the '=' in `word`, or to NULL if `word` has
  * no '='. */

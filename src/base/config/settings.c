@@ -3,6 +3,7 @@
 #include <base/config/settings.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 
 #include <errno.h>
 #include <stdio.h>
@@ -27,7 +28,8 @@ static char *trim(char *line)
     return begin;
 }
 
-static bool read_line(char *line, const char *where, settings_set_fn *set, void *arg, char *why)
+static bool read_line(char *line, const char *where, settings_set_fn *set, void *arg,
+                      struct error_text *why)
 {
     char *text = trim(line);
     if (text[0] == '\0')
@@ -43,7 +45,7 @@ static bool read_line(char *line, const char *where, settings_set_fn *set, void 
     return set(arg, where, trim(text), trim(equals + 1), why);
 }
 
-bool settings_read(const char *path, settings_set_fn *set, void *arg, char *why)
+bool settings_read(const char *path, settings_set_fn *set, void *arg, struct error_text *why)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL)

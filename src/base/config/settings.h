@@ -3,16 +3,18 @@
 #ifndef HOLDFAST_SETTINGS_H
 #define HOLDFAST_SETTINGS_H
 
+#include <base/error_text.h>
+
 #include <stdbool.h>
 
 /* The callback that receives each setting of a file.  `where` is "path:line", for use in messages.
  * The strings are valid only during the call.  To reject the setting, the callback writes a message
  * to `why` and returns false. */
 typedef bool settings_set_fn(void *arg, const char *where, const char *name, const char *value,
-                             char *why);
+                             struct error_text *why);
 
 /* Reads the file at `path`, and calls `set` for each setting.  At the first error, returns false
- * with a message in `why`, a buffer of WHY_MAX bytes. */
-bool settings_read(const char *path, settings_set_fn *set, void *arg, char *why);
+ * with a message in `why`. */
+bool settings_read(const char *path, settings_set_fn *set, void *arg, struct error_text *why);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include <base/address.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <ctype.h>
@@ -11,15 +12,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-
-bool reject(char *why, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    vsnprintf(why, WHY_MAX, format, args);
-    va_end(args);
-    return false;
-}
 
 enum { MILLION = 1000 * 1000 };
 
@@ -60,7 +52,7 @@ static void print_duration(uint64_t ms, char out[32])
 }
 
 static bool duration_within(const char *text, uint64_t ms, uint64_t min_ms, uint64_t max_ms,
-                            char *why)
+                            struct error_text *why)
 {
     if (ms >= min_ms && ms <= max_ms)
         return true;
@@ -70,7 +62,8 @@ static bool duration_within(const char *text, uint64_t ms, uint64_t min_ms, uint
     return reject(why, "\"%.100s\" is out of range: it must be from %s to %s", text, low, high);
 }
 
-bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *ms, char *why)
+bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *ms,
+                    struct error_text *why)
 {
     if (!text_read_duration(slice_text(text), ms))
         return reject(why,
@@ -81,7 +74,7 @@ bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t
 }
 
 bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *low_ms,
-                          uint64_t *high_ms, char *why)
+                          uint64_t *high_ms, struct error_text *why)
 {
     static const char number[] = "0123456789.";
     char low[128];
@@ -107,7 +100,8 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
            duration_within(text, *high_ms, min_ms, max_ms, why);
 }
 
-static bool number_within(const char *text, uint64_t number, uint64_t min, uint64_t max, char *why)
+static bool number_within(const char *text, uint64_t number, uint64_t min, uint64_t max,
+                          struct error_text *why)
 {
     if (number >= min && number <= max)
         return true;
@@ -115,7 +109,8 @@ static bool number_within(const char *text, uint64_t number, uint64_t min, uint6
                   (unsigned long long)min, (unsigned long long)max);
 }
 
-bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count, char *why)
+bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count,
+                 struct error_text *why)
 {
     const char *at = text;
     if (!take_number(&at, count) || *at != '\0')
@@ -151,7 +146,8 @@ static void print_size(uint64_t bytes, char out[32])
     snprintf(out, 32, "%llu%s", (unsigned long long)bytes, units[unit]);
 }
 
-bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, char *why)
+bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes,
+                struct error_text *why)
 {
     const char *at = text;
     bool has_number = take_number(&at, bytes);
@@ -171,7 +167,7 @@ bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, c
     return reject(why, "\"%.100s\" is out of range: it must be from %s to %s", text, low, high);
 }
 
-bool value_flag(const char *text, bool *flag, char *why)
+bool value_flag(const char *text, bool *flag, struct error_text *why)
 {
     static const char *const words[] = { "false", "true", "no", "yes", "off", "on", "0", "1" };
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
@@ -183,20 +179,20 @@ bool value_flag(const char *text, bool *flag, char *why)
     return reject(why, "\"%.100s\" is neither true nor false", text);
 }
 
-bool value_choice(const char *text, const char *const *words, size_t *index, char *why)
+bool value_choice(const char *text, const char *const *words, size_t *index, struct error_text *why)
 {
-    char list[WHY_MAX] = "";
+    struct error_text list = { "" };
     for (size_t i = 0; words[i] != NULL; i++) {
         if (strcmp(text, words[i]) == 0) {
             *index = i;
             return true;
         }
-        text_append(list, sizeof list, ", ", words[i]);
+        text_append(list.text, sizeof list.text, ", ", words[i]);
     }
-    return reject(why, "\"%.100s\" is not one of %s", text, list);
+    return reject(why, "\"%.100s\" is not one of %s", text, list.text);
 }
 
-bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why)
+bool value_name(const char *text, char out[NODE_NAME_MAX + 1], struct error_text *why)
 {
     size_t size = strlen(text);
     size_t ok = strspn(text, NAME_CHARACTERS);
@@ -211,9 +207,10 @@ bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why)
     return true;
 }
 
-bool value_address(const char *text, char out[ADDRESS_MAX + 1], char *why)
+bool value_address(const char *text, char out[ADDRESS_MAX + 1], struct error_text *why)
 {
-    char host[256], reason[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text reason;
     uint16_t port;
     size_t size = strlen(text);
     if (size > ADDRESS_MAX)
@@ -221,8 +218,8 @@ bool value_address(const char *text, char out[ADDRESS_MAX + 1], char *why)
                       "\"%.100s...\" is too long for an address: write host:port, such as "
                       "localhost:9001",
                       text);
-    if (!address_parse(text, false, host, &port, reason))
-        return reject(why, "%.500s", reason);
+    if (!address_parse(text, false, host, &port, &reason))
+        return reject(why, "%.500s", reason.text);
     for (size_t i = 0; i <= size; i++)
         out[i] = (char)tolower((unsigned char)text[i]);
     return true;
@@ -243,7 +240,7 @@ static size_t take_word(const char **text, char *out, size_t size)
     return used;
 }
 
-bool value_addresses(const char *text, struct address_list *out, char *why)
+bool value_addresses(const char *text, struct address_list *out, struct error_text *why)
 {
     out->n = 0;
     const char *at = text + strspn(text, " \t");
@@ -268,9 +265,10 @@ bool value_addresses(const char *text, struct address_list *out, char *why)
     return true;
 }
 
-bool value_discover(const char *text, struct discover_source *out, char *why)
+bool value_discover(const char *text, struct discover_source *out, struct error_text *why)
 {
-    char host[256], reason[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text reason;
     bool srv = strncmp(text, "dns-srv:", 8) == 0;
     memset(out, 0, sizeof *out);
     if (text[0] == '\0')
@@ -291,8 +289,8 @@ bool value_discover(const char *text, struct discover_source *out, char *why)
                       "dns-srv:_raft._tcp.holdfast.default.svc",
                       text);
     }
-    if (!srv && !address_parse(text + 4, false, host, &out->port, reason))
-        return reject(why, "after dns: %.500s", reason);
+    if (!srv && !address_parse(text + 4, false, host, &out->port, &reason))
+        return reject(why, "after dns: %.500s", reason.text);
     out->kind = srv ? DISCOVER_SRV : DISCOVER_DNS;
     memcpy(out->name, host, sizeof out->name);
     return true;

@@ -1,50 +1,49 @@
 /* values.h - parses and validates the values of flags and of settings in configuration files.
  *
- * If a value is invalid, each value_* function returns false and writes a message to `why`, a
- * buffer of WHY_MAX bytes.  The message says what a valid value looks like.  An accepted value is
- * within the given bounds, so the caller need not check it again. */
+ * If a value is invalid, each value_* function returns false and writes a message to `why`.  The
+ * message says what a valid value looks like.  An accepted value is within the given bounds, so the
+ * caller need not check it again. */
 #ifndef HOLDFAST_VALUES_H
 #define HOLDFAST_VALUES_H
 
+#include <base/error_text.h>
 #include <base/limits.h>
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-enum { WHY_MAX = 768 };
-
-/* Formats an error message into `why`, a buffer of WHY_MAX bytes.  Always returns false, so that a
- * failing function can end with `return reject(why, ...)`. */
-bool reject(char *why, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
 /* Parses a duration such as "150ms", "1m30s" or "7d".  text_read_duration defines the syntax. */
-bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *ms, char *why);
+bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *ms,
+                    struct error_text *why);
 
 /* Parses a range of durations, such as "150-300ms", "150ms-300ms" or "1s-1500ms".  The first
  * duration must not be longer than the second. */
 bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *low_ms,
-                          uint64_t *high_ms, char *why);
+                          uint64_t *high_ms, struct error_text *why);
 
-bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count, char *why);
+bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count,
+                 struct error_text *why);
 
 /* Parses a size such as "4096", "64KiB" or "1.5GiB", and rounds it down to whole bytes.  All units
  * are powers of 1024, so M, Mi and MB also mean MiB. */
-bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, char *why);
+bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes,
+                struct error_text *why);
 
 /* Parses a boolean, which may be written as true or false, yes or no, on or off, 1 or 0. */
-bool value_flag(const char *text, bool *flag, char *why);
+bool value_flag(const char *text, bool *flag, struct error_text *why);
 
 /* Finds `text` in `words`, an array that ends with NULL, and sets *index to its position. */
-bool value_choice(const char *text, const char *const *words, size_t *index, char *why);
+bool value_choice(const char *text, const char *const *words, size_t *index,
+                  struct error_text *why);
 
 /* Checks a node's name, and copies it to `out`.  A name has 1 to NODE_NAME_MAX letters, digits,
  * dots, underscores or dashes, and must not be "." or "..". */
-bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why);
+bool value_name(const char *text, char out[NODE_NAME_MAX + 1], struct error_text *why);
 
 /* Checks an address of the form host:port, and copies it to `out` in lower case.  So two addresses
  * that differ only in case compare as equal afterwards. */
-bool value_address(const char *text, char out[ADDRESS_MAX + 1], char *why);
+bool value_address(const char *text, char out[ADDRESS_MAX + 1], struct error_text *why);
 
 struct address_list {
     uint32_t n;
@@ -52,7 +51,7 @@ struct address_list {
 };
 
 /* Parses a comma-separated list of addresses, and rejects duplicates.  "" is the empty list. */
-bool value_addresses(const char *text, struct address_list *out, char *why);
+bool value_addresses(const char *text, struct address_list *out, struct error_text *why);
 
 /* How a node finds the other nodes through DNS.  With DISCOVER_DNS, written as "dns:NAME:PORT", it
  * looks up A and AAAA records.  With DISCOVER_SRV, written as "dns-srv:NAME", it looks up SRV
@@ -65,7 +64,7 @@ struct discover_source {
     char name[256];
 };
 
-bool value_discover(const char *text, struct discover_source *out, char *why);
+bool value_discover(const char *text, struct discover_source *out, struct error_text *why);
 
 /* Returns the entry of `words` (an array of `n`) that is most similar to the mistyped `word`, for a
  * "did you mean" hint.  Returns NULL if no entry is similar enough. */

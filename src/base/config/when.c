@@ -7,6 +7,7 @@
 
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -116,7 +117,7 @@ static bool read_time(const char *at, uint64_t *time_ms)
     return true;
 }
 
-bool when_parse(struct slice text, struct when *out, char *why)
+bool when_parse(struct slice text, struct when *out, struct error_text *why)
 {
     char word[WHEN_TEXT_MAX + 1];
     size_t size = text.size < WHEN_TEXT_MAX ? text.size : WHEN_TEXT_MAX;

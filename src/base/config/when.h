@@ -4,6 +4,7 @@
 #ifndef HOLDFAST_WHEN_H
 #define HOLDFAST_WHEN_H
 
+#include <base/error_text.h>
 #include <base/slice.h>
 
 struct when { /* A zeroed struct means "now". */
@@ -14,9 +15,9 @@ struct when { /* A zeroed struct means "now". */
 };
 
 /* Parses `text` into *out.  A time must be in the format of RFC 3339, including the time zone, but
- * may omit the seconds.  If the text is invalid, returns false and writes a message to `why`, a
- * buffer of WHY_MAX bytes.  The message begins with the quoted text. */
-bool when_parse(struct slice text, struct when *out, char *why);
+ * may omit the seconds.  If the text is invalid, returns false and writes a message to `why`.  The
+ * message begins with the quoted text. */
+bool when_parse(struct slice text, struct when *out, struct error_text *why);
 
 /* A revision, and the wall-clock time at which it was written.  Revision 1 is the empty store,
  * which no write has made, so its time is 0. */

@@ -4,6 +4,7 @@
 #include <backup/backup_listing.h>
 #include <base/config/command_line.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <cli/backup/backup_follow.h>
 #include <cli/backup/backup_save.h>
 #include <cli/commands.h>
@@ -18,22 +19,22 @@ enum { KEEP_MAX = 1000 * 1000, KEEP_MIN_MS = 1000, DAY_MS = 24 * 3600 * 1000 };
 static int follow(struct session *session, const char *folder)
 {
     const char *keep = session->flags.keep;
-    char why[WHY_MAX];
+    struct error_text why;
     uint64_t days, keep_ms = 0;
-    if (keep != NULL && value_count(keep, 1, KEEP_MAX, &days, why))
+    if (keep != NULL && value_count(keep, 1, KEEP_MAX, &days, &why))
         keep_ms = days * DAY_MS;
     else if (keep != NULL &&
-             !value_duration(keep, KEEP_MIN_MS, (uint64_t)KEEP_MAX * DAY_MS, &keep_ms, why))
-        return usage_error("--keep: %s", why);
+             !value_duration(keep, KEEP_MIN_MS, (uint64_t)KEEP_MAX * DAY_MS, &keep_ms, &why))
+        return usage_error("--keep: %s", why.text);
     return backup_follow(session, folder, keep_ms);
 }
 
 static int add_to_folder(struct session *session, const char *folder)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     uint64_t keep;
-    if (!value_count(session->flags.keep, 1, KEEP_MAX, &keep, why))
-        return usage_error("--keep counts backups unless --follow is given: %s", why);
+    if (!value_count(session->flags.keep, 1, KEEP_MAX, &keep, &why))
+        return usage_error("--keep counts backups unless --follow is given: %s", why.text);
     if (backup_listing_is_continuous(folder))
         return usage_error("%s holds a continuous backup; add --follow, or name another directory",
                            folder);

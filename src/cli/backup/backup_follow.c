@@ -19,6 +19,7 @@
 #include <base/arithmetic.h>
 #include <base/clock.h>
 #include <base/config/command_line.h>
+#include <base/error_text.h>
 #include <base/shortage.h>
 #include <cli/backup/backup_fetch.h>
 #include <cli/backup/backup_job.h>
@@ -104,7 +105,7 @@ static void on_stop_overdue(int number)
 
 __attribute__((format(printf, 1, 2))) static void say(const char *format, ...)
 {
-    char line[BACKUP_MESSAGE_MAX + SUMS_PATH_MAX];
+    char line[ERROR_TEXT_MAX + SUMS_PATH_MAX];
     va_list args;
     va_start(args, format);
     vsnprintf(line, sizeof line, format, args);

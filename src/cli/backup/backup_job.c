@@ -76,7 +76,7 @@ static int run_download(const struct backup_job *job)
         holdfast_result_free(holdfast_backup_verified(job->session->db, &call));
     else
         code = command_fail(JOB_FAILED, "the checkpoint from %s is unusable: %s", job->node,
-                            file.message);
+                            file.message.text);
     backup_file_close(&file);
     return code;
 }
@@ -98,7 +98,7 @@ static int run_check(const struct backup_job *job)
     uint64_t removed;
     int code = 0;
     if (backup_source_open(job->folder, NULL, job->run, &source) != OK)
-        code = command_fail(JOB_FAILED, "%s", source.file.message);
+        code = command_fail(JOB_FAILED, "%s", source.file.message.text);
     else if (source.file.info.index != job->checkpoint)
         code = command_fail(JOB_FAILED, "the newest checkpoint in %s is missing or damaged",
                             job->folder);

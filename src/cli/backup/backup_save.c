@@ -19,6 +19,7 @@
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/progress_report.h>
 #include <base/secret_file.h>
 #include <base/shortage.h>
@@ -193,7 +194,7 @@ static void create_part(struct target *target)
 
 /* Checks that FILE, FILE.part and FILE.sha256 may all be created or replaced.  Returns false with a
  * message in `why`. */
-static bool check_names(const char *file, char *why)
+static bool check_names(const char *file, struct error_text *why)
 {
     static const char *const suffixes[] = { "", ".part", ".sha256" };
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
@@ -207,7 +208,7 @@ static bool check_names(const char *file, char *why)
 
 static int open_target(struct target *target, const char *file, bool force)
 {
-    char why[WHY_MAX];
+    struct error_text why;
     struct stat found;
     target->fd = STDOUT_FILENO;
     if (strcmp(file, "-") == 0)
@@ -217,8 +218,8 @@ static int open_target(struct target *target, const char *file, bool force)
                    : COMMAND_OK;
     if (strpbrk(file, "\n\\") != NULL || strlen(file) > SUMS_PATH_MAX - 32)
         return usage_error("the file name is too long, or contains a backslash or a line break");
-    if (!check_names(file, why))
-        return usage_error("%s, or - for standard output", why);
+    if (!check_names(file, &why))
+        return usage_error("%s, or - for standard output", why.text);
     target->file = file;
     snprintf(target->part, sizeof target->part, "%s.part", file);
     while (force || lstat(file, &found) != 0) {
@@ -240,7 +241,8 @@ static int open_target(struct target *target, const char *file, bool force)
 /* Flushes the file, gives it its final name, and writes the checksum file. */
 static int finish_file(struct target *target, const char *sha256)
 {
-    char old[SUMS_PATH_MAX + 16], why[WHY_MAX];
+    char old[SUMS_PATH_MAX + 16];
+    struct error_text why;
     int code = fsync(target->fd) == 0 ? 0 : errno;
     snprintf(old, sizeof old, "%s.sha256", target->file);
     if (code == 0 && unlink(old) != 0 && errno != ENOENT)
@@ -251,8 +253,9 @@ static int finish_file(struct target *target, const char *sha256)
         code = file_sync_directory(target->file);
     if (code != 0)
         return refuse_file("finish", target->file, code);
-    return checksums_write(target->file, sha256, why) ? COMMAND_OK
-                                                      : command_fail(COMMAND_NOT_FOUND, "%s", why);
+    return checksums_write(target->file, sha256, &why)
+               ? COMMAND_OK
+               : command_fail(COMMAND_NOT_FOUND, "%s", why.text);
 }
 
 static int refuse_write(const struct target *target)
@@ -276,8 +279,9 @@ static int verify(struct target *target)
     struct backup_file backup;
     int status = COMMAND_OK;
     if (backup_file_open(target->part, &backup) != OK)
-        status = backup.fault[0] != '\0' ? refuse_copy(target, backup.fault)
-                                         : command_fail(COMMAND_NOT_FOUND, "%s", backup.message);
+        status = backup.fault.text[0] != '\0'
+                     ? refuse_copy(target, backup.fault.text)
+                     : command_fail(COMMAND_NOT_FOUND, "%s", backup.message.text);
     else if (backup.info.checksum != target->snapshot.checksum)
         status = refuse_copy(target, "has changed on this disk");
     else

@@ -16,6 +16,7 @@
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <cli/demo/demo_cluster.h>
 #include <http/http.h>
@@ -221,7 +222,8 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
         .idle_timeout_ms = 60000,
         .write_timeout_ms = 10000,
     };
-    char address[32], message[HTTP_MESSAGE_MAX];
+    char address[32];
+    struct error_text why;
     enum err err = ERR_IO;
     playground->demo = demo;
     static const int ports[] = { PORT, 0 }; /* With port 0, the kernel chooses a free one. */
@@ -229,10 +231,10 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
         snprintf(address, sizeof address, "localhost:%d", ports[i]);
         config.address = address;
         err = http_server_new(base, &config, on_request, error_body, playground,
-                              &playground->server, message);
+                              &playground->server, &why);
     }
     if (err != OK) {
-        fprintf(stderr, "holdfast: demo: cannot serve the web page: %s\n", message);
+        fprintf(stderr, "holdfast: demo: cannot serve the web page: %s\n", why.text);
         free(playground);
         return NULL;
     }

@@ -102,7 +102,7 @@ static int verify(const struct input *input, bool partial, struct import_plan *o
     export_reader_init(&reader, input->fd, input->spool, true);
     if (read_all(&reader, out) == EXPORT_INVALID)
         usage_error("%s: line %" PRIu64 " %s; nothing was changed", input->name, reader.line,
-                    reader.why);
+                    reader.why.text);
     else if (!reader.has_end && !partial && reader.count == 0)
         usage_error("%s is empty; nothing was changed", input->name);
     else if (!reader.has_end && !partial)

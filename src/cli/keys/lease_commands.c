@@ -4,6 +4,7 @@
 #include <base/config/values.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <cli/commands.h>
@@ -45,10 +46,11 @@ int client_lease(struct session *session, int argc, char **argv)
     if (strcmp(what, "list") == 0 && argc <= 1)
         return client_get_and_show(session, "/leases", print_leases);
     if (strcmp(what, "grant") == 0 && argc == 2) {
-        char why[WHY_MAX], ttl[32];
+        char ttl[32];
+        struct error_text why;
         uint64_t ms;
-        if (!value_duration(argv[1], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &ms, why))
-            return usage_error("%s", why);
+        if (!value_duration(argv[1], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &ms, &why))
+            return usage_error("%s", why.text);
         cJSON *body = cJSON_CreateObject();
         /* Send milliseconds, because the user may write days ("2d"), which the API does not
          * accept. */

@@ -5,6 +5,7 @@
 
 #include <base/config/flags.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <holdfast/client.h>
 #include <tools/connect.h>
@@ -14,7 +15,8 @@
 enum { TIMEOUT_MAX_MS = 3600 * 1000 };
 #define TTL_MAX_MS (100ULL * 365 * 24 * 3600 * 1000)
 
-static bool read_condition(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_condition(const struct flag *flag, const char *text, void *at,
+                           struct error_text *why)
 {
     struct holdfast_call *call = at;
     (void)flag;
@@ -22,21 +24,22 @@ static bool read_condition(const struct flag *flag, const char *text, void *at, 
     return value_count(text, 0, UINT64_MAX, &call->if_revision, why);
 }
 
-static bool read_wait(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_wait(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     struct lock_wait *wait = at;
     wait->given = true;
     return flag_duration(flag, text, &wait->ms, why);
 }
 
-static bool read_key_ttl(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_key_ttl(const struct flag *flag, const char *text, void *at,
+                         struct error_text *why)
 {
     *(uint64_t *)at = HOLDFAST_TTL_KEEP;
     return strcmp(text, "keep") == 0 || flag_duration(flag, text, at, why);
 }
 
 /* Parses --output.  It sets two members, so `at` points to the whole `struct client_flags`. */
-static bool read_output(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_output(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     struct client_flags *flags = at;
     flags->output_given = true;

@@ -3,6 +3,7 @@
 #include <cli/session/split_words.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 
 #include <stdio.h>
 #include <string.h>
@@ -38,7 +39,7 @@ static const char *copy_quoted(const char *in, char **out)
     return in + 1;
 }
 
-int words_split(char *line, char **words, int max, char *why)
+int words_split(char *line, char **words, int max, struct error_text *why)
 {
     const char *in = line;
     /* The words overwrite the line.  That is safe because `out` never gets ahead of `in`. */
@@ -49,7 +50,7 @@ int words_split(char *line, char **words, int max, char *why)
         if (*in == '\0' || *in == '#')
             return n;
         if (n == max) {
-            snprintf(why, WHY_MAX, "the line has more than %d words", max);
+            error_text_set(why, "the line has more than %d words", max);
             return -1;
         }
         words[n++] = out;
@@ -57,7 +58,7 @@ int words_split(char *line, char **words, int max, char *why)
             if (*in == '"' || *in == '\'') {
                 in = copy_quoted(in, &out);
                 if (in == NULL) {
-                    snprintf(why, WHY_MAX, "a quote is not closed");
+                    error_text_set(why, "a quote is not closed");
                     return -1;
                 }
             } else {

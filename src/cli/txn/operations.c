@@ -13,6 +13,7 @@
 
 #include <base/config/command_line.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <cli/session/output.h>
 
@@ -54,7 +55,8 @@ static bool read_list_option(struct slice name, char *text, bool percent, struct
 static bool read_option(char *word, bool percent, struct holdfast_op *op,
                         struct holdfast_op_extras *extras)
 {
-    char *text = strchr(word, '=') + 1, why[WHY_MAX];
+    char *text = strchr(word, '=') + 1;
+    struct error_text why;
     const struct slice name = slice_of(word, (size_t)(text - word) - 1);
     bool pops = op->type == HOLDFAST_OP_POP;
     bool adds = op->type == HOLDFAST_OP_ADD || op->type == HOLDFAST_OP_ADD_WITHIN;
@@ -67,9 +69,9 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
     if (slice_equal(name, slice_text("ttl"))) {
         op->ttl_ms = HOLDFAST_TTL_KEEP;
         if (strcmp(text, "keep") == 0 ||
-            value_duration(text, LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &op->ttl_ms, why))
+            value_duration(text, LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &op->ttl_ms, &why))
             return true;
-        return print_failure("ttl: %s", why);
+        return print_failure("ttl: %s", why.text);
     }
     if (slice_equal(name, slice_text("lease"))) {
         op->lease = text;

@@ -4,6 +4,7 @@
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <cli/commands.h>
 #include <cli/session/client_flags.h>
@@ -167,9 +168,10 @@ static int send_json(struct session *session, bool is_txn, struct holdfast_bytes
  * they are sent. */
 static bool add_line(struct operations *all, char *line)
 {
-    char *words[WORDS_MAX], why[WHY_MAX];
-    int n = words_split(line, words, WORDS_MAX, why);
-    return n < 0 ? print_failure("%s", why) : operations_add(all, n, words, true);
+    char *words[WORDS_MAX];
+    struct error_text why;
+    int n = words_split(line, words, WORDS_MAX, &why);
+    return n < 0 ? print_failure("%s", why.text) : operations_add(all, n, words, true);
 }
 
 static bool add_lines(struct operations *all, char *text)

@@ -28,7 +28,7 @@ bool rejection_set(struct rejection *rejection, int status, const char *code, co
     rejection->status = status;
     rejection->code = code;
     va_start(arguments, format);
-    vsnprintf(rejection->message, sizeof rejection->message, format, arguments);
+    vsnprintf(rejection->message.text, sizeof rejection->message, format, arguments);
     va_end(arguments);
     return false;
 }

@@ -5,6 +5,7 @@
 #ifndef HTTP_REQUEST_GUARD_H
 #define HTTP_REQUEST_GUARD_H
 
+#include <base/error_text.h>
 #include <http/http.h>
 
 enum {
@@ -22,7 +23,7 @@ enum {
 struct rejection {
     int status;
     const char *code;
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
 };
 
 /* Fills `rejection`.  Always returns false, so that a check can end with `return

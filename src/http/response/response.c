@@ -53,7 +53,7 @@ void refusal_build_response(const struct connection *connection, const struct re
     server->stats.rejected_requests++;
     if (server->error_body != NULL)
         size = server->error_body(server->arg, rejection->status, rejection->code,
-                                  rejection->message, out->text, sizeof out->text);
+                                  rejection->message.text, out->text, sizeof out->text);
     if (server->config.error_headers != NULL)
         n = server->config.error_headers(server->arg, connection->secure, headers,
                                          HTTP_HEADERS_MAX - 1);

@@ -24,6 +24,7 @@
 #include <node/health/repair.h>
 
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/slice.h>
 #include <node/log/log_writer.h>
@@ -157,7 +158,7 @@ void repair_tick(struct node *node)
 
 /* ---- the beginning and the end of a repair */
 
-enum err repair_boot(struct node *node, char *message)
+enum err repair_boot(struct node *node, struct error_text *why)
 {
     char text[META_TEXT_MAX];
     struct repair *repair = memory_new(sizeof *repair);
@@ -177,9 +178,9 @@ enum err repair_boot(struct node *node, char *message)
                  (configs_current(node)->members.n == 1 && configs_is_sole_voter(node));
     if (!node->modes.stateless || !alone)
         return OK;
-    snprintf(message, STORAGE_MESSAGE_MAX,
-             "the state is damaged, and this node knows no other member to repair it from; "
-             "stopping and leaving the data untouched");
+    error_text_set(why,
+                   "the state is damaged, and this node knows no other member to repair it from; "
+                   "stopping and leaving the data untouched");
     return ERR_CORRUPT;
 }
 

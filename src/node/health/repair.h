@@ -11,14 +11,15 @@
 #define NODE_HEALTH_REPAIR_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <node/node.h>
 #include <node/shared/node_private.h>
 #include <storage/log_store.h>
 
 /* Loads into `node`, from the log store, whether a repair is in progress and which peers can be
  * asked for a snapshot.  Call after configs_boot.  Returns ERR_CORRUPT, with an explanation in
- * `message`, if the state file is damaged and there is no known member to repair it from. */
-MUST_CHECK enum err repair_boot(struct node *node, char *message);
+ * `why`, if the state file is damaged and there is no known member to repair it from. */
+MUST_CHECK enum err repair_boot(struct node *node, struct error_text *why);
 /* Begins a repair if the state is damaged. Call after apply_start. */
 void repair_start(struct node *node);
 /* Keeps a copy of two facts up to date in the log store: the members' addresses, and whether

@@ -11,6 +11,7 @@
 #include <node/identity/peer_identity.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <node/identity/refusals.h>
 #include <node/identity/split_guard.h>
@@ -130,25 +131,28 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope,
         refuse_former(node, envelope, refusal);
         return;
     }
-    char members[REFUSAL_MAX / 2];
+    char members[ERROR_TEXT_MAX / 2];
     list_members(node, members, sizeof members);
     refusal_set(refusal, REFUSED_OTHER,
                 "node %s is in cluster %016" PRIx64
                 " with the members %s; the refused node is in %016" PRIx64,
                 own->name, own->cluster, members, envelope->cluster);
     if (configs_bootstrapping(node) && refusals_is_fresh_cluster_id(node, envelope->cluster)) {
-        text_append(refusal->why, REFUSAL_MAX, ": ",
-                    "this cluster started from a backup: the refused node must restore the same "
-                    "file too, into an empty data directory (holdfast restore FILE, then its "
-                    "flags); a witness needs only an empty data directory");
+        error_text_append(
+            &refusal->why,
+            ": this cluster started from a backup: the refused node must restore the same "
+            "file too, into an empty data directory (holdfast restore FILE, then its "
+            "flags); a witness needs only an empty data directory");
     } else if (node->leader != 0) { /* Advise joining only if this cluster is known to work. */
         refusal->kind = REFUSED_MAY_JOIN;
-        text_append(refusal->why, REFUSAL_MAX,
-                    ": it can join with an empty data directory and --join=", own->raft_addr);
-        text_append(refusal->why, REFUSAL_MAX, " ", "instead of --peers");
+        error_text_append(
+            &refusal->why,
+            ": it can join with an empty data directory and --join=%s instead of --peers",
+            own->raft_addr);
     } else {
-        text_append(refusal->why, REFUSAL_MAX, ": ",
-                    "one of the two has another cluster's data, or was started with other --peers");
+        error_text_append(
+            &refusal->why,
+            ": one of the two has another cluster's data, or was started with other --peers");
     }
     if (peers_may_log(node, peers_find(node, envelope->from)))
         log_recurring(LOG_LEVEL_ERROR, "rejected a node that belongs to another cluster",

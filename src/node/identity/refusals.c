@@ -194,7 +194,7 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const stru
         return says_removed ? REFUSAL_PROVES_REMOVAL : REFUSAL_PROVES_REPLACEMENT;
     if (!is_founder)
         return REFUSAL_IGNORED;
-    dispute(node, peer, refusal->why);
+    dispute(node, peer, refusal->why.text);
     return REFUSAL_DISPUTES;
 }
 

@@ -55,34 +55,34 @@ static bool needs_identity(const struct op *op)
 
 /* ---- permission checks */
 
-static enum err authorize_key(const struct auth_rights *rights, struct slice key, char *why)
+static enum err authorize_key(const struct auth_rights *rights, struct slice key, char *missing)
 {
     if (auth_allows_key(rights, ACCESS_READ, key))
         return OK;
-    auth_describe_key(ACCESS_READ, key, why);
+    auth_describe_key(ACCESS_READ, key, missing);
     return ERR_FORBIDDEN;
 }
 
 static enum err authorize_range(const struct auth_rights *rights, struct slice lower,
-                                struct slice upper, char *why)
+                                struct slice upper, char *missing)
 {
     if (auth_allows_range(rights, ACCESS_READ, lower, upper))
         return OK;
-    auth_describe_range(ACCESS_READ, lower, upper, why);
+    auth_describe_range(ACCESS_READ, lower, upper, missing);
     return ERR_FORBIDDEN;
 }
 
-static enum err authorize_keys(const struct auth_rights *rights, const struct op *op, char *why)
+static enum err authorize_keys(const struct auth_rights *rights, const struct op *op, char *missing)
 {
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
     if (op->type == OP_GET)
-        return authorize_key(rights, op->get.key, why);
+        return authorize_key(rights, op->get.key, missing);
     if (op->type == OP_HISTORY && op->history.query.key.size > 0)
-        return authorize_key(rights, op->history.query.key, why);
+        return authorize_key(rights, op->history.query.key, missing);
     if (op->type == OP_HISTORY)
         return authorize_range(rights, op->history.query.prefix,
-                               slice_prefix_end(op->history.query.prefix, buf), why);
+                               slice_prefix_end(op->history.query.prefix, buf), missing);
     if (op->type == OP_LIST) {
         list_query_range(&op->list.query, buf, &lower, &upper);
         unsigned char part[KEY_SIZE_MAX + 1];
@@ -91,23 +91,24 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
         if (op->list.query.delimiter.size > 0 &&
             auth_narrow_to_readable(rights, false, part, &lower, &upper))
             return OK;
-        return authorize_range(rights, lower, upper, why);
+        return authorize_range(rights, lower, upper, missing);
     }
     if (op->type == OP_WATCH)
-        return authorize_range(rights, op->watch.cursor->lower, op->watch.cursor->upper, why);
+        return authorize_range(rights, op->watch.cursor->lower, op->watch.cursor->upper, missing);
     return OK;
 }
 
 /* Checks that the client may read every key in the page that an OP_LEASE_GET has collected.  This
  * function is also called before the request has read any keys.  The page is still empty then, so
  * the check passes. */
-static enum err authorize_lease(const struct auth_rights *rights, const struct op *op, char *why)
+static enum err authorize_lease(const struct auth_rights *rights, const struct op *op,
+                                char *missing)
 {
     struct kv_item item;
     for (size_t at = 0; kv_page_next(&op->lease.keys.items, &at, &item);) {
         if (auth_allows_key(rights, ACCESS_READ, item.key))
             continue;
-        snprintf(why, AUTH_WHY_MAX + 1, "read on all keys of the lease");
+        snprintf(missing, MISSING_PERMISSION_MAX + 1, "read on all keys of the lease");
         return ERR_FORBIDDEN;
     }
     return OK;
@@ -150,19 +151,19 @@ static enum err check_permissions(struct node *node, struct op *op)
     credential->generation = needs_password ? identity.token->generation : GENERATION_ANY;
     op->identity = credential->name;
 
-    char why[AUTH_WHY_MAX + 1];
+    char missing[MISSING_PERMISSION_MAX + 1];
     uint32_t areas = areas_of(op);
     enum err err = OK;
     if (!auth_allows_areas(&identity.rights, areas)) {
-        auth_describe_areas(areas, why);
+        auth_describe_areas(areas, missing);
         err = ERR_FORBIDDEN;
     } else if (op->type == OP_LEASE_GET) {
-        err = authorize_lease(&identity.rights, op, why);
+        err = authorize_lease(&identity.rights, op, missing);
     } else {
-        err = authorize_keys(&identity.rights, op, why);
+        err = authorize_keys(&identity.rights, op, missing);
     }
     if (err != OK)
-        op_set_why(op, why);
+        op_set_why(op, missing);
     return err;
 }
 
@@ -219,30 +220,30 @@ void access_explain(struct op *op, uint32_t failed_op)
     struct command command;
     if (command_decode(blob_slice(op->write.command), ops, &command) != OK)
         return;
-    char why[AUTH_WHY_MAX + 1];
+    char missing[MISSING_PERMISSION_MAX + 1];
     const struct kv_op *failed = &ops[failed_op];
     bool reverts = failed_op < command.n && failed->type == KV_REVERT;
     enum auth_access access = kv_op_writes(failed) || reverts ? ACCESS_WRITE : ACCESS_READ;
     if (command.type == COMMAND_END_LEASE)
-        snprintf(why, sizeof why, "write on all keys of the lease");
+        snprintf(missing, sizeof missing, "write on all keys of the lease");
     else if (command.type == COMMAND_IMPORT)
-        auth_describe_prefix(ACCESS_WRITE, slice_text(""), why);
+        auth_describe_prefix(ACCESS_WRITE, slice_text(""), missing);
     else if (command.type == COMMAND_BACKUP_VERIFIED)
-        auth_describe_areas(AREA_BACKUP, why);
+        auth_describe_areas(AREA_BACKUP, missing);
     else if (command.type != COMMAND_PROGRAM)
-        auth_describe_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, why);
+        auth_describe_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, missing);
     else if (failed_op >= command.n)
         return;
     else if (failed->scope == SCOPE_RANGE)
-        auth_describe_range(access, failed->key, failed->end, why);
+        auth_describe_range(access, failed->key, failed->end, missing);
     else if (failed->scope == SCOPE_PREFIX)
-        auth_describe_prefix(access, failed->key, why);
+        auth_describe_prefix(access, failed->key, missing);
     else
-        auth_describe_key(access, failed->key, why);
+        auth_describe_key(access, failed->key, missing);
     bool binds = failed_op < command.n && failed->lease != 0 && failed->ttl_ms == 0;
     bool pops = failed_op < command.n && failed->type == KV_POP;
-    char all[AUTH_WHY_MAX + 96];
-    snprintf(all, sizeof all, "%s%s%s%s", reverts || pops ? "read and " : "", why,
+    char all[MISSING_PERMISSION_MAX + 96];
+    snprintf(all, sizeof all, "%s%s%s%s", reverts || pops ? "read and " : "", missing,
              pops && failed->to.size > 0 ? " and on the prefix of its claims" : "",
              binds ? " and on all keys of the lease" : "");
     op_set_why(op, all);

@@ -8,6 +8,7 @@
 #include <node/shared/configs.h>
 
 #include <base/arithmetic.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -337,7 +338,7 @@ static void initial_configuration(const struct node *node, struct configuration 
     }
 }
 
-enum err configs_boot(struct node *node, raft_index first, raft_index last, char *message)
+enum err configs_boot(struct node *node, raft_index first, raft_index last, struct error_text *why)
 {
     struct config_at base;
     raft_index applied = statemachine_applied(node->sm);
@@ -350,8 +351,8 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
         initial_configuration(node, &base.configuration);
         base.index = 0;
         if (!configuration_valid(&base.configuration)) {
-            snprintf(message, STORAGE_MESSAGE_MAX,
-                     "this node does not know its cluster yet: name a member with --join");
+            error_text_set(why,
+                           "this node does not know its cluster yet: name a member with --join");
             return ERR_NOT_FOUND;
         }
         statemachine_bootstrap(node->sm, &base.configuration);
@@ -364,18 +365,19 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
         err = node->log->ops->read(node->log, collection.next, collect, &collection);
     }
     if (collection.unknown != NULL) {
-        snprintf(message, STORAGE_MESSAGE_MAX,
-                 "log entry %" PRIu64 " has %s, and this program supports only cluster version %u; "
-                 "keep the data, and use the version that wrote it.  If the upgrade was not "
-                 "finalized, this node can go back once it has caught up",
-                 collection.next, collection.unknown, cluster_version_supported());
+        error_text_set(why,
+                       "log entry %" PRIu64
+                       " has %s, and this program supports only cluster version %u; "
+                       "keep the data, and use the version that wrote it.  If the upgrade was not "
+                       "finalized, this node can go back once it has caught up",
+                       collection.next, collection.unknown, cluster_version_supported());
         return ERR_FOREIGN;
     }
     if (err == OK)
         update_peers(node);
     else
-        snprintf(message, STORAGE_MESSAGE_MAX, "log entry %" PRIu64 " cannot be read: %s",
-                 collection.next, err_text(err));
+        error_text_set(why, "log entry %" PRIu64 " cannot be read: %s", collection.next,
+                       err_text(err));
     return err;
 }
 

@@ -14,6 +14,7 @@
 
 #include <base/blob.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <node/shared/node_private.h>
 #include <raft/raft.h>
@@ -39,10 +40,10 @@ struct configs {
 
 /* At startup, loads the cluster's membership configurations into node->configs, from the state
  * machine and from the log entries `first` to `last`.  Returns ERR_NOT_FOUND if neither the state
- * machine nor the node's settings name the members.  After any error, `message`
- * (STORAGE_MESSAGE_MAX bytes) has a text for the operator. */
+ * machine nor the node's settings name the members.  After any error, `why` has a text for the
+ * operator. */
 MUST_CHECK enum err configs_boot(struct node *node, raft_index first, raft_index last,
-                                 char *message);
+                                 struct error_text *why);
 void configs_fini(struct node *node);
 /* Returns the cluster configurations in the log that are newer than the last applied one, in the
  * form that raft_init takes.  Sets `*n` to their number.  The caller frees the array. */

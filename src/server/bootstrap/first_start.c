@@ -11,6 +11,7 @@
 #include <server/bootstrap/first_start.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/memory_limit.h>
@@ -133,11 +134,12 @@ static void use_stored_members(struct process *process)
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */
-static bool clear_if_unused(struct process *process, const char *path, bool *cleared, char *why)
+static bool clear_if_unused(struct process *process, const char *path, bool *cleared,
+                            struct error_text *why)
 {
     const struct identity *stored = &process->config.identity;
     bool joins = process->options.join.n > 0, same = false;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     *cleared = false;
     bool has_peers = process->options.peers.n > 0 || process->options.is_in_peers;
     if ((!has_peers && !joins) || server_has_joined(stored))
@@ -156,9 +158,9 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
             return false;
         same = asked.identity.cluster == stored->cluster && asked.identity.id == stored->id;
     }
-    enum err err = same ? ERR_NOT_FOUND : data_directory_clear_unused(path, message);
+    enum err err = same ? ERR_NOT_FOUND : data_directory_clear_unused(path, &message);
     if (err != OK && err != ERR_NOT_FOUND)
-        return reject(why, "%s", message);
+        return reject(why, "%s", message.text);
     *cleared = err == OK;
     if (*cleared && !has_witness)
         log_info("recreating an unused data directory that was created for other members",
@@ -166,7 +168,8 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
     return true;
 }
 
-static bool refuse_other_kind(const struct process *process, const char *path, char *why)
+static bool refuse_other_kind(const struct process *process, const char *path,
+                              struct error_text *why)
 {
     bool was_witness = process->config.identity.witness;
     char *command = server_rejoin_command(process, NULL, process->options.id);
@@ -187,26 +190,27 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
  *   - Otherwise the node must create a new cluster.  Sets *must_bootstrap.
  *
  * On failure, returns false with a message in `why`, and may set *cause. */
-static bool find_identity(struct process *process, bool *must_bootstrap, enum err *cause, char *why)
+static bool find_identity(struct process *process, bool *must_bootstrap, enum err *cause,
+                          struct error_text *why)
 {
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
     bool discovers = options->discover.kind != DISCOVER_NONE;
     const char *path = process->path;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     enum err err = ERR_NOT_FOUND;
     if (options->storage == STORAGE_LMDB)
-        err = data_directory_act_as_owner(path, message);
+        err = data_directory_act_as_owner(path, &message);
     if (err == OK)
-        err = server_finish_moving_aside(path, message);
+        err = server_finish_moving_aside(path, &message);
     if (err == OK) {
         data_directory_prepare_start(path);
-        err = data_directory_identity(path, identity, message);
+        err = data_directory_identity(path, identity, &message);
     }
     if (err == ERR_CORRUPT)
         *cause = err;
     if (err != OK && err != ERR_NOT_FOUND)
-        return reject(why, "%s", message);
+        return reject(why, "%s", message.text);
     bool cleared = false;
     if (err == OK && !clear_if_unused(process, path, &cleared, why))
         return false;
@@ -244,7 +248,8 @@ static bool find_identity(struct process *process, bool *must_bootstrap, enum er
     return true;
 }
 
-bool server_first_members(const struct options *options, struct node_config *config, char *why)
+bool server_first_members(const struct options *options, struct node_config *config,
+                          struct error_text *why)
 {
     struct identity *identity = &config->identity;
 
@@ -270,7 +275,7 @@ bool server_first_members(const struct options *options, struct node_config *con
     return true;
 }
 
-bool server_bootstrap(struct process *process, char *why)
+bool server_bootstrap(struct process *process, struct error_text *why)
 {
     if (process->options.witness && process->options.peers.n == 0)
         return reject(why,
@@ -282,7 +287,7 @@ bool server_bootstrap(struct process *process, char *why)
     return server_first_members(&process->options, &process->config, why);
 }
 
-enum err server_find_identity(struct process *process, char *why)
+enum err server_find_identity(struct process *process, struct error_text *why)
 {
     bool must_bootstrap;
     enum err cause = ERR_BAD_REQUEST;

@@ -4,6 +4,7 @@
 #define SERVER_BOOTSTRAP_FIRST_START_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <node/node.h>
 #include <server/options/options.h>
 
@@ -15,14 +16,13 @@ struct process;
  * sets process->must_discover (with --discover) or process->must_join (with --join).  With neither
  * flag, the node gets its identity as an initial member of a new cluster.
  *
- * On failure, writes a message to `why` (WHY_MAX bytes).  The error is ERR_CORRUPT if the log is
+ * On failure, writes a message to `why`.  The error is ERR_CORRUPT if the log is
  * damaged, ERR_NOT_FOUND if the directory's disk is not mounted, and otherwise ERR_BAD_REQUEST. */
-enum err server_find_identity(struct process *process, char *why);
+enum err server_find_identity(struct process *process, struct error_text *why);
 
 /* Gives the node its identity as an initial member of a new cluster, which consists of this node
- * and process->options.peers.  On failure, returns false with a message in `why` (WHY_MAX
- * bytes). */
-bool server_bootstrap(struct process *process, char *why);
+ * and process->options.peers.  On failure, returns false with a message in `why`. */
+bool server_bootstrap(struct process *process, struct error_text *why);
 
 /* Copies the options that can change without a restart into the node's `config`.  Called at
  * start-up and after each reload. */

@@ -19,6 +19,7 @@
 #include <server/bootstrap/former_data.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -106,16 +107,16 @@ static struct stored_node read_stored_node(const char *path)
     struct stored_node node = { .has_data =
                                     has_log_or_state(path) || has_file(path, RESTORING_FILE) };
     struct directory_scan scan;
-    char ignored[STORAGE_MESSAGE_MAX];
+    struct error_text ignored;
     if (!node.has_data)
         return node;
-    if (directory_scan(path, &scan, ignored) == OK) {
+    if (directory_scan(path, &scan, &ignored) == OK) {
         node.is_running = scan.running;
         node.is_unused = scan.creating && !scan.log && !scan.restoring;
     }
     if (node.is_running)
         return node;
-    struct log_facts log;
+    struct stored_log log;
     directory_log_facts(path, &log);
     memcpy(node.name, log.name, sizeof node.name);
     memcpy(node.raft_addr, log.raft_addr, sizeof node.raft_addr);
@@ -295,53 +296,60 @@ static char *command_to_start_empty(const struct search *search)
 #define REFUSAL "this node does not create a new, empty cluster, because "
 #define OR_JOIN "; to get the data from a running cluster, start with --join"
 
-static void explain(const struct search *search, char *why)
+static void explain(const struct search *search, struct error_text *why)
 {
     const struct stored_node *node = &search->node;
     const char *path = search->path, *own_path = search->own_path;
     switch (search->evidence) {
     case EVIDENCE_UNFINISHED_RESTORE:
-        reject(why,
-               REFUSAL "a restore into %.300s has not finished; wait for it, or run holdfast "
+        error_text_set(why,
+                       REFUSAL
+                       "a restore into %.300s has not finished; wait for it, or run holdfast "
                        "restore again" OR_JOIN,
-               own_path);
+                       own_path);
         break;
     case EVIDENCE_UNFINISHED_JOIN:
-        reject(why, REFUSAL "it was interrupted while it joined one in %.300s" OR_JOIN, own_path);
+        error_text_set(why, REFUSAL "it was interrupted while it joined one in %.300s" OR_JOIN,
+                       own_path);
         break;
     case EVIDENCE_DATA_DIR_IS_NODE:
-        reject(why,
-               REFUSAL "%.300s is itself the directory of a node; give its parent as --data-dir, "
+        error_text_set(why,
+                       REFUSAL
+                       "%.300s is itself the directory of a node; give its parent as --data-dir, "
                        "and its name as --id",
-               path);
+                       path);
         break;
     case EVIDENCE_IGNORED_DIRECTORY:
-        reject(why,
-               REFUSAL "%.300s holds the data of a node with this name, which --storage=memory "
+        error_text_set(why,
+                       REFUSAL
+                       "%.300s holds the data of a node with this name, which --storage=memory "
                        "would ignore; leave out that flag, or choose another --id or --data-dir",
-               path);
+                       path);
         break;
     case EVIDENCE_LEFTOVER:
-        reject(why,
-               REFUSAL "%.300s holds data of a node that was here before; put that data back, or "
+        error_text_set(why,
+                       REFUSAL
+                       "%.300s holds data of a node that was here before; put that data back, or "
                        "restore a backup" OR_JOIN,
-               path);
+                       path);
         break;
     case EVIDENCE_ETCD:
-        reject(why,
-               REFUSAL "%.300s holds the data of etcd, which Holdfast cannot open; choose another "
+        error_text_set(why,
+                       REFUSAL
+                       "%.300s holds the data of etcd, which Holdfast cannot open; choose another "
                        "--data-dir, and copy the keys with holdfast etcd-import",
-               path);
+                       path);
         break;
     case EVIDENCE_FORMER_SELF:
     case EVIDENCE_UNKNOWN_NODE:
-        reject(why,
-               REFUSAL "%.200s may be its former data directory (name %s, raft address %.80s); if "
+        error_text_set(why,
+                       REFUSAL
+                       "%.200s may be its former data directory (name %s, raft address %.80s); if "
                        "so, correct --data-dir and --id, or move it back to %.150s; if it is "
                        "another node's, choose another --data-dir" OR_JOIN
                        "; to get it from a backup, run holdfast restore",
-               path, node->name[0] != '\0' ? node->name : "unknown",
-               node->raft_addr[0] != '\0' ? node->raft_addr : "unknown", own_path);
+                       path, node->name[0] != '\0' ? node->name : "unknown",
+                       node->raft_addr[0] != '\0' ? node->raft_addr : "unknown", own_path);
         break;
     case EVIDENCE_NONE:
         break;
@@ -349,7 +357,7 @@ static void explain(const struct search *search, char *why)
 }
 
 enum err former_data_check(const struct options *options, const struct node_config *config,
-                           char *why, char **give_up)
+                           struct error_text *why, char **give_up)
 {
     struct search search = { .options = options, .config = config };
     server_data_path(options, search.own_path, sizeof search.own_path);

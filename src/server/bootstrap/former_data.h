@@ -16,6 +16,7 @@
 #define SERVER_BOOTSTRAP_FORMER_DATA_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <node/node.h>
 #include <server/options/options.h>
 
@@ -24,10 +25,11 @@
  * Changes nothing.  Returns OK if it finds no data, ERR_LOCKED if a restore is unfinished and may
  * still be running, and ERR_FOREIGN for any other trace of data.
  *
- * After an error, `why` (WHY_MAX bytes) has a message.  *give_up is then a shell command with which
+ * After an error, `why` has a message.  *give_up is then a shell command with which
  * the operator can allow an empty cluster anyway, or NULL if there is no such command.  The caller
  * frees *give_up. */
 MUST_CHECK enum err former_data_check(const struct options *options,
-                                      const struct node_config *config, char *why, char **give_up);
+                                      const struct node_config *config, struct error_text *why,
+                                      char **give_up);
 
 #endif

@@ -17,6 +17,7 @@
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/random.h>
@@ -135,7 +136,7 @@ static bool read_response(struct process *process, struct slice text)
 
 /* ---- retrying until a member accepts or refuses */
 
-/* The reason why a request to join has failed.  `code`, `message` and `hint` come from the member's
+/* The reason why a request to join has failed.  `code`, `why` and `hint` come from the member's
  * error response; `code` and `hint` are "" if it had none.  If no response arrived, `failure` says
  * why. */
 struct join_error {
@@ -213,25 +214,26 @@ enum joining { JOINING_RETRY, JOINING_DONE, JOINING_REFUSED, JOINING_GIVEN_UP };
 static enum joining judge_response(struct process *process, const char *address,
                                    const struct http_client_response *response,
                                    struct join_error *error, unsigned *no_such_member_count,
-                                   char *why)
+                                   struct error_text *why)
 {
     if (response->status == 200 && read_response(process, blob_slice(response->body)))
         return JOINING_DONE;
     read_error(response, error);
     if (response->status == 200) {
-        reject(why, "the response from %.200s is not from a Holdfast node", address);
+        error_text_set(why, "the response from %.200s is not from a Holdfast node", address);
     } else if (strcmp(error->code, "tls_required") == 0) {
-        reject(why, "this cluster accepts only authenticated nodes: copy the cluster key from "
-                    "another node and add --cluster-key-file=FILE, or add --peer-cert, "
-                    "--peer-key and --peer-ca if the others have them");
+        error_text_set(why,
+                       "this cluster accepts only authenticated nodes: copy the cluster key from "
+                       "another node and add --cluster-key-file=FILE, or add --peer-cert, "
+                       "--peer-key and --peer-ca if the others have them");
     } else if (is_final(error, no_such_member_count)) {
         if (process->must_discover && !process->options.rejoin &&
             strcmp(error->code, "member_exists") == 0)
             log_info("with --rejoin, a node that has lost its data replaces the member of its "
                      "own name and address by itself",
                      "");
-        reject(why, "the cluster refuses this node: %s%s%s", error->message,
-               error->hint[0] != '\0' ? "; " : "", error->hint);
+        error_text_set(why, "the cluster refuses this node: %s%s%s", error->message,
+                       error->hint[0] != '\0' ? "; " : "", error->hint);
     } else {
         return JOINING_RETRY;
     }
@@ -253,7 +255,7 @@ bool join_must_discover_again(const struct join_attempt *attempt)
 }
 
 static enum joining ask_members(struct process *process, struct question *question,
-                                struct json *body, char *why)
+                                struct json *body, struct error_text *why)
 {
     const struct address_list *join = &process->options.join;
     uint64_t logged_ms = 0, began_ms = clock_monotonic_ms();
@@ -294,7 +296,7 @@ static bool names_others(const struct options *options)
     return false;
 }
 
-bool server_join(struct process *process, char *why)
+bool server_join(struct process *process, struct error_text *why)
 {
     if (!names_others(&process->options))
         return reject(why, "--join lists only this node: give another member's raft address");

@@ -3,6 +3,7 @@
 #ifndef SERVER_BOOTSTRAP_JOIN_H
 #define SERVER_BOOTSTRAP_JOIN_H
 
+#include <base/error_text.h>
 #include <storage/directory_identity.h>
 
 #include <stdbool.h>
@@ -15,8 +16,8 @@ struct process;
  *     process->config, clears process->must_join, and returns true.
  *   - With --discover, no member admits the node within some seconds.  Leaves process->must_join
  *     set, and returns true.  The caller must discover the members again.
- *   - The node is refused for good.  Returns false with a message in `why` (WHY_MAX bytes). */
-bool server_join(struct process *process, char *why);
+ *   - The node is refused for good.  Returns false with a message in `why`. */
+bool server_join(struct process *process, struct error_text *why);
 
 /* Gets the cluster id for a witness (a voter without data) that is an initial member of a new
  * cluster.  The witness cannot always compute the id itself: if the other members were restored

@@ -10,6 +10,7 @@
 #include <base/blob.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/random.h>
@@ -44,7 +45,7 @@ struct http_client_request question_request(struct tls *tls, unsigned key, const
 
 enum err question_listen(struct event_base *base, const struct options *options, struct tls *tls,
                          http_handler_fn *handler, void *arg, struct http_server **out,
-                         char *message)
+                         struct error_text *why)
 {
     struct http_config config = {
         .address = options->raft_listen,
@@ -60,7 +61,7 @@ enum err question_listen(struct event_base *base, const struct options *options,
         .idle_timeout_ms = 2000,
         .write_timeout_ms = 2000,
     };
-    return http_server_new(base, &config, handler, NULL, arg, out, message);
+    return http_server_new(base, &config, handler, NULL, arg, out, why);
 }
 
 void question_refuse(struct http_request *request)
@@ -91,9 +92,10 @@ bool answer_id(const cJSON *object, const char *name, uint64_t *out)
 
 bool certificate_matches_host(struct bufferevent *connection, const char *address)
 {
-    char host[256], why[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text why;
     uint16_t port;
-    return address_parse(address, false, host, &port, why) && tls_matches_host(connection, host);
+    return address_parse(address, false, host, &port, &why) && tls_matches_host(connection, host);
 }
 
 /* ---- serving a member that connects to this node to fetch its request */
@@ -186,7 +188,7 @@ void question_ask(struct question *question, unsigned key, const char *address,
     const struct process *process = question->process;
     struct http_client_request request =
         question_request(process->peer_tls, key, address, question->join);
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text why;
     if (question->response.body == NULL) {
         question->client = http_client_start(question->base, &request, on_response, question);
         event_base_dispatch(question->base);
@@ -197,8 +199,8 @@ void question_ask(struct question *question, unsigned key, const char *address,
     question->response.body = NULL;
     if (out->failure != HTTP_CLIENT_OK && question->server == NULL &&
         question_listen(question->base, &process->options, process->peer_tls, on_request, question,
-                        &question->server, message) != OK)
-        log_debug("members cannot dial this node yet", "why=\"%s\"", message);
+                        &question->server, &why) != OK)
+        log_debug("members cannot dial this node yet", "why=\"%s\"", why.text);
 }
 
 static void on_paused(evutil_socket_t fd, short what, void *base)

@@ -16,6 +16,7 @@
 #include <base/config/values.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <dial/http_client.h>
 #include <http/http.h>
@@ -78,7 +79,7 @@ struct http_client_request question_request(struct tls *tls, unsigned key, const
  * Returns the same errors as http_server_new. */
 MUST_CHECK enum err question_listen(struct event_base *base, const struct options *options,
                                     struct tls *tls, http_handler_fn *handler, void *arg,
-                                    struct http_server **out, char *message);
+                                    struct http_server **out, struct error_text *why);
 /* Answers `request` with 503, and the message that this node has not joined a cluster yet. */
 void question_refuse(struct http_request *request);
 

@@ -12,6 +12,7 @@
 
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
@@ -61,12 +62,12 @@ static bool old_path(const char *path, unsigned n, char out[ASIDE_PATH_MAX])
     return n <= OLD_DIRECTORIES_SEARCHED || access(out, F_OK) == 0;
 }
 
-static enum err move_aside(const char *path, char *message)
+static enum err move_aside(const char *path, struct error_text *why)
 {
     char aside[ASIDE_PATH_MAX];
     for (unsigned n = 1; old_path(path, n, aside) && access(aside, F_OK) == 0; n++)
         continue;
-    enum err err = data_directory_vacate(path, aside, message);
+    enum err err = data_directory_vacate(path, aside, why);
     if (err == OK)
         log_warn(
             "this node was removed from the cluster and joins as a new member; its old data is "
@@ -75,9 +76,9 @@ static enum err move_aside(const char *path, char *message)
     return err;
 }
 
-enum err server_finish_moving_aside(const char *path, char *message)
+enum err server_finish_moving_aside(const char *path, struct error_text *why)
 {
-    return data_directory_is_vacating(path) ? move_aside(path, message) : OK;
+    return data_directory_is_vacating(path) ? move_aside(path, why) : OK;
 }
 
 /* ---- joining again */
@@ -85,12 +86,12 @@ enum err server_finish_moving_aside(const char *path, char *message)
 static void add_contact(struct process *process, const char *address, uint64_t cluster)
 {
     struct address_list *list = &process->options.join;
-    char why[WHY_MAX];
+    struct error_text why;
     for (uint32_t i = 0; i < list->n; i++)
         if (strcmp(list->at[i], address) == 0 &&
             (process->join_cluster[i] == 0 || process->join_cluster[i] == cluster))
             return;
-    if (list->n < MEMBERS_MAX && value_address(address, list->at[list->n], why))
+    if (list->n < MEMBERS_MAX && value_address(address, list->at[list->n], &why))
         process->join_cluster[list->n++] = cluster;
 }
 
@@ -99,9 +100,10 @@ static void add_contact(struct process *process, const char *address, uint64_t c
 static void add_contacts(struct process *process, const char *path)
 {
     const struct address_list *peers = &process->options.peers;
-    char stored[PEER_LIST_MAX], *rest = stored, message[STORAGE_MESSAGE_MAX];
+    char stored[PEER_LIST_MAX], *rest = stored;
+    struct error_text why;
     struct identity old;
-    if (data_directory_identity(path, &old, message) != OK)
+    if (data_directory_identity(path, &old, &why) != OK)
         return;
     server_stored_members(path, stored);
     while (rest != NULL)
@@ -115,7 +117,7 @@ void server_prepare_rejoin(struct process *process)
     struct options *options = &process->options;
     char path[ASIDE_PATH_MAX];
     for (unsigned n = 1; old_path(process->path, n, path); n++) {
-        struct log_facts old;
+        struct stored_log old;
         directory_log_facts(path, &old);
         if (!old.was_removed)
             continue;
@@ -167,16 +169,16 @@ static int stay_out(const struct process *process, enum removal cause)
 
 int server_after_removal(const struct process *process)
 {
-    char message[STORAGE_MESSAGE_MAX];
-    struct log_facts log;
+    struct error_text why;
+    struct stored_log log;
     directory_log_facts(process->path, &log);
     enum removal cause = log.removal;
     if (!may_return(process, cause))
         return stay_out(process, cause);
-    if (move_aside(process->path, message) == OK)
+    if (move_aside(process->path, &why) == OK)
         server_restart();
     else
-        log_error("this node was removed, and cannot join again", "why=\"%s\"", message);
+        log_error("this node was removed, and cannot join again", "why=\"%s\"", why.text);
     return EXIT_STATUS_IO;
 }
 
@@ -198,13 +200,13 @@ static bool may_have_duplicate_ids(const struct identity *identity)
 static bool is_safe_to_delete(const char *path, const struct process *process,
                               const struct node_status *status)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     struct identity identity;
-    if (data_directory_identity(path, &identity, message) != OK ||
+    if (data_directory_identity(path, &identity, &why) != OK ||
         identity.cluster != process->config.identity.cluster)
         return false;
-    struct log_facts log;
-    struct state_facts old;
+    struct stored_log log;
+    struct stored_state old;
     directory_log_facts(path, &log);
     directory_state_facts(path, &old);
     /* A state that was set aside for a snapshot has writes that the cluster may lack. */
@@ -239,16 +241,17 @@ void server_sweep_old_directories(struct process *process, const struct node_sta
     if (process->has_swept_old_directories || !has_its_role || !has_caught_up)
         return;
     process->has_swept_old_directories = true;
-    char path[ASIDE_PATH_MAX], message[STORAGE_MESSAGE_MAX];
+    char path[ASIDE_PATH_MAX];
+    struct error_text why;
     for (unsigned n = 1; old_path(process->path, n, path); n++) {
         bool exists = access(path, F_OK) == 0;
         if (exists && !is_safe_to_delete(path, process, status))
             continue;
         /* Even if `path` does not exist, data_directory_remove may have work to do: it finishes a
          * removal that a crash has interrupted. */
-        if (data_directory_remove(path, message) != OK)
+        if (data_directory_remove(path, &why) != OK)
             log_error("cannot delete the data from before this node's removal", "why=\"%s\"",
-                      message);
+                      why.text);
         else if (exists)
             log_info("deleted the data from before this node's removal", "path=%s", path);
     }

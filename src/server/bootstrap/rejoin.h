@@ -3,6 +3,7 @@
 #define SERVER_REJOIN_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 
 struct node_status;
 struct process;
@@ -14,8 +15,8 @@ void server_note_removal(struct process *process);
 int server_after_removal(const struct process *process);
 
 /* Completes the move of a removed member's data, if a crash has interrupted it.  Call this before
- * reading the data directory `path`.  `message` has STORAGE_MESSAGE_MAX bytes. */
-MUST_CHECK enum err server_finish_moving_aside(const char *path, char *message);
+ * reading the data directory `path`. */
+MUST_CHECK enum err server_finish_moving_aside(const char *path, struct error_text *why);
 /* Call this when a node with --rejoin starts without data.  If it has moved the data of a removed
  * member aside, changes the options so that the node joins that member's cluster. */
 void server_prepare_rejoin(struct process *process);

@@ -214,14 +214,14 @@ void server_refused(const struct process *process, const struct refusal *refusal
             EXIT_STATUS_REFUSED,
             "the cluster refuses this node: %s; keep only one of the two directories, and start a "
             "further member with an empty one, its own --id and --raft-addr, and --join=%s",
-            refusal->why, by != NULL ? by : "ADDRESS");
+            refusal->why.text, by != NULL ? by : "ADDRESS");
     advise_new_volume(process);
     log_and_free_command(
         process->options.witness
             ? "run this to replace the witness"
             : "to rejoin the cluster and fetch all data from the other members, run this",
         server_rejoin_command(process, by, process->options.id));
-    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why);
+    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why.text);
 }
 
 void server_advise_on_fence(const struct process *process, const char *raft_addr)

@@ -159,8 +159,8 @@ static void add_new_addresses(struct address_list *list, const struct address_li
  * list is read only if the log's list is empty, or if `from_both` is set. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
-    struct log_facts log;
-    struct state_facts state = { 0 };
+    struct stored_log log;
+    struct stored_state state = { 0 };
     struct address_list list = { 0 };
     directory_log_facts(path, &log);
     bool reads_state = log.peers.n == 0 || from_both;

@@ -8,6 +8,7 @@
 #include <server/directory/mount_check.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <server/directory/directory_advice.h>
 #include <server/process.h>
 
@@ -58,7 +59,7 @@ static bool is_unmounted(const char *folder)
     return kernel_can_tell && !is_mount_point;
 }
 
-bool server_check_mounts(const struct process *process, char *why)
+bool server_check_mounts(const struct process *process, struct error_text *why)
 {
     char path[DATA_PATH_MAX], real[PATH_MAX], folder[PATH_MAX];
     bool is_missing = false;

@@ -8,6 +8,7 @@
 #include <server/directory/protections.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <statemachine/statemachine_auth.h>
 
 uint64_t server_protections(const struct options *options)
@@ -39,7 +40,7 @@ uint64_t server_lacking_protections(uint64_t given, const struct statemachine *s
 }
 
 bool server_check_protections(const struct options *options, const struct statemachine *sm,
-                              char *why)
+                              struct error_text *why)
 {
     uint64_t lacking = server_lacking_protections(server_protections(options), sm);
     bool lacks_auth = (lacking & PROTECTED_BY_AUTH) != 0;

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_PROTECTIONS_H
 #define HOLDFAST_PROTECTIONS_H
 
+#include <base/error_text.h>
 #include <server/options/options.h>
 #include <statemachine/statemachine.h>
 
@@ -15,9 +16,9 @@ uint64_t server_protections(const struct options *options);
 /* Returns the protections that the state `sm` needs in addition to the `given` ones. */
 uint64_t server_lacking_protections(uint64_t given, const struct statemachine *sm);
 /* Checks that a node with these options may serve the restored or recovered state `sm`.  Returns
- * false, with a message in `why` (WHY_MAX bytes), if the state's original cluster required
+ * false, with a message in `why`, if the state's original cluster required
  * authentication and these options would leave the data unprotected. */
 bool server_check_protections(const struct options *options, const struct statemachine *sm,
-                              char *why);
+                              struct error_text *why);
 
 #endif

@@ -2,6 +2,7 @@
 #include <server/directory/release.h>
 
 #include <base/clock.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <node/node.h>
@@ -44,7 +45,7 @@ bool release_answer_restore(const struct process *process, const char *refusal)
     answer.state_map_bytes = options->state_map_bytes;
     answer.protections = options->insecure ? UINT64_MAX : server_protections(options);
     if (refusal != NULL) {
-        snprintf(answer.refusal, sizeof answer.refusal, "%s", refusal);
+        error_text_set(&answer.refusal, "%s", refusal);
         log_info("refused a restore", "why=\"%s\"", refusal);
     }
     if (directory_answer_restore(process->directory, &answer))

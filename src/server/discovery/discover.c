@@ -12,6 +12,7 @@
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
@@ -71,7 +72,7 @@ struct discoverer {
     struct http_server *server;
     struct event *sigterm, *sigint;
     bool ending;
-    char failure[STORAGE_MESSAGE_MAX]; /* Why the node cannot start, or "". */
+    struct error_text failure; /* Why the node cannot start, or "". */
     /* The DNS lookup in progress.  It is reset to NULL once the lookup's result has been stored in
      * `query`. */
     struct lookup *lookup;
@@ -80,7 +81,7 @@ struct discoverer {
     struct round round;
     struct whois_request requests[REPLIES_MAX];
     uint32_t n_pending;
-    char logged[WHY_MAX];
+    struct error_text logged;
     uint64_t logged_ms;
 };
 
@@ -218,7 +219,7 @@ static void on_resolved(void *arg, const void *query)
     discoverer->query = *(const struct discover_query *)query;
 }
 
-static bool resolve(struct discoverer *discoverer, char *why)
+static bool resolve(struct discoverer *discoverer, struct error_text *why)
 {
     discoverer->lookup =
         discover_lookup(discoverer->base, discoverer->options, on_resolved, discoverer);
@@ -226,13 +227,13 @@ static bool resolve(struct discoverer *discoverer, char *why)
         return reject(why, "cannot start a lookup: too many threads or open files");
     while (discoverer->lookup != NULL)
         run_loop_for(discoverer, POLL_MS);
-    return discoverer->query.good || reject(why, "%s", discoverer->query.why);
+    return discoverer->query.good || reject(why, "%s", discoverer->query.why.text);
 }
 
 /* ---- rounds */
 
 /* Asks all nodes.  Returns NULL if the lookup fails. */
-static const struct round *run_round(struct discoverer *discoverer, char *why)
+static const struct round *run_round(struct discoverer *discoverer, struct error_text *why)
 {
     struct round *round = &discoverer->round;
     const struct contacts *seen = &discoverer->query.found, *known = &discoverer->discovery.known;
@@ -253,11 +254,11 @@ static const struct round *run_round(struct discoverer *discoverer, char *why)
 static bool hold_directory(struct discoverer *discoverer)
 {
     struct process *process = discoverer->process;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     if (process->directory != NULL || process->options.storage != STORAGE_LMDB ||
-        data_directory_hold_empty(process->path, &process->directory, message) == OK)
+        data_directory_hold_empty(process->path, &process->directory, &why) == OK)
         return true;
-    snprintf(discoverer->failure, sizeof discoverer->failure, "%s", message);
+    error_text_set(&discoverer->failure, "%s", why.text);
     discoverer->ending = true;
     return false;
 }
@@ -273,7 +274,7 @@ static void answer_restore(struct discoverer *discoverer)
 {
     struct process *process = discoverer->process;
     struct discovery *discovery = &discoverer->discovery;
-    char why[WHY_MAX];
+    struct error_text why;
     if (!is_restore_requested(process))
         return;
     if (process->options.witness) {
@@ -281,13 +282,13 @@ static void answer_restore(struct discoverer *discoverer)
         return;
     }
     discovery->is_restoring = true;
-    const struct round *round = run_round(discoverer, why);
+    const struct round *round = run_round(discoverer, &why);
     bool is_allowed =
         round != NULL &&
-        discovery_allows_restore(discovery, round, (uint32_t)process->options.expect, why);
+        discovery_allows_restore(discovery, round, (uint32_t)process->options.expect, &why);
     if (discoverer->ending)
         return;
-    discovery->is_restoring = release_answer_restore(process, is_allowed ? NULL : why);
+    discovery->is_restoring = release_answer_restore(process, is_allowed ? NULL : why.text);
     if (discovery->is_restoring) {
         process->after_stop = AFTER_STOP_RELEASE;
         discoverer->ending = true;
@@ -323,25 +324,27 @@ static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
     return true;
 }
 
-static void advise_restore(const struct process *process, const char *marker_advice, char *why)
+static void advise_restore(const struct process *process, const char *marker_advice,
+                           struct error_text *why)
 {
     static const char fact[] = "the cluster has existed before, but no node with data answers";
     char *command = server_tool_command("restore --running FILE", process->path);
     if (marker_advice[0] != '\0')
-        reject(why, "%s: %s", fact, marker_advice);
+        error_text_set(why, "%s: %s", fact, marker_advice);
     else if (process->options.witness)
-        reject(why, "%s: see the log of a node that is not a witness", fact);
+        error_text_set(why, "%s: see the log of a node that is not a witness", fact);
     else
-        reject(why,
-               "%s: to begin with an empty cluster, delete the file in --bootstrap-marker; to "
-               "restore a backup, run this for one node: %s",
-               fact, command);
+        error_text_set(
+            why,
+            "%s: to begin with an empty cluster, delete the file in --bootstrap-marker; to "
+            "restore a backup, run this for one node: %s",
+            fact, command);
     free(command);
 }
 
 /* Runs one round of discovery: looks up the nodes' addresses (--discover), and asks each node for
  * its state.  Then decides whether this node bootstraps a cluster, joins one, or waits. */
-static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char *why)
+static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, struct error_text *why)
 {
     const struct options *options = discoverer->options;
     char advice[MARKER_ADVICE_MAX] = "";
@@ -367,11 +370,11 @@ static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char
 static bool log_reason(struct discoverer *discoverer, const char *why)
 {
     uint64_t now_ms = clock_monotonic_ms();
-    bool fresh = strcmp(why, discoverer->logged) != 0;
+    bool fresh = strcmp(why, discoverer->logged.text) != 0;
     if (fresh || now_ms - discoverer->logged_ms >= LOG_AGAIN_MS) {
         log_info("looking for the other nodes", "at=%s why=\"%s\"",
                  discoverer->options->discover.name, why);
-        snprintf(discoverer->logged, sizeof discoverer->logged, "%s", why);
+        snprintf(discoverer->logged.text, sizeof discoverer->logged, "%s", why);
         discoverer->logged_ms = now_ms;
     }
     return fresh;
@@ -388,8 +391,8 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
 {
     uint32_t pause_ms = PAUSE_MIN_MS;
     while (!discoverer->ending) {
-        char why[WHY_MAX];
-        enum discovery_verdict verdict = ask_and_decide(discoverer, why);
+        struct error_text why;
+        enum discovery_verdict verdict = ask_and_decide(discoverer, &why);
         /* A node that asks in vain to join never pauses below, but must answer too. */
         if (verdict == DISCOVERY_JOIN && is_restore_requested(discoverer->process))
             release_answer_restore(discoverer->process,
@@ -401,7 +404,7 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
          * those members. */
         if (awaits_first_members(discoverer))
             systemd_ready();
-        bool is_new_reason = log_reason(discoverer, why);
+        bool is_new_reason = log_reason(discoverer, why.text);
         uint32_t longer_pause_ms = MIN(pause_ms + pause_ms / 2, PAUSE_MAX_MS);
         pause_ms = is_new_reason ? PAUSE_MIN_MS : longer_pause_ms;
         discoverer_pause(discoverer, pause_ms);
@@ -426,7 +429,7 @@ static void discoverer_close(struct discoverer *discoverer)
     free(discoverer);
 }
 
-static struct discoverer *discoverer_open(struct process *process, char *why)
+static struct discoverer *discoverer_open(struct process *process, struct error_text *why)
 {
     struct discoverer *discoverer = memory_new(sizeof *discoverer);
     discoverer->process = process;
@@ -442,11 +445,11 @@ static struct discoverer *discoverer_open(struct process *process, char *why)
     if (discoverer->sigterm == NULL || discoverer->sigint == NULL ||
         event_add(discoverer->sigterm, NULL) != 0 || event_add(discoverer->sigint, NULL) != 0)
         panic(EXIT_STATUS_IO, "cannot set up signal handlers");
-    char message[HTTP_MESSAGE_MAX];
+    struct error_text message;
     if (question_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
-                        &discoverer->discovery, &discoverer->server, message) == OK)
+                        &discoverer->discovery, &discoverer->server, &message) == OK)
         return discoverer;
-    reject(why, "--raft-listen: %s", message);
+    error_text_set(why, "--raft-listen: %s", message.text);
     discoverer_close(discoverer);
     return NULL;
 }
@@ -478,7 +481,7 @@ static void list_members_to_join(const struct discoverer *discoverer, struct add
     }
 }
 
-bool server_discover(struct process *process, char *why)
+bool server_discover(struct process *process, struct error_text *why)
 {
     struct options *options = &process->options;
     struct discoverer *discoverer = discoverer_open(process, why);
@@ -492,7 +495,8 @@ bool server_discover(struct process *process, char *why)
         list_peers(&discoverer->discovery, &options->peers);
     else if (verdict == DISCOVERY_JOIN)
         list_members_to_join(discoverer, &options->join);
-    bool is_usable = discoverer->failure[0] == '\0' || reject(why, "%s", discoverer->failure);
+    bool is_usable =
+        discoverer->failure.text[0] == '\0' || reject(why, "%s", discoverer->failure.text);
     discoverer_close(discoverer);
     if (verdict == DISCOVERY_BOOTSTRAP)
         log_info("all nodes are ready: creating the cluster", "nodes=%u", options->peers.n + 1);

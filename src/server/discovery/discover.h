@@ -17,6 +17,8 @@
 #ifndef SERVER_BOOTSTRAP_DISCOVER_H
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
+#include <base/error_text.h>
+
 #include <stdbool.h>
 
 struct process;
@@ -31,7 +33,7 @@ struct process;
  * If the --bootstrap-marker exists, the function locks the empty data directory, so that `holdfast
  * restore --running` finds the node.  The caller closes process->directory.
  *
- * On failure, returns false with a message in `why` (WHY_MAX bytes). */
-bool server_discover(struct process *process, char *why);
+ * On failure, returns false with a message in `why`. */
+bool server_discover(struct process *process, struct error_text *why);
 
 #endif

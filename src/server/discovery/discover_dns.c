@@ -7,6 +7,7 @@
 
 #include <base/address.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 
 #include <arpa/inet.h>
@@ -27,13 +28,14 @@ struct dns_client {
     struct __res_state resolver;
     unsigned char reply[DNS_ANSWER_MAX];
     ns_msg message;
-    char *why;
+    struct error_text *why;
 };
 
 #ifdef __GLIBC__
 static bool resolver_open(struct dns_client *client, const char *server)
 {
-    char host[256], why[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text why;
     struct sockaddr_in *address = &client->resolver.nsaddr_list[0];
     uint16_t port = 0;
     if (res_ninit(&client->resolver) != 0)
@@ -43,7 +45,7 @@ static bool resolver_open(struct dns_client *client, const char *server)
     if (server[0] == '\0')
         return true;
     /* The address was validated when --dns-server was parsed. */
-    ASSERT(address_parse(server, false, host, &port, why));
+    ASSERT(address_parse(server, false, host, &port, &why));
     *address = (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = htons(port) };
     ASSERT(inet_pton(AF_INET, host, &address->sin_addr) == 1);
     client->resolver.nscount = 1;
@@ -76,11 +78,11 @@ static int query(struct dns_client *client, const char *name, ns_type type)
     if (size < 0 && (problem == HOST_NOT_FOUND || problem == NO_DATA))
         return 0;
     if (size < 0) {
-        snprintf(client->why, WHY_MAX, "no DNS response for %.250s: %s", name, hstrerror(problem));
+        error_text_set(client->why, "no DNS response for %.250s: %s", name, hstrerror(problem));
         return -1;
     }
     if (size > DNS_ANSWER_MAX || ns_initparse(client->reply, size, &client->message) != 0) {
-        snprintf(client->why, WHY_MAX, "cannot parse the DNS response for %.250s", name);
+        error_text_set(client->why, "cannot parse the DNS response for %.250s", name);
         return -1;
     }
     return ns_msg_count(client->message, ns_s_an);
@@ -161,9 +163,9 @@ static void run_query(void *arg)
 {
     struct discover_query *job = arg;
     const struct discover_source *source = &job->source;
-    struct dns_client client = { .why = job->why };
+    struct dns_client client = { .why = &job->why };
     if (!resolver_open(&client, job->server)) {
-        reject(job->why, "cannot set up the resolver");
+        error_text_set(&job->why, "cannot set up the resolver");
         return;
     }
     job->good = source->kind == DISCOVER_SRV

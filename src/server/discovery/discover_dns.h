@@ -3,6 +3,7 @@
 #define SERVER_BOOTSTRAP_DISCOVER_DNS_H
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <dial/name_lookup.h>
 #include <server/options/options.h>
@@ -30,7 +31,7 @@ struct discover_query {
     char server[ADDRESS_MAX + 1];
     bool good; /* True if DNS has answered.  Otherwise `why` describes the failure. */
     struct contacts found;
-    char why[WHY_MAX];
+    struct error_text why;
 };
 /* Looks up the name in --discover on a separate thread.  Afterwards the event loop calls `done`
  * with a struct discover_query.  Returns NULL if the lookup cannot be started. */

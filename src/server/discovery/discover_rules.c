@@ -28,6 +28,7 @@
 #include <server/discovery/discover_rules.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <raft/raft.h>
 #include <wire/node_identity.h>
 
@@ -104,7 +105,8 @@ static const struct whois_reply *reply_at(const struct round *round, const char 
 
 /* ---- rule 2: bootstrap only when every node of the set has agreed to it */
 
-static bool all_committed(const struct discovery *discovery, const struct round *round, char *why)
+static bool all_committed(const struct discovery *discovery, const struct round *round,
+                          struct error_text *why)
 {
     const struct address_list *set = &discovery->ready;
     for (uint32_t i = 0; i < set->n; i++) {
@@ -122,7 +124,8 @@ static bool all_committed(const struct discovery *discovery, const struct round 
 
 /* ---- rule 3: move on from a set only when a majority of it can no longer bootstrap */
 
-static bool may_leave_set(const struct discovery *discovery, const struct round *round, char *why)
+static bool may_leave_set(const struct discovery *discovery, const struct round *round,
+                          struct error_text *why)
 {
     const struct address_list *withdrawn = &discovery->withdrawn;
     uint32_t not_ready = 0;
@@ -176,7 +179,7 @@ bool discovery_found_member(const struct round *round)
  * among them.  On success, `out` receives the nodes' raft addresses, sorted.  Otherwise `why` says
  * what is wrong. */
 static bool can_form_cluster(const struct discovery *discovery, const struct round *round,
-                             struct address_list *out, char *why)
+                             struct address_list *out, struct error_text *why)
 {
     bool self = false;
     out->n = 0;
@@ -198,8 +201,8 @@ static bool can_form_cluster(const struct discovery *discovery, const struct rou
         memcpy(out->at[out->n++], reply->raft_addr, sizeof out->at[0]);
     }
     if (!self)
-        snprintf(why, WHY_MAX, "found %s, but none belongs to this node (raft-addr %s)",
-                 COUNTED(round->seen.n, "address"), discovery->raft_addr);
+        error_text_set(why, "found %s, but none belongs to this node (raft-addr %s)",
+                       COUNTED(round->seen.n, "address"), discovery->raft_addr);
     qsort(out->at, out->n, sizeof out->at[0], text_compare);
     return self;
 }
@@ -209,30 +212,30 @@ static bool can_form_cluster(const struct discovery *discovery, const struct rou
  * If the set is incomplete or not yet confirmed, leaves `out` empty, and writes the reason to
  * `why`. */
 static void wanted_set(const struct discovery *discovery, const struct round *round,
-                       bool is_confirmed, struct address_list *out, char *why)
+                       bool is_confirmed, struct address_list *out, struct error_text *why)
 {
     uint32_t expect = discovery->expect;
     out->n = 0;
     if (expect == 0) {
-        snprintf(why, WHY_MAX,
-                 "no cluster member is among the %s found; to create a new cluster, "
-                 "start its first nodes with --expect=N",
-                 COUNTED(round->seen.total, "address"));
+        error_text_set(why,
+                       "no cluster member is among the %s found; to create a new cluster, "
+                       "start its first nodes with --expect=N",
+                       COUNTED(round->seen.total, "address"));
     } else if (round->seen.total > expect) {
-        snprintf(why, WHY_MAX,
-                 "found %s, more than the %u expected: cannot decide which of them "
-                 "should form the cluster",
-                 COUNTED(round->seen.total, "address"), expect);
+        error_text_set(why,
+                       "found %s, more than the %u expected: cannot decide which of them "
+                       "should form the cluster",
+                       COUNTED(round->seen.total, "address"), expect);
     } else if (round->seen.total < expect) {
-        snprintf(why, WHY_MAX,
-                 "%u of %s found; a cluster that has never run can begin with "
-                 "fewer: give each node their number as --expect",
-                 round->seen.total, COUNTED(expect, "expected address"));
+        error_text_set(why,
+                       "%u of %s found; a cluster that has never run can begin with "
+                       "fewer: give each node their number as --expect",
+                       round->seen.total, COUNTED(expect, "expected address"));
     } else if (!can_form_cluster(discovery, round, out, why)) {
         out->n = 0;
     } else if (!is_confirmed) {
-        snprintf(why, WHY_MAX, "found %s, as expected; repeating the lookup to confirm",
-                 COUNTED(expect, "address"));
+        error_text_set(why, "found %s, as expected; repeating the lookup to confirm",
+                       COUNTED(expect, "address"));
         out->n = 0;
     }
 }
@@ -240,7 +243,7 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
 /* ---- after the loss of all disks */
 
 static bool is_empty_and_idle(const struct discovery *discovery, const struct whois_reply *reply,
-                              char *why)
+                              struct error_text *why)
 {
     if (reply->kind == WHOIS_NONE)
         return reject(why, "%s does not answer, so it may have data; try again when all nodes wait",
@@ -258,7 +261,7 @@ static bool is_empty_and_idle(const struct discovery *discovery, const struct wh
 }
 
 bool discovery_allows_restore(const struct discovery *discovery, const struct round *round,
-                              uint32_t n_nodes, char *why)
+                              uint32_t n_nodes, struct error_text *why)
 {
     uint32_t n_empty = 0;
     bool has_self = false;
@@ -304,7 +307,7 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
 }
 
 static enum discovery_verdict decide(struct discovery *discovery, const struct round *round,
-                                     bool is_confirmed, char *why)
+                                     bool is_confirmed, struct error_text *why)
 {
     struct address_list want = { .n = 0 };
     struct address_list *ready = &discovery->ready, *withdrawn = &discovery->withdrawn;
@@ -313,10 +316,10 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
     bool awaited = discovery->expect > 0 && is_awaited(discovery, round, &want);
     bool joins = !awaited && discovery_found_member(round);
     if (!awaited && !joins) {
-        char reason[WHY_MAX] = "";
-        wanted_set(discovery, round, is_confirmed, &want, reason);
+        struct error_text reason = { "" };
+        wanted_set(discovery, round, is_confirmed, &want, &reason);
         if (want.n == 0 && ready->n == 0)
-            snprintf(why, WHY_MAX, "%s", reason);
+            error_text_set(why, "%s", reason.text);
         /* This round has found neither a cluster to join nor a set of nodes to bootstrap with
          * (`want` is empty), so wait.  If this node has already announced that it is ready to
          * bootstrap, it stays ready. */
@@ -328,7 +331,7 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
     if (ready->n > 0) {
         *withdrawn = *ready;
         ready->n = 0;
-        snprintf(why, WHY_MAX, "the set of nodes has changed");
+        error_text_set(why, "the set of nodes has changed");
         return DISCOVERY_WAIT;
     }
     if ((joins || !same(withdrawn, &want)) && !may_leave_set(discovery, round, why))
@@ -337,14 +340,14 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
     if (joins)
         return DISCOVERY_JOIN;
     *ready = want;
-    snprintf(why, WHY_MAX, "ready to form a cluster of %u", ready->n);
+    error_text_set(why, "ready to form a cluster of %u", ready->n);
     return DISCOVERY_WAIT;
 }
 
 enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
-                                        char *why)
+                                        struct error_text *why)
 {
-    why[0] = '\0';
+    why->text[0] = '\0';
     bool is_confirmed = discovery->has_previous && same_contacts(&discovery->before, &round->seen);
     enum discovery_verdict verdict = decide(discovery, round, is_confirmed, why);
     discovery->before = round->seen;

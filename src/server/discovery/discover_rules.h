@@ -6,6 +6,7 @@
 #define SERVER_BOOTSTRAP_DISCOVER_RULES_H
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <server/discovery/discover_dns.h>
 
@@ -88,13 +89,13 @@ enum discovery_verdict {
 bool discovery_found_member(const struct round *round);
 
 /* Returns true if `round` shows that a backup may be restored into this node, as one of `n_nodes`
- * nodes.  Otherwise writes the reason to `why` (WHY_MAX bytes).  ../release.h has the rules. */
+ * nodes.  Otherwise writes the reason to `why`.  ../release.h has the rules. */
 bool discovery_allows_restore(const struct discovery *discovery, const struct round *round,
-                              uint32_t n_nodes, char *why);
+                              uint32_t n_nodes, struct error_text *why);
 
 /* Decides from the results of `round` what this node does next, and updates `discovery`.  If the
- * verdict is DISCOVERY_WAIT, `why` (WHY_MAX bytes) receives the reason, for the log. */
+ * verdict is DISCOVERY_WAIT, `why` receives the reason, for the log. */
 enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
-                                        char *why);
+                                        struct error_text *why);
 
 #endif

@@ -7,6 +7,7 @@
 #include <api/api.h>
 #include <base/address.h>
 #include <base/encoding/json_tree.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <server/bootstrap/question.h>
 #include <server/options/options.h>
@@ -64,7 +65,8 @@ static bool read_notice(struct http_request *request, struct survivor *out)
 {
     const char *type = http_request_header(request, "Content-Type");
     struct slice body = http_request_body(request);
-    char host[256], why[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text why;
     uint16_t port;
     if (http_request_method(request) != HTTP_POST || type == NULL ||
         strcmp(type, "application/json") != 0 || body.size > NOTICE_BYTES_MAX)
@@ -72,7 +74,7 @@ static bool read_notice(struct http_request *request, struct survivor *out)
     cJSON *json = cJSON_ParseWithLength(body.data, body.size);
     bool is_valid = api_read_survivor(json, out);
     cJSON_Delete(json);
-    return is_valid && address_parse(out->raft_addr, false, host, &port, why) &&
+    return is_valid && address_parse(out->raft_addr, false, host, &port, &why) &&
            http_request_matches_host(request, host);
 }
 

@@ -10,6 +10,7 @@
 #include <base/blob.h>
 #include <base/cgroup.h>
 #include <base/config/settings.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <server/options/etcd_settings.h>
 #include <tls/tls.h>
@@ -25,9 +26,9 @@
 /* Sets the option `name` to the value `text`.  On failure, returns false with a message in `why`.
  * The message begins with `where`, which names the environment variable or the line of the file. */
 static bool set_option(struct options *out, const char *where, const char *name, const char *text,
-                       char *why)
+                       struct error_text *why)
 {
-    char reason[WHY_MAX];
+    struct error_text reason;
     const char *value;
     const struct flag *flag = flags_find(options_table, 0, name, &value);
     if (flag == NULL || strcmp(flag->name, name) != 0) {
@@ -40,29 +41,29 @@ static bool set_option(struct options *out, const char *where, const char *name,
         return reject(why, "%.200s: there is no option %.60s; did you mean %s?", where, name,
                       nearest);
     }
-    if (flag->read(flag, text, (char *)out + flag->at, reason))
+    if (flag->read(flag, text, (char *)out + flag->at, &reason))
         return true;
-    return reject(why, "%.200s: %s: %.500s", where, name, reason);
+    return reject(why, "%.200s: %s: %.500s", where, name, reason.text);
 }
 
 /* ---- the configuration file, holdfast.conf(5) */
 
 static bool set_from_file(void *arg, const char *where, const char *name, const char *value,
-                          char *why)
+                          struct error_text *why)
 {
     if (strcmp(name, "config") == 0)
         return reject(why, "%s: a configuration file cannot load another", where);
     return set_option(arg, where, name, value, why);
 }
 
-bool options_load_file(const char *path, struct options *out, char *why)
+bool options_load_file(const char *path, struct options *out, struct error_text *why)
 {
     return settings_read(path, set_from_file, out, why);
 }
 
 /* ---- the environment */
 
-static bool set_from_variable(struct options *out, const char *name, char *why)
+static bool set_from_variable(struct options *out, const char *name, struct error_text *why)
 {
     char variable[64];
     snprintf(variable, sizeof variable, "HOLDFAST_%s", name);
@@ -72,7 +73,7 @@ static bool set_from_variable(struct options *out, const char *name, char *why)
     return text == NULL || set_option(out, variable, name, text, why);
 }
 
-static bool set_from_environment(struct options *out, char *why)
+static bool set_from_environment(struct options *out, struct error_text *why)
 {
     for (const struct flag *flag = options_table; flag->name != NULL; flag++)
         if (!set_from_variable(out, flag->name, why))
@@ -83,36 +84,34 @@ static bool set_from_environment(struct options *out, char *why)
 /* ---- checking and merging the sources */
 
 /* Checks that the options for creating or joining a cluster do not contradict each other. */
-static bool check_bootstrap(const struct options *out, char *why)
+static bool check_bootstrap(const struct options *out, struct error_text *why)
 {
     bool discovers = out->discover.kind != DISCOVER_NONE;
     bool may_join = out->join.n > 0 || discovers;
     bool must_join = out->learner || out->replace[0] != '\0';
     const char *join_option = out->learner ? "learner" : "replace";
     if (out->peers.n > 0 && out->join.n > 0)
-        snprintf(why, WHY_MAX,
-                 "--peers creates a cluster, --join joins an existing one: use only one of them");
+        error_text_set(
+            why, "--peers creates a cluster, --join joins an existing one: use only one of them");
     else if (discovers && out->peers.n + out->join.n > 0)
-        snprintf(why, WHY_MAX, "discover finds the other nodes itself: use it without %s",
-                 out->peers.n > 0 ? "peers" : "join");
+        error_text_set(why, "discover finds the other nodes itself: use it without %s",
+                       out->peers.n > 0 ? "peers" : "join");
     else if (!discovers && (out->expect > 0 || out->dns_server[0] != '\0'))
-        snprintf(why, WHY_MAX, "%s requires discover", out->expect > 0 ? "expect" : "dns-server");
+        error_text_set(why, "%s requires discover", out->expect > 0 ? "expect" : "dns-server");
     else if (!discovers && out->bootstrap_marker[0] != '\0')
-        snprintf(why, WHY_MAX, "bootstrap-marker requires discover");
+        error_text_set(why, "bootstrap-marker requires discover");
     else if (!may_join && must_join)
-        snprintf(why, WHY_MAX, "%s requires join or discover", join_option);
+        error_text_set(why, "%s requires join or discover", join_option);
     else if (out->rejoin && out->storage == STORAGE_MEMORY)
-        snprintf(why, WHY_MAX, "rejoin requires a data directory");
+        error_text_set(why, "rejoin requires a data directory");
     else if (out->expect > 0 && must_join)
-        snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect",
-                 join_option);
+        error_text_set(why, "a node with %s cannot create a cluster: remove expect", join_option);
     else if (out->witness && out->leader_priority > 1)
-        snprintf(why, WHY_MAX, "a witness never leads: remove leader-priority");
+        error_text_set(why, "a witness never leads: remove leader-priority");
     else if (out->witness && out->learner)
-        snprintf(why, WHY_MAX,
-                 "a witness only votes, and a learner does not: use only one of them");
+        error_text_set(why, "a witness only votes, and a learner does not: use only one of them");
     else if (may_join && out->storage == STORAGE_MEMORY && out->replace[0] != '\0')
-        snprintf(why, WHY_MAX, "a node with storage=memory cannot replace a member");
+        error_text_set(why, "a node with storage=memory cannot replace a member");
     else
         return true;
     return false;
@@ -123,7 +122,7 @@ static bool is_set(const char *text)
     return text[0] != '\0';
 }
 
-static bool check_tls(const struct options *out, char *why)
+static bool check_tls(const struct options *out, struct error_text *why)
 {
     bool peers = is_set(out->peer_cert) || is_set(out->peer_key) || is_set(out->peer_ca) ||
                  is_set(out->peer_crl);
@@ -147,7 +146,7 @@ static bool check_tls(const struct options *out, char *why)
     return true;
 }
 
-static bool check_optional(const struct options *out, char *why)
+static bool check_optional(const struct options *out, struct error_text *why)
 {
     if (out->optional.peer_tls && !is_set(out->cluster_key_file) && !is_set(out->peer_cert))
         return reject(why,
@@ -161,7 +160,7 @@ static bool check_optional(const struct options *out, char *why)
 
 /* Rejects option values that would not take effect, because the node would silently change or
  * ignore them. */
-static bool check_effect(const struct options *out, char *why)
+static bool check_effect(const struct options *out, struct error_text *why)
 {
     if (out->degraded_after_ms > 0 && out->degraded_after_ms < DEGRADED_AFTER_MIN_MS)
         return reject(why, "degraded-after must be at least %dms, or 0 for never",
@@ -178,7 +177,7 @@ static bool check_effect(const struct options *out, char *why)
     return true;
 }
 
-static bool remove_self_from_peers(struct options *out, char *why)
+static bool remove_self_from_peers(struct options *out, struct error_text *why)
 {
     struct address_list *peers = &out->peers;
     uint32_t i = 0;
@@ -203,7 +202,7 @@ static bool remove_self_from_peers(struct options *out, char *why)
 
 /* Runs the checks that involve several options, and fills in the default listen addresses.  Also
  * removes this node's own address from --peers, so that all nodes can be given the same list. */
-static bool check_together(struct options *out, char *why)
+static bool check_together(struct options *out, struct error_text *why)
 {
     if (out->heartbeat_ms * 2 > out->election.min_ms)
         return reject(
@@ -245,7 +244,8 @@ static bool check_together(struct options *out, char *why)
 /* Finds the path of the configuration file in the flags or in HOLDFAST_CONFIG, and stores it in
  * out->config.  Parsing the flags rearranges `argv`, so this function works on a copy: options_load
  * must parse the original again after it has read the file. */
-static enum flags_end find_config(int argc, char **argv, struct options *out, char *why)
+static enum flags_end find_config(int argc, char **argv, struct options *out,
+                                  struct error_text *why)
 {
     const char *variable = getenv("HOLDFAST_CONFIG");
     char **copy = memory_new_array((size_t)argc + 1, sizeof *copy);
@@ -282,7 +282,7 @@ static bool is_list_replaced(int argc, char **argv, const char *name)
 /* Rejects a repeated flag that takes a list.  Normally the last value of a flag wins, but an
  * operator who writes --peers=A --peers=B means both.  Using only the last value could silently
  * create a cluster without A. */
-static bool check_repeated_lists(int argc, char **argv, char *why)
+static bool check_repeated_lists(int argc, char **argv, struct error_text *why)
 {
     static const char *const lists[] = { "peers",      "join",         "http-listen",
                                          "allow-host", "allow-origin", "optional" };
@@ -325,7 +325,7 @@ static uint64_t usable_processors(void)
     return MIN(quota, (uint64_t)allowed);
 }
 
-enum flags_end options_load(int *argc, char **argv, struct options *out, char *why)
+enum flags_end options_load(int *argc, char **argv, struct options *out, struct error_text *why)
 {
     char config[OPTION_PATH_MAX];
     memset(out, 0, sizeof *out);
@@ -360,7 +360,7 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
 /* ---- the format of the log, which is needed to report a mistake in the other options */
 
 static bool set_only_log_format(void *arg, const char *where, const char *name, const char *value,
-                                char *why)
+                                struct error_text *why)
 {
     if (strcmp(name, "log-format") == 0)
         (void)set_option(arg, where, name, value, why);
@@ -387,14 +387,14 @@ int options_find_log_format(int argc, char **argv)
     struct options *options = memory_new(sizeof *options);
     const char *config = find_flag_value(argc, argv, "config", getenv("HOLDFAST_CONFIG"));
     const char *given = find_flag_value(argc, argv, "log-format", getenv("HOLDFAST_LOG_FORMAT"));
-    char ignored[WHY_MAX];
+    struct error_text ignored;
     struct stat file;
     /* Read the configuration only if it is a regular file.  A pipe can be read only once, and
      * options_load still has to read it. */
     if (config != NULL && stat(config, &file) == 0 && S_ISREG(file.st_mode))
-        (void)settings_read(config, set_only_log_format, options, ignored);
+        (void)settings_read(config, set_only_log_format, options, &ignored);
     if (given != NULL)
-        set_only_log_format(options, "", "log-format", given, ignored);
+        set_only_log_format(options, "", "log-format", given, &ignored);
     int format = (int)options->log_format;
     free(options);
     return format;
@@ -403,9 +403,9 @@ int options_find_log_format(int argc, char **argv)
 int options_read(const struct usage *usage, int *argc, char **argv, struct options *out)
 {
     const char *name = argv[0];
-    char why[WHY_MAX];
+    struct error_text why;
     if (etcd_settings_explain_flags(*argc, argv))
         return COMMAND_USAGE;
-    enum flags_end end = options_load(argc, argv, out, why);
-    return command_check(usage, name, end, why, *argc, argv);
+    enum flags_end end = options_load(argc, argv, out, &why);
+    return command_check(usage, name, end, why.text, *argc, argv);
 }

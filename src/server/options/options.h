@@ -13,6 +13,7 @@
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 
 enum storage_kind { STORAGE_LMDB, STORAGE_MEMORY };
@@ -176,9 +177,9 @@ size_t option_size(const struct flag *flag);
  * that the options fit together.  argv[0] is the command's name.  The arguments that are not flags
  * are moved to the front of `argv`, and *argc is set to their number.
  *
- * If the result is FLAGS_INVALID, `why` (WHY_MAX bytes) has a message that names the faulty flag,
+ * If the result is FLAGS_INVALID, `why` has a message that names the faulty flag,
  * variable, or line of the file. */
-enum flags_end options_load(int *argc, char **argv, struct options *out, char *why);
+enum flags_end options_load(int *argc, char **argv, struct options *out, struct error_text *why);
 
 /* Calls options_load for a subcommand, and prints the help or an error message if one is due.
  * Returns COMMAND_CONTINUE if the subcommand should run, and otherwise its exit status.  The help
@@ -191,8 +192,8 @@ int options_read(const struct usage *usage, int *argc, char **argv, struct optio
 int options_find_log_format(int argc, char **argv);
 
 /* Reads the configuration file `path`, and sets the options that it names in `out`.  On failure,
- * returns false with a message in `why` (WHY_MAX bytes). */
-bool options_load_file(const char *path, struct options *out, char *why);
+ * returns false with a message in `why`. */
+bool options_load_file(const char *path, struct options *out, struct error_text *why);
 
 /* Returns the default of --http-threads for a process that may use this many processors. */
 uint64_t options_default_http_threads(uint64_t processors);

@@ -6,6 +6,7 @@
 #include <base/address.h>
 #include <base/config/flags.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/memory_limit.h>
 #include <server/options/options.h>
@@ -16,13 +17,14 @@
 
 /* ---- parsers for the kinds of values that only the server has; each is a flag_read_fn */
 
-static bool read_name(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_name(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     (void)flag;
     return value_name(text, at, why);
 }
 
-static bool read_address(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_address(const struct flag *flag, const char *text, void *at,
+                         struct error_text *why)
 {
     (void)flag;
     return value_address(text, at, why);
@@ -30,7 +32,8 @@ static bool read_address(const struct flag *flag, const char *text, void *at, ch
 
 /* Reads --http-addr or --raft-addr.  Other machines connect to that address, so a wildcard such as
  * 0.0.0.0 is rejected. */
-static bool read_own_address(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_own_address(const struct flag *flag, const char *text, void *at,
+                             struct error_text *why)
 {
     const char *address = at;
     if (!value_address(text, at, why))
@@ -45,7 +48,8 @@ static bool read_own_address(const struct flag *flag, const char *text, void *at
         address, flag->name, address, flag->name, port);
 }
 
-static bool read_addresses(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_addresses(const struct flag *flag, const char *text, void *at,
+                           struct error_text *why)
 {
     const struct address_list *list = at;
     (void)flag;
@@ -58,13 +62,14 @@ static bool read_addresses(const struct flag *flag, const char *text, void *at, 
     return true;
 }
 
-static bool read_discover(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_discover(const struct flag *flag, const char *text, void *at,
+                          struct error_text *why)
 {
     (void)flag;
     return value_discover(text, at, why);
 }
 
-static bool read_member(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_member(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     size_t size = strlen(text);
     (void)flag;
@@ -74,7 +79,7 @@ static bool read_member(const struct flag *flag, const char *text, void *at, cha
     return true;
 }
 
-static bool read_list(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_list(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     size_t size = strlen(text);
     if (size >= OPTION_LIST_MAX || strpbrk(text, " \t;") != NULL)
@@ -84,7 +89,8 @@ static bool read_list(const struct flag *flag, const char *text, void *at, char 
     return true;
 }
 
-static bool read_listen_list(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_listen_list(const struct flag *flag, const char *text, void *at,
+                             struct error_text *why)
 {
     char entry[ADDRESS_ENTRY_MAX], unused[ADDRESS_MAX + 1];
     bool is_valid = read_list(flag, text, at, why);
@@ -93,7 +99,8 @@ static bool read_listen_list(const struct flag *flag, const char *text, void *at
     return is_valid;
 }
 
-static bool read_optional(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_optional(const struct flag *flag, const char *text, void *at,
+                          struct error_text *why)
 {
     struct optional_protections *out = at;
     char name[ADDRESS_ENTRY_MAX];
@@ -116,7 +123,8 @@ static bool read_optional(const struct flag *flag, const char *text, void *at, c
 
 /* Reads a TLS version such as 1.3.  Also accepts etcd's spelling, TLS1.3, and that of openssl.cnf,
  * TLSv1.3. */
-static bool read_tls_version(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_tls_version(const struct flag *flag, const char *text, void *at,
+                             struct error_text *why)
 {
     int *out = at;
     const char *number = text;
@@ -136,7 +144,7 @@ static bool read_tls_version(const struct flag *flag, const char *text, void *at
     return true;
 }
 
-static bool read_path(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_path(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     size_t size = strlen(text);
     (void)flag;
@@ -146,7 +154,7 @@ static bool read_path(const struct flag *flag, const char *text, void *at, char 
     return true;
 }
 
-static bool read_url(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_url(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     if (strncmp(text, "http://", 7) != 0 && strncmp(text, "https://", 8) != 0)
         return reject(why, "\"%.100s\" is not a URL such as http://localhost:4318/v1/traces", text);
@@ -155,22 +163,25 @@ static bool read_url(const struct flag *flag, const char *text, void *at, char *
 
 /* Reads the address of the DNS server, such as 10.96.0.10:53.  Only IPv4 is supported.  A host name
  * is refused, because resolving it would itself need a DNS server. */
-static bool read_dns_server(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_dns_server(const struct flag *flag, const char *text, void *at,
+                            struct error_text *why)
 {
-    char host[256], reason[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text reason;
     uint16_t port;
     struct in_addr ip;
     (void)flag;
 #ifndef __GLIBC__
-    return reject(why, "this build's C library cannot choose a DNS server: use /etc/resolv.conf");
+    return reject(why->text,
+                  "this build's C library cannot choose a DNS server: use /etc/resolv.conf");
 #endif
-    if (!address_parse(text, false, host, &port, reason) || inet_pton(AF_INET, host, &ip) != 1)
+    if (!address_parse(text, false, host, &port, &reason) || inet_pton(AF_INET, host, &ip) != 1)
         return reject(why, "\"%.100s\" is not an IPv4 address with a port, such as 10.96.0.10:53",
                       text);
     return value_address(text, at, why);
 }
 
-static bool read_range(const struct flag *flag, const char *text, void *at, char *why)
+static bool read_range(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     struct duration_range *range = at;
     return value_duration_range(text, flag->min, flag->max, &range->min_ms, &range->max_ms, why);

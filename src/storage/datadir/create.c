@@ -9,6 +9,7 @@
 
 #include <base/encoding/hex.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/progress_report.h>
 #include <base/random.h>
 #include <base/shortage.h>
@@ -116,11 +117,11 @@ typedef void fill_fn(struct lmdb_txn *txn, const struct creation *creation);
 /* Opens or creates the LMDB environment in `path`, lets `fill` write one transaction, and commits
  * it durably.  LMDB syncs only the data file, so this function also syncs the directory. */
 static enum err create_one(const char *path, fill_fn *fill, const struct creation *creation,
-                           char *message)
+                           struct error_text *why)
 {
     MDB_env *env;
     struct lmdb_txn txn;
-    enum err err = lmdb_env_open(path, 0, true, &env, message);
+    enum err err = lmdb_env_open(path, 0, true, &env, why);
     if (err != OK)
         return err;
     crash_point("create: environment opened");
@@ -132,7 +133,7 @@ static enum err create_one(const char *path, fill_fn *fill, const struct creatio
     lmdb_env_close(env);
     files_sync(&code, path, "data.mdb");
     files_sync(&code, path, ".");
-    return code == 0 ? OK : storage_fail_code(message, code, "create", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "create", path);
 }
 
 struct copy {
@@ -149,7 +150,8 @@ static enum err copy_row(void *arg, const struct stream_row *row)
     return bulk_load_step(&copy->load);
 }
 
-static enum err copy_snapshot(const char *state, const struct creation *creation, char *message)
+static enum err copy_snapshot(const char *state, const struct creation *creation,
+                              struct error_text *why)
 {
     const struct snapshot_file *file = creation->snapshot;
     struct copy copy = { .total_bytes = file->info.size };
@@ -162,23 +164,23 @@ static enum err copy_snapshot(const char *state, const struct creation *creation
     bulk_load_close(&copy.load);
     progress_line_clear();
     if (snapshot_file_has_changed(file))
-        return storage_fail(message, ERR_IO, "the backup changed while it was read; try again");
+        return storage_fail(why, ERR_IO, "the backup changed while it was read; try again");
     if (err != OK && code == ENOSPC && shortage_of(code, state) == SHORTAGE_BLOCKS) {
         char size[TEXT_SIZE_MAX];
         text_size(file->info.space, size);
-        return storage_fail(message, ERR_NO_SPACE,
+        return storage_fail(why, ERR_NO_SPACE,
                             "cannot write %.300s: %s; the backup says that its data needs %s; "
                             "free some space, or choose another --data-dir",
                             state, strerror(code), size);
     }
-    return err == OK ? OK : storage_fail_code(message, code, "write", state);
+    return err == OK ? OK : storage_fail_code(why, code, "write", state);
 }
 
 typedef enum err state_fn(void *arg, struct state_store *state);
 
 /* Opens the state that is being built in `path`, and calls `fn` with it. */
 static enum err with_state(const char *path, const struct creation *creation, state_fn *fn,
-                           void *arg, char *message)
+                           void *arg, struct error_text *why)
 {
     const struct storage_options options = { .state_map_bytes = creation->adopt->state_map_bytes };
     char creating[ENV_PATH_MAX];
@@ -186,8 +188,8 @@ static enum err with_state(const char *path, const struct creation *creation, st
     struct state_store *state;
     struct state_stats stats;
     int code = files_join(creating, path, CREATING_DIRECTORY);
-    enum err err = code == 0 ? state_lmdb_open(&dir, &options, &state, message)
-                             : storage_fail_code(message, code, "create a node in", path);
+    enum err err = code == 0 ? state_lmdb_open(&dir, &options, &state, why)
+                             : storage_fail_code(why, code, "create a node in", path);
     if (err != OK)
         return err;
     err = fn(arg, state);
@@ -195,7 +197,7 @@ static enum err with_state(const char *path, const struct creation *creation, st
     state->ops->close(state);
     enum shortage shortage = stats.space.shortage;
     return err == OK ? OK
-                     : storage_fail(message, err, "cannot prepare the state in %.300s: %s", path,
+                     : storage_fail(why, err, "cannot prepare the state in %.300s: %s", path,
                                     shortage != SHORTAGE_BLOCKS ? shortage_cause(shortage)
                                                                 : err_text(err));
 }
@@ -215,7 +217,7 @@ static enum err replay(void *arg, struct state_store *state)
 
 /* Creates the folder `path`/`name`, and writes its full path to `out`.  `name` is a subfolder of
  * CREATING_DIRECTORY, such as "creating/log".  That parent is created first if it is missing. */
-static enum err make_folder(const char *path, const char *name, char *out, char *message)
+static enum err make_folder(const char *path, const char *name, char *out, struct error_text *why)
 {
     int code = 0;
     if (!files_exist(path, CREATING_DIRECTORY))
@@ -223,44 +225,44 @@ static enum err make_folder(const char *path, const char *name, char *out, char 
     files_make_directory(&code, path, name);
     if (code == 0)
         code = files_join(out, path, name);
-    return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "create a node in", path);
 }
 
-static enum err build(const char *path, struct creation creation, char *message)
+static enum err build(const char *path, struct creation creation, struct error_text *why)
 {
     const struct adoption *adopt = creation.adopt;
     char log[ENV_PATH_MAX], state[ENV_PATH_MAX];
-    enum err err = make_folder(path, CREATING_DIRECTORY "/log", log, message);
+    enum err err = make_folder(path, CREATING_DIRECTORY "/log", log, why);
     if (err == OK)
-        err = make_folder(path, CREATING_DIRECTORY "/state", state, message);
+        err = make_folder(path, CREATING_DIRECTORY "/state", state, why);
     if (err == OK && creation.snapshot != NULL)
-        err = copy_snapshot(state, &creation, message);
+        err = copy_snapshot(state, &creation, why);
     /* When restoring a backup, `adopt->replay` applies backed-up log entries to the copied state.
      * The replay must precede write_log and write_state: the new log begins after the last replayed
      * entry, and the cluster's id is computed from the replayed state. */
     if (err == OK && adopt != NULL && adopt->replay != NULL)
-        err = with_state(path, &creation, replay, &creation, message);
+        err = with_state(path, &creation, replay, &creation, why);
     if (err == OK)
-        err = create_one(log, write_log, &creation, message);
+        err = create_one(log, write_log, &creation, why);
     if (err == OK)
-        err = create_one(state, write_state, &creation, message);
+        err = create_one(state, write_state, &creation, why);
     if (err == OK && adopt != NULL && adopt->edit != NULL)
-        err = with_state(path, &creation, adopt->edit, adopt->arg, message);
+        err = with_state(path, &creation, adopt->edit, adopt->arg, why);
     return err;
 }
 
 enum err data_directory_scratch_copy(const char *path, const struct snapshot_file *file,
                                      enum err (*fn)(void *arg, struct state_store *state),
-                                     void *arg, char *message)
+                                     void *arg, struct error_text *why)
 {
     const struct identity identity = { 0 };
     const struct adoption adopt = { 0 };
     const struct creation creation = { &identity, file, file->info, .adopt = &adopt };
     char state[ENV_PATH_MAX];
-    enum err err = make_folder(path, CREATING_DIRECTORY "/state", state, message);
+    enum err err = make_folder(path, CREATING_DIRECTORY "/state", state, why);
     if (err == OK)
-        err = copy_snapshot(state, &creation, message);
-    return err == OK ? with_state(path, &creation, fn, arg, message) : err;
+        err = copy_snapshot(state, &creation, why);
+    return err == OK ? with_state(path, &creation, fn, arg, why) : err;
 }
 
 static void remove_creating(int *code, const char *path)
@@ -270,9 +272,10 @@ static void remove_creating(int *code, const char *path)
     files_remove_directory(code, path, CREATING_DIRECTORY);
 }
 
-enum err create_environments(const char *path, const struct creation *creation, char *message)
+enum err create_environments(const char *path, const struct creation *creation,
+                             struct error_text *why)
 {
-    enum err err = build(path, *creation, message);
+    enum err err = build(path, *creation, why);
     int code = 0;
     if (err != OK) {
         /* If this cleanup fails too, the next start removes the folder. */
@@ -289,59 +292,59 @@ enum err create_environments(const char *path, const struct creation *creation, 
     files_sync(&code, path, ".");
     files_remove_directory(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, ".");
-    return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "create a node in", path);
 }
 
 /* Creates an LMDB environment in the subfolder `name`.  First removes any environment that an
  * interrupted attempt has left there. */
 static enum err create_anew(const char *path, const char *name, fill_fn *fill,
-                            const struct creation *creation, char *message)
+                            const struct creation *creation, struct error_text *why)
 {
     char full[ENV_PATH_MAX];
     int code = files_join(full, path, name);
     files_remove_environment(&code, path, name);
     files_make_directory(&code, path, name);
-    return code == 0 ? create_one(full, fill, creation, message)
-                     : storage_fail_code(message, code, "create", full);
+    return code == 0 ? create_one(full, fill, creation, why)
+                     : storage_fail_code(why, code, "create", full);
 }
 
 enum err create_log(const char *path, const char *name, const struct creation *creation,
-                    char *message)
+                    struct error_text *why)
 {
-    return create_anew(path, name, write_log, creation, message);
+    return create_anew(path, name, write_log, creation, why);
 }
 
-enum err create_empty_state(const char *path, const struct identity *identity, char *message)
+enum err create_empty_state(const char *path, const struct identity *identity,
+                            struct error_text *why)
 {
     const struct creation creation = { .identity = identity };
-    return create_anew(path, EMPTY_STATE_DIRECTORY, write_state, &creation, message);
+    return create_anew(path, EMPTY_STATE_DIRECTORY, write_state, &creation, why);
 }
 
 /* ---- Cleaning up */
 
-enum err create_clean_up(const char *path, bool committed, char *message)
+enum err create_clean_up(const char *path, bool committed, struct error_text *why)
 {
     int code = 0;
     if (!committed)
         files_remove_environment(&code, path, "state");
     remove_creating(&code, path);
     if (code == ENOTEMPTY || code == EEXIST)
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "the folder " CREATING_DIRECTORY " in %.300s holds files that are not "
                             "Holdfast's; move them away, or choose another --data-dir",
                             path);
-    return code == 0
-               ? OK
-               : storage_fail_code(message, code, "clean up an interrupted creation in", path);
+    return code == 0 ? OK
+                     : storage_fail_code(why, code, "clean up an interrupted creation in", path);
 }
 
-enum err remove_created_environments(const char *path, char *message)
+enum err remove_created_environments(const char *path, struct error_text *why)
 {
     int code = 0;
     files_make_directory(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, ".");
     files_move(&code, path, "log", CREATING_DIRECTORY "/log");
     files_sync(&code, path, ".");
-    return code == 0 ? create_clean_up(path, false, message)
-                     : storage_fail_code(message, code, "clear the data directory", path);
+    return code == 0 ? create_clean_up(path, false, why)
+                     : storage_fail_code(why, code, "clear the data directory", path);
 }

@@ -3,6 +3,7 @@
 #define STORAGE_DATADIR_CREATE_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <wire/snapshot_info.h>
 
 #include <lmdb.h>
@@ -32,26 +33,26 @@ struct creation {
 /* Creates the LMDB environments `log` and `state` in the locked directory `path`.  Neither
  * environment may exist yet. */
 MUST_CHECK enum err create_environments(const char *path, const struct creation *creation,
-                                        char *message);
+                                        struct error_text *why);
 
 /* Creates only the LMDB environment for a log, in the subfolder `name` of `path`.  Any environment
  * that is already in that subfolder is replaced. */
 MUST_CHECK enum err create_log(const char *path, const char *name, const struct creation *creation,
-                               char *message);
+                               struct error_text *why);
 
 /* Creates an empty state in the folder `state.empty`.  A node whose state is damaged uses the empty
  * state until it has fetched a snapshot.  The damaged files are not touched. */
 MUST_CHECK enum err create_empty_state(const char *path, const struct identity *identity,
-                                       char *message);
+                                       struct error_text *why);
 
 /* Removes what an interrupted creation of the data directory has left behind.  Set `committed` if
  * the folder `log` exists, which means that the creation succeeded.  Then only the folder
  * `creating` is removed. */
-MUST_CHECK enum err create_clean_up(const char *path, bool committed, char *message);
+MUST_CHECK enum err create_clean_up(const char *path, bool committed, struct error_text *why);
 
 /* Removes the log and the state that create_environments has created.  If the process crashes
  * during the removal, the directory looks as if its creation was interrupted, and the next start
  * cleans it up. */
-MUST_CHECK enum err remove_created_environments(const char *path, char *message);
+MUST_CHECK enum err remove_created_environments(const char *path, struct error_text *why);
 
 #endif

@@ -5,6 +5,7 @@
 #include <storage/datadir/data_directory.h>
 
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/mapped_files.h>
 #include <base/panic.h>
@@ -132,7 +133,8 @@ static int list_contents(const char *path, struct contents *out)
 }
 
 /* Returns OK if the directory holds a node, or if a node can be created in it. */
-static enum err check_contents(const char *path, const struct contents *found, char *message)
+static enum err check_contents(const char *path, const struct contents *found,
+                               struct error_text *why)
 {
     /* Installing a snapshot renames `state` to `state.old`, and then the incoming snapshot to
      * `state`.  After a crash between the two renames, `state` is missing but nothing is lost. */
@@ -141,25 +143,25 @@ static enum err check_contents(const char *path, const struct contents *found, c
         return OK; /* The directory holds a node, and any additional files are harmless. */
     bool was_node = found->lock || files_has_environment(path, found->log ? "log" : "state");
     if (was_node && found->log != found->state && !found->creating)
-        return storage_fail(message, ERR_CORRUPT,
+        return storage_fail(why, ERR_CORRUPT,
                             "the data directory %.300s has lost its folder %s; " DAMAGE_ADVICE,
                             path, found->log ? "state" : "log");
     if (!found->lock && found->reserved[0] != '\0')
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "the directory %.200s is not Holdfast's, and the name \"%.60s\" is "
                             "taken in it; choose another --data-dir",
                             path, found->log ? "log" : found->reserved);
     return OK;
 }
 
-static enum err read_contents(const char *path, struct contents *found, char *message)
+static enum err read_contents(const char *path, struct contents *found, struct error_text *why)
 {
-    enum err err = lmdb_version_check_directory(path, message);
+    enum err err = lmdb_version_check_directory(path, why);
     if (err != OK)
         return err;
     int code = list_contents(path, found);
-    return code == 0 ? check_contents(path, found, message)
-                     : storage_fail_code(message, code, "read", path);
+    return code == 0 ? check_contents(path, found, why)
+                     : storage_fail_code(why, code, "read", path);
 }
 
 static void warn_of_other_files(const char *path, const struct contents *found)
@@ -178,40 +180,40 @@ static void warn_of_other_files(const char *path, const struct contents *found)
  * installation was interrupted if the log records a snapshot that is newer than the state's applied
  * index. */
 static enum err open_existing(struct data_directory *dir, struct identity *identity, bool has_state,
-                              enum startup_check check, char *message)
+                              enum startup_check check, struct error_text *why)
 {
-    enum err err = startup_check_log(dir->path, check, message);
+    enum err err = startup_check_log(dir->path, check, why);
     if (err == OK)
-        err = identity_check_log(dir->path, identity, message);
+        err = identity_check_log(dir->path, identity, why);
     if (err != OK)
         return err;
     /* startup_check_state returns true if the state's file is damaged or missing. */
-    if (has_state && startup_check_state(dir->path, check, dir->damage)) {
+    if (has_state && startup_check_state(dir->path, check, &dir->damage)) {
         char file[ENV_PATH_MAX];
         /* The previous run may have discarded its state file to make space for a snapshot, by
          * renaming the file to DISCARDED_FILE.  The file still takes up disk space, so truncate it
          * now.  `discarded` is true if the file exists, even if truncate fails. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&
                          (truncate(file, 0) == 0 || access(file, F_OK) == 0);
-        return create_empty_state(dir->path, identity, message);
+        return create_empty_state(dir->path, identity, why);
     }
-    return swap_recover(dir->path, has_state, identity, message);
+    return swap_recover(dir->path, has_state, identity, why);
 }
 
 /* Verifies the node's files in the directory, or creates them if there are none.  The caller must
  * hold the directory's lock. */
 static enum err open_existing_or_create(struct data_directory *dir, struct identity *identity,
-                                        enum startup_check check, char *message)
+                                        enum startup_check check, struct error_text *why)
 {
     const char *path = dir->path;
     struct contents found;
-    enum err err = read_contents(path, &found, message);
+    enum err err = read_contents(path, &found, why);
     if (err == OK && found.creating)
-        err = create_clean_up(path, found.log, message);
+        err = create_clean_up(path, found.log, why);
     if (err != OK)
         return err;
     if (found.log)
-        return open_existing(dir, identity, found.state, check, message);
+        return open_existing(dir, identity, found.state, check, why);
     warn_of_other_files(path, &found);
     /* The new directory needs a random id, `incarnation`.  `incarnation_chosen` means that the node
      * is joining a cluster and has already sent it an incarnation, so keep that one.
@@ -219,7 +221,7 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
      * If a joining node crashed now, its restart could take the empty directory for a first start,
      * and create a new cluster.  The marker JOINING_FILE prevents that. */
     if (identity->incarnation_chosen)
-        err = marker_create(path, JOINING_FILE, message);
+        err = marker_create(path, JOINING_FILE, why);
     else
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
@@ -228,27 +230,27 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
      * with the same `identity` generates a new id instead of reusing this one. */
     identity->incarnation_chosen = false;
     dir->created = true;
-    return create_environments(path, &(struct creation){ .identity = identity }, message);
+    return create_environments(path, &(struct creation){ .identity = identity }, why);
 }
 
 /* Creates `path` and its parents if necessary, and lists and checks its contents. */
-static enum err ensure_directory(const char *path, struct contents *found, char *message)
+static enum err ensure_directory(const char *path, struct contents *found, struct error_text *why)
 {
-    message[0] = '\0';
+    why->text[0] = '\0';
     int code = make_path(path);
     if (code == ENOTDIR)
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "%.300s is not a directory: it or a parent is a file; choose another "
                             "--data-dir",
                             path);
     /* If we lack search permission on a parent directory, `path` may well exist.  So report a
      * failure to access it, not to create it. */
     if (code == EACCES && access(path, F_OK) != 0 && errno == EACCES)
-        return storage_fail_code(message, code, "access the data directory", path);
+        return storage_fail_code(why, code, "access the data directory", path);
     if (code != 0)
-        return storage_fail_code(message, code, "create the data directory", path);
-    enum err err = directory_check_path(path, message);
-    return err == OK ? read_contents(path, found, message) : err;
+        return storage_fail_code(why, code, "create the data directory", path);
+    enum err err = directory_check_path(path, why);
+    return err == OK ? read_contents(path, found, why) : err;
 }
 
 /* Frees some disk blocks, so that the node can start on a full disk.
@@ -260,13 +262,13 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
 void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     mapped_files_on_failed_write(copy_on_write_wait_for_lock_page);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         int lock, fd = files_open(path, names[i], O_RDWR | O_NOFOLLOW | O_NONBLOCK);
         if (fd < 0)
             continue;
-        if (files_locate(fd, PAGE_BYTES).is_shared && directory_lock(path, &lock, message) == OK) {
+        if (files_locate(fd, PAGE_BYTES).is_shared && directory_lock(path, &lock, &why) == OK) {
             files_free_beyond_length(fd);
             close(lock);
         }
@@ -275,30 +277,30 @@ void data_directory_prepare_start(const char *path)
 }
 
 /* Creates the directory if necessary, and locks it.  The caller closes *out even after an error. */
-static enum err open_locked(const char *path, struct data_directory **out, char *message)
+static enum err open_locked(const char *path, struct data_directory **out, struct error_text *why)
 {
     struct contents found;
     struct data_directory *dir = memory_new(sizeof *dir);
     dir->lock_fd = -1;
     dir->path = memory_strdup(path);
     *out = dir;
-    enum err err = ensure_directory(path, &found, message);
+    enum err err = ensure_directory(path, &found, why);
     if (err == OK)
-        err = directory_protect(path, message);
-    return err == OK ? directory_lock(path, &dir->lock_fd, message) : err;
+        err = directory_protect(path, why);
+    return err == OK ? directory_lock(path, &dir->lock_fd, why) : err;
 }
 
 enum err data_directory_open(const char *path, struct identity *identity, enum startup_check check,
-                             struct data_directory **out, char *message)
+                             struct data_directory **out, struct error_text *why)
 {
     struct data_directory *dir;
-    enum err err = open_locked(path, &dir, message);
+    enum err err = open_locked(path, &dir, why);
     if (err == OK)
-        err = open_existing_or_create(dir, identity, check, message);
+        err = open_existing_or_create(dir, identity, check, why);
     if (err == OK)
-        err = identity_check_log(path, identity, message);
-    if (err == OK && dir->damage[0] == '\0')
-        err = identity_check_state(path, identity, message);
+        err = identity_check_log(path, identity, why);
+    if (err == OK && dir->damage.text[0] == '\0')
+        err = identity_check_state(path, identity, why);
     if (err != OK) {
         data_directory_close(dir);
         return err;
@@ -319,18 +321,17 @@ void data_directory_close(struct data_directory *dir)
     free(dir);
 }
 
-enum err data_directory_clear_unused(const char *path, char *message)
+enum err data_directory_clear_unused(const char *path, struct error_text *why)
 {
     struct meta_put term = { "term", "" };
     int fd = -1;
-    enum err err = directory_lock(path, &fd, message);
+    enum err err = directory_lock(path, &fd, why);
     if (err == OK)
-        err = meta_read(path, "log", &term, 1, message);
+        err = meta_read(path, "log", &term, 1, why);
     /* A node stores a nonzero term before it votes or acknowledges any entry.  So a node whose term
      * is 0 has promised nothing, and its files can safely be removed. */
     if (err == OK)
-        err = strcmp(term.text, "0") == 0 ? remove_created_environments(path, message)
-                                          : ERR_NOT_FOUND;
+        err = strcmp(term.text, "0") == 0 ? remove_created_environments(path, why) : ERR_NOT_FOUND;
     if (fd >= 0)
         close(fd);
     return err;
@@ -338,26 +339,27 @@ enum err data_directory_clear_unused(const char *path, char *message)
 
 /* ---- Restoring a backup */
 
-static enum err refuse_occupied(const char *path, char *message)
+static enum err refuse_occupied(const char *path, struct error_text *why)
 {
     struct identity other;
-    if (data_directory_identity(path, &other, message) == ERR_FOREIGN)
-        return ERR_FOREIGN; /* `message` already says that the directory has another format. */
-    return storage_fail(message, ERR_FOREIGN,
+    if (data_directory_identity(path, &other, why) == ERR_FOREIGN)
+        return ERR_FOREIGN; /* `why` already says that the directory has another format. */
+    return storage_fail(why, ERR_FOREIGN,
                         "the directory %.300s already holds a node; choose another --data-dir, or "
                         "move that one away",
                         path);
 }
 
-enum err data_directory_hold_empty(const char *path, struct data_directory **out, char *message)
+enum err data_directory_hold_empty(const char *path, struct data_directory **out,
+                                   struct error_text *why)
 {
     struct data_directory *dir;
     int ignored = 0;
-    enum err err = open_locked(path, &dir, message);
+    enum err err = open_locked(path, &dir, why);
     if (err == OK && files_exist(path, "log"))
-        err = refuse_occupied(path, message);
+        err = refuse_occupied(path, why);
     if (err == OK && files_exist(path, CREATING_DIRECTORY))
-        err = create_clean_up(path, false, message);
+        err = create_clean_up(path, false, why);
     if (err != OK) {
         data_directory_close(dir);
         return err;
@@ -385,18 +387,18 @@ static unsigned count_missing_directories(const char *path)
  * turned out to be unusable.  data_directory_restore takes the lock later, and repeats the
  * check. */
 enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
-                                         char *message)
+                                         struct error_text *why)
 {
     struct contents found;
-    enum err err = data_directory_act_as_owner(path, message);
+    enum err err = data_directory_act_as_owner(path, why);
     *out = (struct restore_announcement){ .directories_made = count_missing_directories(path) };
     if (err == OK)
-        err = ensure_directory(path, &found, message);
+        err = ensure_directory(path, &found, why);
     if (err == OK && found.log)
-        err = refuse_occupied(path, message);
+        err = refuse_occupied(path, why);
     if (err == OK) {
         out->has_made_marker = !files_exist(path, RESTORING_FILE);
-        err = marker_create(path, RESTORING_FILE, message);
+        err = marker_create(path, RESTORING_FILE, why);
     }
     if (err != OK)
         data_directory_withdraw_restore(path, out);
@@ -406,9 +408,9 @@ enum err data_directory_announce_restore(const char *path, struct restore_announ
 /* Leaves the file alone if another process has begun to use the directory. */
 static void remove_unused_lock(const char *path)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     int fd = -1, code = 0;
-    if (files_exist(path, "LOCK") && directory_lock(path, &fd, message) == OK &&
+    if (files_exist(path, "LOCK") && directory_lock(path, &fd, &why) == OK &&
         !files_exist(path, "log"))
         files_remove(&code, path, "LOCK");
     if (fd >= 0)
@@ -429,19 +431,19 @@ void data_directory_withdraw_restore(const char *path, const struct restore_anno
 }
 
 static enum err create_from_snapshot(const char *path, struct identity *identity,
-                                     struct creation *creation, char *message)
+                                     struct creation *creation, struct error_text *why)
 {
     struct contents found;
-    enum err err = read_contents(path, &found, message);
+    enum err err = read_contents(path, &found, why);
     if (err == OK && found.log)
-        err = refuse_occupied(path, message);
+        err = refuse_occupied(path, why);
     if (err == OK && found.creating)
-        err = create_clean_up(path, false, message);
+        err = create_clean_up(path, false, why);
     if (err != OK)
         return err;
     warn_of_other_files(path, &found);
     random_bytes(identity->incarnation, INCARNATION_SIZE);
-    err = create_environments(path, creation, message);
+    err = create_environments(path, creation, why);
     if (err == OK)
         marker_remove_all(path);
     return err;
@@ -449,18 +451,18 @@ static enum err create_from_snapshot(const char *path, struct identity *identity
 
 enum err data_directory_restore(const char *path, struct identity *identity,
                                 const struct snapshot_file *file, const struct adoption *adopt,
-                                char *message)
+                                struct error_text *why)
 {
     struct restore_announcement announcement;
     struct creation creation = { identity, file, file->info, .adopt = adopt };
     int fd = -1;
-    enum err err = data_directory_announce_restore(path, &announcement, message);
+    enum err err = data_directory_announce_restore(path, &announcement, why);
     if (err == OK)
-        err = directory_protect(path, message);
+        err = directory_protect(path, why);
     if (err == OK)
-        err = directory_lock(path, &fd, message);
+        err = directory_lock(path, &fd, why);
     if (err == OK)
-        err = create_from_snapshot(path, identity, &creation, message);
+        err = create_from_snapshot(path, identity, &creation, why);
     if (fd >= 0)
         close(fd);
     return err;

@@ -7,6 +7,7 @@
 #define HOLDFAST_DATA_DIRECTORY_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <raft/raft.h>
 #include <storage/directory_identity.h>
 #include <storage/state_store.h>
@@ -23,7 +24,7 @@ struct data_directory {
     struct identity identity;
     /* Describes damage that was found in the state, such as "has 1 damaged row".  It is empty if
      * none was found. */
-    char damage[STORAGE_MESSAGE_MAX];
+    struct error_text damage;
     /* True if the state is reported as damaged only because this node deleted it on purpose, to
      * make disk space for an incoming snapshot. */
     bool discarded;
@@ -46,18 +47,18 @@ bool data_directory_request_check(const char *path);
 /* Opens and locks the data directory `path`, and creates it if necessary.  `identity` describes
  * this node.  The function stores the directory's unique id (its incarnation) in `identity`.
  *
- * Fails with ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE or ERR_CORRUPT, and `message` then says
+ * Fails with ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE or ERR_CORRUPT, and `why` then says
  * what to do.  A damaged log gives ERR_CORRUPT.  A damaged state is not an error, because the node
  * can fetch a new one from its peers.  It is reported in the field `damage` of *out. */
 MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
                                         enum startup_check check, struct data_directory **out,
-                                        char *message);
+                                        struct error_text *why);
 /* Unlocks the directory and frees `dir`, which may be NULL. */
 void data_directory_close(struct data_directory *dir);
 /* If this process runs as root, makes it access files with the rights of the data directory's
  * owner, so that it creates no files that belong to root.  If the directory does not exist yet, the
  * owner of its parent is used.  Call this before using the directory or starting a thread. */
-MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
+MUST_CHECK enum err data_directory_act_as_owner(const char *path, struct error_text *why);
 /* Frees disk space, so that the node can start on a full disk.  Call it before reading the
  * directory.
  *
@@ -68,13 +69,14 @@ MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message)
 void data_directory_prepare_start(const char *path);
 /* Reads the identity of the data directory `path` without locking it.  Returns ERR_NOT_FOUND if the
  * directory holds no node yet.  The errors ERR_IO, ERR_CORRUPT and ERR_FOREIGN come with a
- * `message`. */
-MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);
+ * `why`. */
+MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out,
+                                            struct error_text *why);
 
 /* Removes the log and the state from `path`, so that another node can safely use the directory.  If
  * the directory's node has ever voted or stored an entry, changes nothing and returns
  * ERR_NOT_FOUND, meaning that no unused directory was found. */
-MUST_CHECK enum err data_directory_clear_unused(const char *path, char *message);
+MUST_CHECK enum err data_directory_clear_unused(const char *path, struct error_text *why);
 
 /* ---- Creating a data directory from a backup */
 
@@ -115,8 +117,9 @@ struct restore_announcement {
  *
  * If the process runs as root, it accesses files as the directory's owner from this call on
  * (data_directory_act_as_owner). */
-MUST_CHECK enum err
-data_directory_announce_restore(const char *path, struct restore_announcement *out, char *message);
+MUST_CHECK enum err data_directory_announce_restore(const char *path,
+                                                    struct restore_announcement *out,
+                                                    struct error_text *why);
 /* Removes what data_directory_announce_restore has created.  Call this if the backup turns out to
  * be unusable.  If an earlier restore had already left the marker file, that file is not
  * removed. */
@@ -137,13 +140,13 @@ void data_directory_withdraw_restore(const char *path, const struct restore_anno
  * one. */
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
                                            const struct snapshot_file *file,
-                                           const struct adoption *adopt, char *message);
+                                           const struct adoption *adopt, struct error_text *why);
 
 /* Copies the backup `file` into the empty directory `path`, and calls `fn` with a state store that
  * can change the copy.  The caller removes the directory and its contents afterwards. */
 MUST_CHECK enum err data_directory_scratch_copy(const char *path, const struct snapshot_file *file,
                                                 enum err (*fn)(void *arg,
                                                                struct state_store *state),
-                                                void *arg, char *message);
+                                                void *arg, struct error_text *why);
 
 #endif

@@ -13,6 +13,7 @@
 #include <storage/datadir/directory_access.h>
 
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/log.h>
 #include <base/panic.h>
@@ -209,13 +210,13 @@ static struct path_owners find_owners(const char *path)
     return found;
 }
 
-enum err directory_check_path(const char *path, char *message)
+enum err directory_check_path(const char *path, struct error_text *why)
 {
     char owner[USER_NAME_SIZE];
     const struct path_owners found = find_owners(path);
     if (found.untrusted_length == 0)
         return OK;
-    return storage_fail(message, ERR_FOREIGN,
+    return storage_fail(why, ERR_FOREIGN,
                         "%.*s belongs to the user %s, and any user could have created it there; "
                         "run this as that user, or choose another --data-dir",
                         found.untrusted_length, path, user_name(found.untrusted_owner, owner));
@@ -227,7 +228,7 @@ static bool is_open_to_owner(int fd, const struct stat *file, const struct stat 
     return file->st_uid != 0 || (file->st_mode & S_IWGRP) != 0;
 }
 
-enum err data_directory_act_as_owner(const char *path, char *message)
+enum err data_directory_act_as_owner(const char *path, struct error_text *why)
 {
     char name[USER_NAME_SIZE];
     const struct stat owner = find_owners(path).owner;
@@ -235,14 +236,14 @@ enum err data_directory_act_as_owner(const char *path, char *message)
         return OK;
     user_name(owner.st_uid, name);
     if (!S_ISLNK(owner.st_mode) && !walk(AT_FDCWD, path, 1, is_open_to_owner, &owner))
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "the data directory %.150s belongs to the user %s, but root owns files "
                             "in it; if you trust that user: chown -R %s '%.150s'",
                             path, name, name, path);
     /* After a plain `chown USER`, the directory's group is still root.  This process must not keep
      * that group's rights while it acts as the user, so it takes the group `nogroup` instead. */
     if (!file_user_set(owner.st_uid, owner.st_gid != 0 ? owner.st_gid : NO_GROUP, path))
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "the data directory %.300s belongs to the user %s, and this process "
                             "may not change its user; run it as that user",
                             path, name);
@@ -251,21 +252,21 @@ enum err data_directory_act_as_owner(const char *path, char *message)
 
 /* ---- Protecting the directory itself */
 
-enum err directory_protect(const char *path, char *message)
+enum err directory_protect(const char *path, struct error_text *why)
 {
     struct stat top;
     char owner[USER_NAME_SIZE], self[USER_NAME_SIZE];
     if (stat(path, &top) != 0)
-        return storage_fail_code(message, errno, "read", path);
+        return storage_fail_code(why, errno, "read", path);
     files_share_with_group(our_group_may_write(&top));
     bool is_ours = top.st_uid == geteuid() || our_group_may_write(&top);
     if (!is_ours && access(path, W_OK) != 0)
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "the data directory %.150s belongs to the user %.32s; start this node "
                             "as that user, or give it the directory: chown -R %.32s '%.150s'",
                             path, user_name(top.st_uid, owner), user_name(geteuid(), self), path);
     if ((top.st_mode & S_IWOTH) != 0 && !walk(AT_FDCWD, path, 1, has_trusted_owner, &top))
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "every user can write to the data directory %.150s, and another user "
                             "owns files in it; if you trust them: chown -R %.32s '%.150s'",
                             path, user_name(geteuid(), self), path);

@@ -3,6 +3,7 @@
 #define STORAGE_DATADIR_DIRECTORY_ACCESS_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 
 /* Returns true if Holdfast uses `name` for a file or a folder at the top of a data directory. */
 bool directory_uses_name(const char *name);
@@ -15,11 +16,11 @@ bool directory_is_group_volume(const char *path);
 /* Removes the permissions for "others" (chmod o-rwx) from the data directory, and logs a warning if
  * it had any.  Returns ERR_FOREIGN if this process may not write to the directory, or if another
  * user could have planted files in it. */
-MUST_CHECK enum err directory_protect(const char *path, char *message);
+MUST_CHECK enum err directory_protect(const char *path, struct error_text *why);
 
 /* Returns ERR_FOREIGN if a component of `path` belongs to another user and lies in a directory that
  * everyone may write to, such as /tmp.  That user may have created it to capture our data.  Call
  * this before storing anything in `path`. */
-MUST_CHECK enum err directory_check_path(const char *path, char *message);
+MUST_CHECK enum err directory_check_path(const char *path, struct error_text *why);
 
 #endif

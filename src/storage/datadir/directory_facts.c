@@ -2,6 +2,7 @@
 #include <storage/datadir/directory_facts.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/meta_table.h>
@@ -25,20 +26,21 @@ static void copy_text(char *out, size_t size, struct slice text)
  * a shell command for the operator. */
 static void add_address(struct address_list *list, struct slice line)
 {
-    char text[ADDRESS_MAX + 2], why[WHY_MAX];
+    char text[ADDRESS_MAX + 2];
+    struct error_text why;
     const char *space = memrchr(line.data, ' ', line.size);
     const char *end = (const char *)line.data + line.size;
     if (space == NULL || list->n == MEMBERS_MAX)
         return;
     copy_text(text, sizeof text, slice_of(space + 1, (size_t)(end - space - 1)));
-    if (value_address(text, list->at[list->n], why))
+    if (value_address(text, list->at[list->n], &why))
         list->n++;
 }
 
 /* ---- the log */
 
 struct log_rows {
-    struct log_facts *facts;
+    struct stored_log *facts;
     char cluster[20], backup_end[64];
     /* The rows "peer.N", which a scan returns out of order: "peer.10" before "peer.2". */
     struct peer_row {
@@ -60,7 +62,7 @@ static void on_peer_row(struct log_rows *rows, struct slice number, struct slice
 static bool on_log_row(void *arg, struct slice key, struct slice text)
 {
     struct log_rows *rows = arg;
-    struct log_facts *facts = rows->facts;
+    struct stored_log *facts = rows->facts;
     const struct slice peer = slice_text("peer.");
     if (is(key, "name")) {
         copy_text(facts->name, sizeof facts->name, text);
@@ -86,12 +88,12 @@ static bool on_log_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-void directory_log_facts(const char *path, struct log_facts *out)
+void directory_log_facts(const char *path, struct stored_log *out)
 {
     struct log_rows rows = { .facts = out };
     struct raft_position end;
     char cluster[sizeof rows.cluster];
-    *out = (struct log_facts){ 0 };
+    *out = (struct stored_log){ 0 };
     directory_scan_rows(path, READONLY_LOG, on_log_row, &rows);
     for (uint32_t i = 0; i < MEMBERS_MAX && !rows.peers[i].ends_list; i++)
         add_address(&out->peers, slice_text(rows.peers[i].text));
@@ -103,7 +105,7 @@ void directory_log_facts(const char *path, struct log_facts *out)
 /* ---- the state */
 
 /* The row has a line for each member (statemachine/configuration.c). */
-static void read_configuration(struct slice text, struct state_facts *facts)
+static void read_configuration(struct slice text, struct stored_state *facts)
 {
     const char *at = text.data, *end = at + text.size, *newline;
     facts->knows_members = true;
@@ -114,7 +116,7 @@ static void read_configuration(struct slice text, struct state_facts *facts)
 
 static bool on_state_row(void *arg, struct slice key, struct slice text)
 {
-    struct state_facts *facts = arg;
+    struct stored_state *facts = arg;
     if (is(key, "timeline") && !text_read_id(text, &facts->timeline))
         facts->timeline = 0;
     else if (is(key, "revision") && !text_read_number(text, &facts->revision))
@@ -124,8 +126,8 @@ static bool on_state_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-void directory_state_facts(const char *path, struct state_facts *out)
+void directory_state_facts(const char *path, struct stored_state *out)
 {
-    *out = (struct state_facts){ 0 };
+    *out = (struct stored_state){ 0 };
     directory_scan_rows(path, READONLY_STATE, on_state_row, out);
 }

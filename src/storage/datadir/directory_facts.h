@@ -11,7 +11,7 @@
 #include <raft/raft.h>
 #include <wire/configuration.h>
 
-struct log_facts {
+struct stored_log {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
     bool knows_raft_addr; /* The address is empty after `holdfast recover`, but known. */
     bool is_witness;
@@ -24,14 +24,14 @@ struct log_facts {
     struct address_list peers; /* The other members, as node/health/repair.c has saved them. */
 };
 
-struct state_facts {
+struct stored_state {
     uint64_t timeline;
     uint64_t revision; /* UINT64_MAX if the row is intact, but no number. */
     bool knows_members, has_witness;
     struct address_list members; /* These include the directory's own node. */
 };
 
-void directory_log_facts(const char *path, struct log_facts *out);
-void directory_state_facts(const char *path, struct state_facts *out);
+void directory_log_facts(const char *path, struct stored_log *out);
+void directory_state_facts(const char *path, struct stored_state *out);
 
 #endif

@@ -3,6 +3,7 @@
  * that other processes can test (see the enum below). */
 #include <storage/datadir/directory_lock.h>
 
+#include <base/error_text.h>
 #include <storage/crash_point.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/directory_release.h>
@@ -39,31 +40,31 @@ static long find_holder(int fd)
     return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_pid > 0 ? lock.l_pid : 0;
 }
 
-static enum err fail_locked(int fd, const char *path, char *message)
+static enum err fail_locked(int fd, const char *path, struct error_text *why)
 {
     char holder[48] = "a process in another container";
     long pid = find_holder(fd);
     if (pid != 0)
         snprintf(holder, sizeof holder, "process %ld", pid);
-    return storage_fail(message, ERR_LOCKED,
+    return storage_fail(why, ERR_LOCKED,
                         "the data directory %.300s is in use by %s; stop that process first; a "
                         "second node needs another --id or --data-dir",
                         path, holder);
 }
 
-enum err directory_lock(const char *path, int *out, char *message)
+enum err directory_lock(const char *path, int *out, struct error_text *why)
 {
     char file[ENV_PATH_MAX];
     struct flock exclusive = lock_on(BYTE_EXCLUSIVE), holder = lock_on(BYTE_HOLDER);
     if (files_join(file, path, "LOCK") != 0)
-        return storage_fail_code(message, ENAMETOOLONG, "open", path);
+        return storage_fail_code(why, ENAMETOOLONG, "open", path);
     int fd = open(file, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, files_mode(0600));
     if (fd < 0)
-        return storage_fail_code(message, errno, "write", file);
+        return storage_fail_code(why, errno, "write", file);
     if (fcntl(fd, F_OFD_SETLK, &exclusive) != 0) {
         enum err err = errno == EAGAIN || errno == EACCES
-                           ? fail_locked(fd, path, message)
-                           : storage_fail_code(message, errno, "lock", file);
+                           ? fail_locked(fd, path, why)
+                           : storage_fail_code(why, errno, "lock", file);
         close(fd);
         return err;
     }
@@ -88,25 +89,25 @@ bool directory_is_locked(const char *path, long *pid)
 
 /* Closing `fd` would withdraw the request.  So on success, the caller leaves `fd` open until this
  * process exits. */
-static enum err lock_request(int fd, const char *path, char *message)
+static enum err lock_request(int fd, const char *path, struct error_text *why)
 {
     struct flock request = lock_on(BYTE_RELEASE);
     if (fd < 0)
-        return storage_fail_code(message, errno, "lock", path);
+        return storage_fail_code(why, errno, "lock", path);
     if (fcntl(fd, F_OFD_SETLK, &request) == 0)
         return OK;
     close(fd);
-    return storage_fail(message, ERR_LOCKED,
+    return storage_fail(why, ERR_LOCKED,
                         "another command has already asked the node to release %.300s", path);
 }
 
-enum err directory_request_release(const char *path, unsigned wait_ms, char *message)
+enum err directory_request_release(const char *path, unsigned wait_ms, struct error_text *why)
 {
     long pid;
     int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
     if (fd < 0 && errno == ENOENT)
         return OK;
-    enum err err = lock_request(fd, path, message);
+    enum err err = lock_request(fd, path, why);
     if (err != OK)
         return err;
     for (unsigned waited_ms = 0; directory_is_locked(path, &pid); waited_ms += RELEASE_POLL_MS) {
@@ -156,17 +157,17 @@ static bool begins_with(int fd, char wanted)
     return pread(fd, &found, 1, 0) == 1 && found == wanted;
 }
 
-enum err directory_check_waiting(const char *path, char *message)
+enum err directory_check_waiting(const char *path, struct error_text *why)
 {
     long pid;
     if (files_exist(path, "log"))
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "the node in %.300s has data, and a restore never replaces data", path);
     if (errno != ENOENT)
-        return storage_fail_code(message, errno, "read", path);
+        return storage_fail_code(why, errno, "read", path);
     if (directory_is_locked(path, &pid))
         return OK;
-    return storage_fail(message, ERR_NOT_FOUND,
+    return storage_fail(why, ERR_NOT_FOUND,
                         "no node waits for data in %.250s; a node waits only while it runs with "
                         "--discover, and its --bootstrap-marker exists; stop any other node, and "
                         "restore it without --running",
@@ -177,39 +178,38 @@ static bool read_answer(int fd, struct restore_answer *out)
 {
     if (!begins_with(fd, ANSWERED) || pread(fd, out, sizeof *out, 1) != (ssize_t)sizeof *out)
         return false;
-    out->refusal[sizeof out->refusal - 1] = '\0';
+    out->refusal.text[sizeof out->refusal.text - 1] = '\0';
     out->raft_addr[sizeof out->raft_addr - 1] = '\0';
     return true;
 }
 
 static enum err await_answer(int fd, const char *path, unsigned wait_ms, struct restore_answer *out,
-                             char *message)
+                             struct error_text *why)
 {
     for (unsigned waited_ms = 0; waited_ms < wait_ms; waited_ms += RELEASE_POLL_MS) {
         /* The node answers before it unlocks, so look in the opposite order. */
-        enum err err = directory_check_waiting(path, message);
+        enum err err = directory_check_waiting(path, why);
         bool has_answer = read_answer(fd, out);
-        if (has_answer && out->refusal[0] != '\0')
-            return storage_fail(message, ERR_LOCKED, "the node refuses the restore: %.450s",
-                                out->refusal);
+        if (has_answer && out->refusal.text[0] != '\0')
+            return storage_fail(why, ERR_LOCKED, "the node refuses the restore: %.450s",
+                                out->refusal.text);
         if (err != OK)
             return has_answer && err == ERR_NOT_FOUND ? OK : err;
         usleep(RELEASE_POLL_MS * 1000);
     }
-    return storage_fail(message, ERR_TIMEOUT, "the node in %.300s does not answer; see its log",
-                        path);
+    return storage_fail(why, ERR_TIMEOUT, "the node in %.300s does not answer; see its log", path);
 }
 
 enum err directory_request_restore(const char *path, unsigned wait_ms, struct restore_answer *out,
-                                   char *message)
+                                   struct error_text *why)
 {
     int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
-    enum err err = lock_request(fd, path, message);
+    enum err err = lock_request(fd, path, why);
     if (err != OK)
         return err;
     int code = files_write(fd, &ASKED, 1, 0);
-    return code == 0 ? await_answer(fd, path, wait_ms, out, message)
-                     : storage_fail_code(message, code, "write", path);
+    return code == 0 ? await_answer(fd, path, wait_ms, out, why)
+                     : storage_fail_code(why, code, "write", path);
 }
 
 bool directory_restore_is_requested(const struct data_directory *directory)

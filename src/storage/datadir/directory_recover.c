@@ -18,6 +18,7 @@
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/random.h>
 #include <base/slice.h>
@@ -61,8 +62,6 @@
 /* The new log is built inside `log`, because that folder may be a separate disk, and a rename
  * cannot cross disks. */
 #define NEW_LOG_DIRECTORY "log/new"
-#define SET_FAULT(field, ...) snprintf(field, sizeof field, __VA_ARGS__)
-
 struct plan {
     const char *path;
     const struct recovery_request *request;
@@ -97,9 +96,9 @@ static bool has_fault(const char *fault)
 
 /* Fails the recovery after a read error.  A recovery may skip a damaged file, but an unreadable
  * file may be intact, and skipping it could lose data. */
-static enum err fail_to_read(const struct plan *plan, const char *part, char *message)
+static enum err fail_to_read(const struct plan *plan, const char *part, struct error_text *why)
 {
-    return storage_fail(message, ERR_IO,
+    return storage_fail(why, ERR_IO,
                         "cannot read %.300s/%s, which may be sound; try again, and if the disk is "
                         "failing, recover a copy of the directory on another disk",
                         plan->path, part);
@@ -108,12 +107,13 @@ static enum err fail_to_read(const struct plan *plan, const char *part, char *me
 /* Opens the data file of the log or the state.  A missing file counts as damage: *fd is then -1,
  * `fault` says so, and the result is OK.  Any other reason why the file cannot be opened is an
  * error. */
-static enum err open_data_file(const char *file, int *fd, char *fault, char *message)
+static enum err open_data_file(const char *file, int *fd, struct error_text *fault,
+                               struct error_text *why)
 {
     *fd = open(file, O_RDWR | O_CLOEXEC);
     if (*fd < 0 && errno != ENOENT)
-        return storage_fail_code(message, errno, "open", file);
-    strcpy(fault, *fd < 0 ? "is missing" : "");
+        return storage_fail_code(why, errno, "open", file);
+    strcpy(fault->text, *fd < 0 ? "is missing" : "");
     return OK;
 }
 
@@ -122,64 +122,65 @@ static enum err open_data_file(const char *file, int *fd, char *fault, char *mes
  * program wrote the log.  If it is missing, the log may be damaged. */
 static bool log_names_a_format(const struct plan *plan)
 {
-    char ignored[STORAGE_MESSAGE_MAX];
+    struct error_text ignored;
     struct meta_put row = { "format", "" };
-    return meta_read(plan->path, "log", &row, 1, ignored) == OK && row.text[0] != '\0';
+    return meta_read(plan->path, "log", &row, 1, &ignored) == OK && row.text[0] != '\0';
 }
 
 /* Checks the pages and the identity of the log, and describes any damage in `found->log_fault`.
  * Call check_state first, because this function reads its result, `found->state_fault`. */
-static enum err check_log(struct plan *plan, char *message)
+static enum err check_log(struct plan *plan, struct error_text *why)
 {
     struct recovery *found = plan->found;
     char file[ENV_PATH_MAX];
     int fd;
     files_join(file, plan->path, LOG_FILE);
-    enum err err = open_data_file(file, &fd, found->log_fault, message);
+    enum err err = open_data_file(file, &fd, &found->log_fault, why);
     if (fd < 0)
         return err;
     err = pages_check(fd, &(struct page_visitor){ 0 });
     close(fd);
     if (err != OK && err != ERR_CORRUPT)
-        return fail_to_read(plan, "log", message);
+        return fail_to_read(plan, "log", why);
     if (err == OK) {
-        err = data_directory_identity(plan->path, &found->identity, message);
+        err = data_directory_identity(plan->path, &found->identity, why);
         plan->has_damaged_meta = err == ERR_CORRUPT;
     }
     /* A log without a `format` row is reported as ERR_FOREIGN, another program's file.  But if the
      * state database next to the log is intact, the directory is Holdfast's.  So treat the log as
      * damaged instead. */
-    if (err == ERR_FOREIGN && !has_fault(found->state_fault) && !log_names_a_format(plan)) {
-        SET_FAULT(found->log_fault, "does not name its format");
+    if (err == ERR_FOREIGN && !has_fault(found->state_fault.text) && !log_names_a_format(plan)) {
+        error_text_set(&found->log_fault, "does not name its format");
         return OK;
     }
     if (err == ERR_CORRUPT)
-        SET_FAULT(found->log_fault, "has a damaged or missing %s",
-                  plan->has_damaged_meta ? "row in meta" : "page");
+        error_text_set(&found->log_fault, "has a damaged or missing %s",
+                       plan->has_damaged_meta ? "row in meta" : "page");
     return err == ERR_CORRUPT ? OK : err;
 }
 
-static enum err check_state(struct plan *plan, struct verifier *verifier, char *message)
+static enum err check_state(struct plan *plan, struct verifier *verifier, struct error_text *why)
 {
     char file[ENV_PATH_MAX];
     int fd;
     verifier_init(verifier, plan->request->checks);
     files_join(file, plan->path, STATE_DIRECTORY "/data.mdb");
-    enum err err = open_data_file(file, &fd, plan->found->state_fault, message);
+    enum err err = open_data_file(file, &fd, &plan->found->state_fault, why);
     if (fd < 0)
         return err;
     close(fd);
     err = verify_snapshot(verifier, file);
     if (err != OK && err != ERR_CORRUPT)
-        return fail_to_read(plan, STATE_DIRECTORY, message);
+        return fail_to_read(plan, STATE_DIRECTORY, why);
     if (err != OK)
-        SET_FAULT(plan->found->state_fault, "%s", verifier->fault);
+        error_text_set(&plan->found->state_fault, "%s", verifier->fault.text);
     if (verifier->unsupported)
-        return storage_fail(message, ERR_FOREIGN, "%.200s %s", file, verifier->fault);
+        return storage_fail(why, ERR_FOREIGN, "%.200s %s", file, verifier->fault.text);
     return OK;
 }
 
-static enum err read_state(struct plan *plan, const struct verifier *verifier, char *message)
+static enum err read_state(struct plan *plan, const struct verifier *verifier,
+                           struct error_text *why)
 {
     struct recovery *found = plan->found;
     struct meta_put rows[] = { { "incarnation", "" },
@@ -192,19 +193,19 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     plan->state_origin = verifier->origin;
     if (!text_read_number(slice_text(verifier->cluster_version), &plan->cluster_version))
         plan->cluster_version = 0;
-    if (!has_fault(found->log_fault)) {
-        enum err err = identity_check_state(plan->path, &found->identity, message);
+    if (!has_fault(found->log_fault.text)) {
+        enum err err = identity_check_state(plan->path, &found->identity, why);
         if (err == ERR_CORRUPT)
-            SET_FAULT(found->log_fault, "belongs to another state");
+            error_text_set(&found->log_fault, "belongs to another state");
         else if (err != OK)
             return err;
     }
     if (verifier->has_cluster)
         found->identity.cluster = verifier->cluster;
-    enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, 3, message);
+    enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, 3, why);
     if (err == OK && (!meta_parse_incarnation(rows[0].text, found->identity.incarnation) ||
                       !text_read_number(slice_text(rows[1].text), &found->last_ms)))
-        return storage_fail(message, ERR_CORRUPT, "%.300s/state has a malformed row", plan->path);
+        return storage_fail(why, ERR_CORRUPT, "%.300s/state has a malformed row", plan->path);
     found->diverged = rows[2].text[0] != '\0';
     return err;
 }
@@ -225,7 +226,7 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
         return true;
     if (contradicts_state || entry->err != OK || entry->index != found->last + 1 ||
         record->term < found->last_term) {
-        SET_FAULT(found->log_fault, "has no usable entry %" PRIu64, found->last + 1);
+        error_text_set(&found->log_fault, "has no usable entry %" PRIu64, found->last + 1);
         return false;
     }
     enum err err = record->kind == RAFT_MEMBERS
@@ -240,11 +241,11 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
     return !plan->unsupported;
 }
 
-static enum err read_entries(struct plan *plan, char *message)
+static enum err read_entries(struct plan *plan, struct error_text *why)
 {
     struct recovery *found = plan->found;
     raft_index first, last = 0;
-    enum err err = readonly_open(plan->path, READONLY_LOG, &plan->log, message);
+    enum err err = readonly_open(plan->path, READONLY_LOG, &plan->log, why);
     if (err != OK)
         return err;
     err = readonly_begin(plan->log);
@@ -255,45 +256,46 @@ static enum err read_entries(struct plan *plan, char *message)
     if (err == OK && last == 0)
         readonly_number(plan->log, "base_index", &last);
     if (err == ERR_CORRUPT || err == ERR_NOT_FOUND)
-        SET_FAULT(found->log_fault, "has a gap or a damaged row");
+        error_text_set(&found->log_fault, "has a gap or a damaged row");
     else if (err != OK)
-        return fail_to_read(plan, "log", message);
-    else if (!has_fault(found->log_fault) && last != found->last)
-        SET_FAULT(found->log_fault, "ends at entry %" PRIu64 ", and does not fit the state", last);
+        return fail_to_read(plan, "log", why);
+    else if (!has_fault(found->log_fault.text) && last != found->last)
+        error_text_set(&found->log_fault, "ends at entry %" PRIu64 ", and does not fit the state",
+                       last);
     found->lost = err == OK && last > found->last ? last - found->last : 0;
     if (plan->unsupported)
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "the log in %.300s needs a higher cluster version; use the version of "
                             "the program that wrote it",
                             plan->path);
     return OK;
 }
 
-static enum err examine(struct plan *plan, bool has_incoming, char *message)
+static enum err examine(struct plan *plan, bool has_incoming, struct error_text *why)
 {
     struct recovery *found = plan->found;
     struct verifier verifier;
-    enum err err = check_state(plan, &verifier, message);
+    enum err err = check_state(plan, &verifier, why);
     if (err == OK)
-        err = check_log(plan, message);
+        err = check_log(plan, why);
     if (err == OK && found->identity.witness)
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "%.300s belongs to a witness, which has no data; recover another "
                             "member, or restore a backup",
                             plan->path);
-    if (err == OK && has_incoming && !has_fault(found->log_fault)) {
-        err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
+    if (err == OK && has_incoming && !has_fault(found->log_fault.text)) {
+        err = swap_recover(plan->path, !has_fault(found->state_fault.text), &found->identity, why);
         /* swap_recover may have replaced the state with a received snapshot, so check the state
          * again.  Check even if swap_recover returned ERR_CORRUPT: the damage may be in the
          * snapshot, with the old state still in place and usable. */
         if (err == OK || err == ERR_CORRUPT)
-            err = check_state(plan, &verifier, message);
+            err = check_state(plan, &verifier, why);
     }
-    if (err == OK && !has_fault(found->state_fault))
-        err = read_state(plan, &verifier, message);
-    if (err == OK && (!has_fault(found->log_fault) || plan->has_damaged_meta))
-        err = read_entries(plan, message);
-    bool is_sound = !has_fault(found->log_fault) && !has_fault(found->state_fault);
+    if (err == OK && !has_fault(found->state_fault.text))
+        err = read_state(plan, &verifier, why);
+    if (err == OK && (!has_fault(found->log_fault.text) || plan->has_damaged_meta))
+        err = read_entries(plan, why);
+    bool is_sound = !has_fault(found->log_fault.text) && !has_fault(found->state_fault.text);
     /* `holdfast recover` leaves the raft address empty, and the node fills it in when it next
      * starts. */
     bool is_freshly_recovered = found->identity.raft_addr[0] == '\0';
@@ -302,10 +304,10 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                   plan->request->min_revision == 0;
     if (err != OK || is_sound || found->last > 0)
         return err;
-    return storage_fail(message, ERR_CORRUPT,
-                        "%.200s cannot be recovered: the state %.150s, and the log %.100s",
-                        plan->path, has_fault(found->state_fault) ? found->state_fault : "is empty",
-                        has_fault(found->log_fault) ? found->log_fault : "is empty");
+    return storage_fail(
+        why, ERR_CORRUPT, "%.200s cannot be recovered: the state %.150s, and the log %.100s",
+        plan->path, has_fault(found->state_fault.text) ? found->state_fault.text : "is empty",
+        has_fault(found->log_fault.text) ? found->log_fault.text : "is empty");
 }
 
 /* Returns ERR_FOREIGN if the request names a cluster to recover from (`from_cluster`), and the node
@@ -315,7 +317,7 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
  * operator is repeating the command.  The function then returns OK and sets `plan->found->done`,
  * which skips the recovery.  A second recovery would take the node out of the cluster that the
  * first one created. */
-static enum err check_cluster(const struct plan *plan, char *message)
+static enum err check_cluster(const struct plan *plan, struct error_text *why)
 {
     const struct identity *identity = &plan->found->identity;
     uint64_t from = plan->request->from_cluster;
@@ -327,7 +329,7 @@ static enum err check_cluster(const struct plan *plan, char *message)
     plan->found->done = from == identity->recovered_from && plan->request->min_revision == 0;
     if (plan->found->done)
         return OK;
-    return storage_fail(message, ERR_FOREIGN,
+    return storage_fail(why, ERR_FOREIGN,
                         "%.300s is in the cluster %016" PRIx64 ", not in %016" PRIx64
                         "; nothing was changed",
                         plan->path, identity->cluster, from);
@@ -368,7 +370,7 @@ static void choose_identity(struct plan *plan)
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
     /* `old` got its incarnation (the directory's random id) from the log's `meta` table or from the
      * state.  If both are damaged, the id is lost, so choose a new one. */
-    if (plan->has_damaged_meta && has_fault(plan->found->state_fault))
+    if (plan->has_damaged_meta && has_fault(plan->found->state_fault.text))
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
     snprintf(identity->members, sizeof identity->members, "%s",
@@ -462,12 +464,12 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
 
 /* ---- Changing the directory */
 
-static enum err ensure_folder(const char *path, const char *name, char *message)
+static enum err ensure_folder(const char *path, const char *name, struct error_text *why)
 {
     int code = 0;
     files_make_directory(&code, path, name);
     files_sync(&code, path, ".");
-    return code == 0 || code == EEXIST ? OK : storage_fail_code(message, code, "write", path);
+    return code == 0 || code == EEXIST ? OK : storage_fail_code(why, code, "write", path);
 }
 
 /* Preserves the damaged log as log/damaged-ID.mdb.  A hard link is used so that the log also keeps
@@ -484,28 +486,28 @@ static int preserve_damaged_log(const struct plan *plan)
     return errno == ENOENT ? 0 : errno;
 }
 
-static enum err replace_log(const struct plan *plan, char *message)
+static enum err replace_log(const struct plan *plan, struct error_text *why)
 {
     const char *path = plan->path;
-    int code = has_fault(plan->found->log_fault) ? preserve_damaged_log(plan) : 0;
+    int code = has_fault(plan->found->log_fault.text) ? preserve_damaged_log(plan) : 0;
     files_move(&code, path, NEW_LOG_DIRECTORY "/lock.mdb", "log/lock.mdb");
     files_sync(&code, path, "log");
     files_move(&code, path, NEW_LOG_DIRECTORY "/data.mdb", LOG_FILE);
     files_sync(&code, path, "log");
     files_remove_environment(&code, path, NEW_LOG_DIRECTORY);
-    return code == 0 ? OK : storage_fail_code(message, code, "replace the log in", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "replace the log in", path);
 }
 
 /* Renames `state.old` back to `state`.  This is needed if a crash interrupted the installation of a
  * snapshot after the old state was moved away.  The installation is repeated later if the log still
  * marks it as pending. */
-static enum err put_back_old_state(const char *path, char *message)
+static enum err put_back_old_state(const char *path, struct error_text *why)
 {
     int code = 0;
     files_move(&code, path, OLD_STATE_DIRECTORY, STATE_DIRECTORY);
     files_sync(&code, path, ".");
     bool has_state = code == ENOTEMPTY || code == EEXIST || code == ENOTDIR;
-    return code == 0 || has_state ? OK : storage_fail_code(message, code, "write", path);
+    return code == 0 || has_state ? OK : storage_fail_code(why, code, "write", path);
 }
 
 static void preserve_damaged_state(int *code, const struct plan *plan, const char *name)
@@ -518,10 +520,10 @@ static void preserve_damaged_state(int *code, const struct plan *plan, const cha
         *code = 0;
 }
 
-static enum err replace_state(const struct plan *plan, char *message)
+static enum err replace_state(const struct plan *plan, struct error_text *why)
 {
     int code = 0;
-    enum err err = create_empty_state(plan->path, &plan->identity, message);
+    enum err err = create_empty_state(plan->path, &plan->identity, why);
     if (err != OK)
         return err;
     /* Keep the damaged state under another name.  Also keep the previous state that an interrupted
@@ -531,10 +533,11 @@ static enum err replace_state(const struct plan *plan, char *message)
     preserve_damaged_state(&code, plan, STATE_DIRECTORY);
     files_move(&code, plan->path, EMPTY_STATE_DIRECTORY, STATE_DIRECTORY);
     files_sync(&code, plan->path, ".");
-    return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
+    return code == 0 ? OK : storage_fail_code(why, code, "replace the state in", plan->path);
 }
 
-static enum err delete_state_meta_row(const struct plan *plan, const char *row, char *message)
+static enum err delete_state_meta_row(const struct plan *plan, const char *row,
+                                      struct error_text *why)
 {
     char full[ENV_PATH_MAX];
     struct meta_put origin;
@@ -542,7 +545,7 @@ static enum err delete_state_meta_row(const struct plan *plan, const char *row, 
     MDB_env *env;
     files_join(full, plan->path, STATE_DIRECTORY);
     meta_of_origin(plan->identity.lineage, &origin);
-    enum err err = lmdb_env_open(full, 0, false, &env, message);
+    enum err err = lmdb_env_open(full, 0, false, &env, why);
     if (err != OK)
         return err;
     lmdb_txn_begin(&txn, env);
@@ -555,10 +558,10 @@ static enum err delete_state_meta_row(const struct plan *plan, const char *row, 
     int code = lmdb_txn_commit(&txn);
     lmdb_env_close(env);
     crash_point("recover: a row of the state deleted");
-    return code == 0 ? OK : storage_fail_code(message, code, "write", full);
+    return code == 0 ? OK : storage_fail_code(why, code, "write", full);
 }
 
-static enum err write_recovery(struct plan *plan, char *message)
+static enum err write_recovery(struct plan *plan, struct error_text *why)
 {
     const struct recovery *found = plan->found;
     const struct creation creation = {
@@ -568,55 +571,55 @@ static enum err write_recovery(struct plan *plan, char *message)
         .arg = plan,
     };
     choose_identity(plan);
-    enum err err = ensure_folder(plan->path, "log", message);
+    enum err err = ensure_folder(plan->path, "log", why);
     if (err == OK)
-        err = create_log(plan->path, NEW_LOG_DIRECTORY, &creation, message);
+        err = create_log(plan->path, NEW_LOG_DIRECTORY, &creation, why);
     /* Delete the state's cluster id before replacing the log.  Otherwise a crash could leave the
      * old id in the state and the new id in the log, and the node would refuse to start. */
-    if (err == OK && !has_fault(found->state_fault))
-        err = delete_state_meta_row(plan, "cluster", message);
+    if (err == OK && !has_fault(found->state_fault.text))
+        err = delete_state_meta_row(plan, "cluster", why);
     if (err == OK)
-        err = replace_log(plan, message);
-    if (err == OK && has_fault(found->state_fault))
-        err = replace_state(plan, message);
+        err = replace_log(plan, why);
+    if (err == OK && has_fault(found->state_fault.text))
+        err = replace_state(plan, why);
     /* The row `divergence` marks a state that differs from those of the other members.  Delete the
      * row only after replace_log has committed the recovery.  If we deleted it earlier and then
      * crashed, the node could rejoin the old cluster with wrong data and without the mark. */
     if (err == OK && found->diverged)
-        err = delete_state_meta_row(plan, "divergence", message);
+        err = delete_state_meta_row(plan, "divergence", why);
     return err;
 }
 
 enum err data_directory_recover(const char *path, const struct recovery_request *request,
-                                struct recovery *out, char *message)
+                                struct recovery *out, struct error_text *why)
 {
     struct plan plan = { .path = path, .request = request, .found = out };
     struct directory_scan scan;
     int lock;
     memset(out, 0, sizeof *out);
-    enum err err = directory_scan(path, &scan, message);
+    enum err err = directory_scan(path, &scan, why);
     if (err == ERR_NOT_FOUND || (err == OK && !scan.log && !scan.state && !scan.old_state))
-        return storage_fail(message, ERR_NOT_FOUND,
+        return storage_fail(why, ERR_NOT_FOUND,
                             "there is no node in %.300s; use the --data-dir and --id that it was "
                             "started with",
                             path);
     if (err == OK)
-        err = data_directory_act_as_owner(path, message);
+        err = data_directory_act_as_owner(path, why);
     if (err == OK)
-        err = directory_protect(path, message);
+        err = directory_protect(path, why);
     if (err == OK)
-        err = directory_lock(path, &lock, message);
+        err = directory_lock(path, &lock, why);
     if (err != OK)
         return err;
     if (scan.old_state && !scan.state)
-        err = put_back_old_state(path, message);
+        err = put_back_old_state(path, why);
     if (err == OK)
-        err = examine(&plan, scan.incoming, message);
+        err = examine(&plan, scan.incoming, why);
     if (err == OK)
-        err = check_cluster(&plan, message);
+        err = check_cluster(&plan, why);
     if (err == OK && !out->done &&
         (request->confirm == NULL || request->confirm(request->arg, out)))
-        err = write_recovery(&plan, message);
+        err = write_recovery(&plan, why);
     crash_point("recover: done");
     readonly_close(plan.log);
     close(lock);

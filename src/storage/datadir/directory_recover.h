@@ -4,6 +4,7 @@
 #define HOLDFAST_DIRECTORY_RECOVER_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <raft/raft.h>
 #include <storage/directory_identity.h>
 #include <storage/storage.h>
@@ -29,7 +30,7 @@ struct recovery {
     uint64_t last_ms;
     /* What is wrong with the log's file and with the state's file, as a phrase such as "is
      * missing".  The text is empty for an intact file.  The recovery moves a faulty file aside. */
-    char log_fault[STORAGE_MESSAGE_MAX], state_fault[STORAGE_MESSAGE_MAX];
+    struct error_text log_fault, state_fault;
     /* True if the state is marked as differing from the states of the other members. */
     bool diverged;
     /* True if the directory has already been recovered.  This recovery then changes nothing. */
@@ -55,6 +56,6 @@ struct recovery_request {
  * log entries that it has not applied yet, committed or not.  Returns ERR_CORRUPT if neither the
  * state nor the log is usable.  After a crash, the call can be repeated. */
 MUST_CHECK enum err data_directory_recover(const char *path, const struct recovery_request *request,
-                                           struct recovery *out, char *message);
+                                           struct recovery *out, struct error_text *why);
 
 #endif

@@ -14,6 +14,7 @@
 
 #include <base/config/values.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 
 #include <stdbool.h>
@@ -24,9 +25,10 @@ struct data_directory;
 /* Asks the node that runs in the data directory `path` to close its files, and waits up to
  * `wait_ms` for that.  The request is a file lock, which this process holds until it exits.
  *
- * Returns ERR_TIMEOUT, without setting `message`, if the node keeps the directory open.  Any other
- * error is described in `message`. */
-MUST_CHECK enum err directory_request_release(const char *path, unsigned wait_ms, char *message);
+ * Returns ERR_TIMEOUT, without setting `why`, if the node keeps the directory open.  Any other
+ * error is described in `why`. */
+MUST_CHECK enum err directory_request_release(const char *path, unsigned wait_ms,
+                                              struct error_text *why);
 
 /* Returns true if another process, such as `holdfast recover --running`, is asking this node to
  * close its data directory. */
@@ -38,7 +40,7 @@ bool directory_release_is_pending(const char *path);
 /* ---- Restoring beside a node that waits without data */
 
 struct restore_answer {
-    char refusal[WHY_MAX]; /* Why the node keeps the directory, or "" if it agrees. */
+    struct error_text refusal; /* Why the node keeps the directory, or "" if it agrees. */
     /* The node's settings, which the tool cannot know. */
     char raft_addr[ADDRESS_MAX + 1];
     uint64_t state_map_bytes;
@@ -46,11 +48,11 @@ struct restore_answer {
 };
 
 /* Returns OK if a process holds the directory `path`, and the directory has no data. */
-MUST_CHECK enum err directory_check_waiting(const char *path, char *message);
+MUST_CHECK enum err directory_check_waiting(const char *path, struct error_text *why);
 /* Asks the node that waits in `path` to release the directory for a restore.  Returns OK once the
- * node has agreed and has unlocked the directory.  Every error is described in `message`. */
+ * node has agreed and has unlocked the directory.  Every error is described in `why`. */
 MUST_CHECK enum err directory_request_restore(const char *path, unsigned wait_ms,
-                                              struct restore_answer *out, char *message);
+                                              struct restore_answer *out, struct error_text *why);
 
 /* Returns true if `holdfast restore --running` waits for this node's answer. */
 bool directory_restore_is_requested(const struct data_directory *directory);
@@ -61,6 +63,6 @@ bool directory_answer_restore(const struct data_directory *directory,
  * interrupted restore has left there.  The caller must have another guard against creating an empty
  * cluster, because RESTORING_FILE is removed too.  Close *out with data_directory_close. */
 MUST_CHECK enum err data_directory_hold_empty(const char *path, struct data_directory **out,
-                                              char *message);
+                                              struct error_text *why);
 
 #endif

@@ -1,6 +1,7 @@
 /* directory_remove.c - deletes or empties a data directory, or deletes a temporary directory. */
 #include <storage/datadir/directory_remove.h>
 
+#include <base/error_text.h>
 #include <storage/datadir/directory_access.h>
 #include <storage/datadir/directory_lock.h>
 #include <storage/files.h>
@@ -52,23 +53,23 @@ int temporary_directory_remove(const char *path)
     return remove_tree(path, remove_entry, 0);
 }
 
-static enum err remove_renamed(const char *path, char *message)
+static enum err remove_renamed(const char *path, struct error_text *why)
 {
     /* FTW_MOUNT spares any file system that an operator has mounted inside the directory. */
     int code = remove_tree(path, remove_entry_paced, FTW_MOUNT);
-    return code == 0 ? OK : storage_fail_code(message, code, "delete", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "delete", path);
 }
 
-enum err data_directory_remove(const char *path, char *message)
+enum err data_directory_remove(const char *path, struct error_text *why)
 {
     char doomed[ENV_PATH_MAX];
     int lock, code = 0;
     if (snprintf(doomed, sizeof doomed, "%s.deleting", path) >= (int)sizeof doomed)
-        return storage_fail_code(message, ENAMETOOLONG, "delete", path);
-    enum err err = remove_renamed(doomed, message);
+        return storage_fail_code(why, ENAMETOOLONG, "delete", path);
+    enum err err = remove_renamed(doomed, why);
     if (err != OK || access(path, F_OK) != 0)
         return err;
-    err = directory_lock(path, &lock, message);
+    err = directory_lock(path, &lock, why);
     if (err != OK)
         return err;
     /* Rename first, so that a crash cannot leave a half-deleted directory at `path`. */
@@ -76,8 +77,7 @@ enum err data_directory_remove(const char *path, char *message)
         code = errno;
     close(lock);
     files_sync(&code, doomed, "..");
-    return code == 0 ? remove_renamed(doomed, message)
-                     : storage_fail_code(message, code, "delete", path);
+    return code == 0 ? remove_renamed(doomed, why) : storage_fail_code(why, code, "delete", path);
 }
 
 /* ---- moving a node out of its directory
@@ -115,11 +115,11 @@ static int collect_files(const char *path)
     return code;
 }
 
-enum err data_directory_vacate(const char *path, const char *aside, char *message)
+enum err data_directory_vacate(const char *path, const char *aside, struct error_text *why)
 {
     char collected[ENV_PATH_MAX];
     int lock, code = files_join(collected, path, VACATING_DIRECTORY);
-    enum err err = directory_lock(path, &lock, message);
+    enum err err = directory_lock(path, &lock, why);
     if (err != OK)
         return err;
     if (!data_directory_is_vacating(path))
@@ -134,5 +134,5 @@ enum err data_directory_vacate(const char *path, const char *aside, char *messag
     files_sync(&code, aside, "..");
     files_sync(&code, path, ".");
     close(lock);
-    return code == 0 ? OK : storage_fail_code(message, code, "move the data aside in", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "move the data aside in", path);
 }

@@ -3,6 +3,7 @@
 #define HOLDFAST_DIRECTORY_REMOVE_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 
 #include <stdbool.h>
 
@@ -13,12 +14,13 @@
  * directory at `path`.  The next call for the same path deletes a leftover PATH.deleting.
  *
  * Large files do not delay the caller, because their blocks are freed in the background. */
-MUST_CHECK enum err data_directory_remove(const char *path, char *message);
+MUST_CHECK enum err data_directory_remove(const char *path, struct error_text *why);
 
 /* Moves the node in the data directory `path` to the new directory `aside`, which may be inside
  * `path`.  `path` itself stays, so it may be a link or a mount point.  Returns ERR_LOCKED if a
  * process uses it. */
-MUST_CHECK enum err data_directory_vacate(const char *path, const char *aside, char *message);
+MUST_CHECK enum err data_directory_vacate(const char *path, const char *aside,
+                                          struct error_text *why);
 /* Returns true if data_directory_vacate was interrupted.  Call it again before opening `path`. */
 bool data_directory_is_vacating(const char *path);
 

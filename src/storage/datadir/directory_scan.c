@@ -2,6 +2,7 @@
  * lock, without changing or locking anything. */
 #include <storage/datadir/directory_scan.h>
 
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/datadir/create.h>
 #include <storage/datadir/data_directory.h>
@@ -62,18 +63,18 @@ static void find_incoming(const char *path, struct directory_scan *out)
     out->incoming_info = progress.info;
 }
 
-enum err directory_scan(const char *path, struct directory_scan *out, char *message)
+enum err directory_scan(const char *path, struct directory_scan *out, struct error_text *why)
 {
     struct disk_size disk = disk_size_at(path);
     struct dirent *entry;
     memset(out, 0, sizeof *out);
-    enum err err = lmdb_version_check_directory(path, message);
+    enum err err = lmdb_version_check_directory(path, why);
     if (err != OK)
         return err;
     DIR *dir = opendir(path);
     if (dir == NULL) {
         int code = errno;
-        return storage_fail(message, code == ENOENT ? ERR_NOT_FOUND : ERR_IO,
+        return storage_fail(why, code == ENOENT ? ERR_NOT_FOUND : ERR_IO,
                             "cannot read the data directory %.300s: %s", path, strerror(code));
     }
     out->exists = true;
@@ -151,17 +152,17 @@ static bool note_version(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-static enum err check_versions(const char *path, enum readonly_env which, char *message)
+static enum err check_versions(const char *path, enum readonly_env which, struct error_text *why)
 {
     struct versions found = { 0 };
     const char *ours = which == READONLY_LOG ? LOG_FORMAT : STATE_FORMAT;
     directory_scan_rows(path, which, note_version, &found);
     return format_check(path, ours, found.format[0] != '\0' ? found.format : ours, found.cluster,
-                        message);
+                        why);
 }
 
-enum err directory_scan_versions(const char *path, char *message)
+enum err directory_scan_versions(const char *path, struct error_text *why)
 {
-    enum err err = check_versions(path, READONLY_LOG, message);
-    return err == OK ? check_versions(path, READONLY_STATE, message) : err;
+    enum err err = check_versions(path, READONLY_LOG, why);
+    return err == OK ? check_versions(path, READONLY_STATE, why) : err;
 }

@@ -5,6 +5,7 @@
 #define HOLDFAST_DIRECTORY_SCAN_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <storage/readonly.h>
 #include <wire/snapshot_info.h>
 
@@ -39,8 +40,9 @@ struct directory_scan {
 
 /* Fills in *out for the data directory `path`.  Returns ERR_NOT_FOUND if the directory does not
  * exist, ERR_IO if it cannot be read, and ERR_FOREIGN if its files are from another version of
- * LMDB.  `message` has the details. */
-MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
+ * LMDB.  `why` has the details. */
+MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out,
+                                   struct error_text *why);
 
 /* Calls `fn` for each intact row of the `meta` table.  It walks the B-tree without LMDB, so it
  * is safe on a damaged file.  It skips rows with a wrong checksum, and rows that a damaged page
@@ -48,7 +50,7 @@ MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out,
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
 /* Checks that this release supports the directory `path`: the file formats of its log and its
  * state, and its cluster version (cluster_version.h).  If not, returns ERR_FOREIGN, with advice in
- * `message`.  The function is safe on a damaged file, and ignores damaged rows. */
-MUST_CHECK enum err directory_scan_versions(const char *path, char *message);
+ * `why`.  The function is safe on a damaged file, and ignores damaged rows. */
+MUST_CHECK enum err directory_scan_versions(const char *path, struct error_text *why);
 
 #endif

@@ -4,6 +4,7 @@
 #include <storage/datadir/identity_check.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <storage/datadir/create.h>
@@ -32,7 +33,7 @@ enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION };
 enum { CREATED_BY = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
-                        char *message)
+                        struct error_text *why)
 {
     static const struct {
         unsigned row;
@@ -51,7 +52,7 @@ static enum err compare(const char *path, const struct meta_put *found, const st
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         const char *theirs = found[checks[i].row].text, *mine = ours[checks[i].row].text;
         if (strcmp(theirs, mine) != 0)
-            return storage_fail(message, ERR_FOREIGN,
+            return storage_fail(why, ERR_FOREIGN,
                                 "the data directory %.100s belongs to %s %.120s, not to %.120s; %s",
                                 path, checks[i].what, theirs, mine, checks[i].advice);
     }
@@ -60,7 +61,8 @@ static enum err compare(const char *path, const struct meta_put *found, const st
 
 /* Reads the `meta` rows of the log that describe the node, and checks the log's format.  An absent
  * row gets an empty text. */
-static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], char *message)
+static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS],
+                              struct error_text *why)
 {
     meta_of_identity(&(struct identity){ 0 }, rows);
     for (unsigned i = 0; i < IDENTITY_ROWS; i++)
@@ -68,10 +70,10 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], 
     meta_put_text(&rows[CREATED_BY], META_CREATED_BY, "");
     meta_put_text(&rows[WITNESS], META_WITNESS, "");
     meta_put_text(&rows[LINEAGE], META_LINEAGE, "");
-    enum err err = meta_read(path, "log", rows, ALL_ROWS, message);
+    enum err err = meta_read(path, "log", rows, ALL_ROWS, why);
     if (err == OK && rows[FORMAT].text[0] == '\0')
-        return meta_fail_foreign(path, message);
-    return err == OK ? format_check(path, LOG_FORMAT, rows[FORMAT].text, "", message) : err;
+        return meta_fail_foreign(path, why);
+    return err == OK ? format_check(path, LOG_FORMAT, rows[FORMAT].text, "", why) : err;
 }
 
 static void copy_row(char *out, size_t size, const struct meta_put *row)
@@ -84,27 +86,27 @@ static bool is_absent(const char *path, const char *name)
     return !files_exist(path, name) && errno == ENOENT;
 }
 
-enum err data_directory_identity(const char *path, struct identity *out, char *message)
+enum err data_directory_identity(const char *path, struct identity *out, struct error_text *why)
 {
     struct meta_put rows[ALL_ROWS];
     memset(out, 0, sizeof *out);
-    enum err err = lmdb_version_check_directory(path, message);
+    enum err err = lmdb_version_check_directory(path, why);
     if (err != OK)
         return err;
     if (is_absent(path, "log/data.mdb") && files_has_environment(path, "state") &&
         is_absent(path, CREATING_DIRECTORY))
-        return storage_fail(message, ERR_CORRUPT, "%.300s/log/data.mdb is missing; " DAMAGE_ADVICE,
+        return storage_fail(why, ERR_CORRUPT, "%.300s/log/data.mdb is missing; " DAMAGE_ADVICE,
                             path);
     if (!files_has_environment(path, "log"))
         return ERR_NOT_FOUND;
-    err = read_identity(path, rows, message);
+    err = read_identity(path, rows, why);
     if (err != OK)
         return err;
     if (!text_read_id(slice_text(rows[CLUSTER].text), &out->cluster) ||
         !text_read_id(slice_text(rows[ID].text), &out->id) ||
         !meta_parse_incarnation(rows[INCARNATION].text, out->incarnation) ||
         (rows[LINEAGE].text[0] != '\0' && !lineage_parse(rows[LINEAGE].text, &out->lineage)))
-        return storage_fail(message, ERR_CORRUPT, "the identity in %.300s/log is damaged", path);
+        return storage_fail(why, ERR_CORRUPT, "the identity in %.300s/log is damaged", path);
     copy_row(out->name, sizeof out->name, &rows[NAME]);
     copy_row(out->raft_addr, sizeof out->raft_addr, &rows[RAFT_ADDR]);
     copy_row(out->members, sizeof out->members, &rows[MEMBERS]);
@@ -118,26 +120,27 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     return OK;
 }
 
-enum err identity_check_log(const char *path, struct identity *identity, char *message)
+enum err identity_check_log(const char *path, struct identity *identity, struct error_text *why)
 {
     struct meta_put ours[IDENTITY_ROWS], found[ALL_ROWS];
     meta_of_identity(identity, ours);
-    enum err err = read_identity(path, found, message);
+    enum err err = read_identity(path, found, why);
     /* Normally the cluster id is computed from the node's flags.  A restored or recovered directory
      * (one with the row META_CREATED_BY) has a different id, so use the id that is stored there. */
     if (err == OK && found[CREATED_BY].text[0] != '\0' &&
         text_read_id(slice_text(found[CLUSTER].text), &identity->cluster))
         meta_put_text(&ours[CLUSTER], ours[CLUSTER].key, found[CLUSTER].text);
     if (err == OK)
-        err = compare(path, found, ours, message);
+        err = compare(path, found, ours, why);
     if (err == OK && !meta_parse_incarnation(found[INCARNATION].text, identity->incarnation))
         err = storage_fail(
-            message, ERR_CORRUPT,
+            why, ERR_CORRUPT,
             "the incarnation in %.300s/log is not 32 hexadecimal digits; " DAMAGE_ADVICE, path);
     return err;
 }
 
-enum err identity_check_state(const char *path, const struct identity *identity, char *message)
+enum err identity_check_state(const char *path, const struct identity *identity,
+                              struct error_text *why)
 {
     enum { FORMAT_ROW, INCARNATION_ROW, CLUSTER_ROW, VERSION_ROW, N_ROWS };
     struct meta_put state[N_ROWS] = {
@@ -151,16 +154,16 @@ enum err identity_check_state(const char *path, const struct identity *identity,
      * mismatch.  So use the log's cluster id as the default, which meta_read overwrites only if the
      * row exists. */
     state[CLUSTER_ROW] = cluster;
-    enum err err = meta_read(path, "state", state, N_ROWS, message);
+    enum err err = meta_read(path, "state", state, N_ROWS, why);
     if (err == OK && state[FORMAT_ROW].text[0] == '\0')
-        err = meta_fail_foreign(path, message);
+        err = meta_fail_foreign(path, why);
     if (err == OK)
-        err = format_check(path, STATE_FORMAT, state[FORMAT_ROW].text, state[VERSION_ROW].text,
-                           message);
+        err =
+            format_check(path, STATE_FORMAT, state[FORMAT_ROW].text, state[VERSION_ROW].text, why);
     if (err == OK && (strcmp(state[INCARNATION_ROW].text, incarnation) != 0 ||
                       strcmp(state[CLUSTER_ROW].text, cluster.text) != 0))
         err = storage_fail(
-            message, ERR_CORRUPT,
+            why, ERR_CORRUPT,
             "%.200s/state belongs to a different log than %.200s/log; " DAMAGE_ADVICE, path, path);
     return err;
 }

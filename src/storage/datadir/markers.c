@@ -1,6 +1,7 @@
 /* markers.c - the empty files that record an unfinished restore or join in a data directory. */
 #include <storage/datadir/markers.h>
 
+#include <base/error_text.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
@@ -15,14 +16,14 @@ bool marker_is_name(const char *name)
     return strcmp(name, RESTORING_FILE) == 0 || strcmp(name, JOINING_FILE) == 0;
 }
 
-enum err marker_create(const char *path, const char *name, char *message)
+enum err marker_create(const char *path, const char *name, struct error_text *why)
 {
     int fd = files_open(path, name, O_WRONLY | O_CREAT | O_EXCL);
     int code = fd >= 0 || errno == EEXIST ? 0 : errno;
     if (fd >= 0)
         close(fd);
     files_sync(&code, path, ".");
-    return code == 0 ? OK : storage_fail_code(message, code, "write", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "write", path);
 }
 
 void marker_remove_all(const char *path)

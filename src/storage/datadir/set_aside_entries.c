@@ -8,6 +8,7 @@
  * and `holdfast recover` work on it. */
 #include <storage/datadir/set_aside_entries.h>
 
+#include <base/error_text.h>
 #include <base/log.h>
 #include <raft/raft.h>
 #include <storage/datadir/create.h>
@@ -71,7 +72,7 @@ static void copy_entries(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_d
 }
 
 static enum err write_folder(const char *path, const char *folder, const struct creation *creation,
-                             char *message)
+                             struct error_text *why)
 {
     char log[32];
     int code = 0;
@@ -79,16 +80,16 @@ static enum err write_folder(const char *path, const char *folder, const struct 
     files_make_directory(&code, path, folder);
     if (code == EEXIST)
         code = 0;
-    enum err err = code == 0 ? create_log(path, log, creation, message) : OK;
+    enum err err = code == 0 ? create_log(path, log, creation, why) : OK;
     if (err != OK)
         return err;
     files_sync(&code, path, folder);
     files_sync(&code, path, ".");
-    return code == 0 ? OK : storage_fail_code(message, code, "set entries aside in", path);
+    return code == 0 ? OK : storage_fail_code(why, code, "set entries aside in", path);
 }
 
 enum err set_aside_entries(const struct data_directory *dir, MDB_env *env, MDB_dbi entries,
-                           const struct set_aside *aside, char *message)
+                           const struct set_aside *aside, struct error_text *why)
 {
     bool with_state = aside->what == SET_ASIDE_STATE;
     struct entry_copy copy = { .last = aside->after };
@@ -102,10 +103,10 @@ enum err set_aside_entries(const struct data_directory *dir, MDB_env *env, MDB_d
     lmdb_txn_begin(&source, env);
     copy.from = lmdb_txn_cursor(&source, entries);
     if (copy.from == NULL)
-        return storage_fail_code(message, source.code, "read the log in", dir->path);
+        return storage_fail_code(why, source.code, "read the log in", dir->path);
     enum err err =
         write_folder(dir->path, with_state ? SETTING_ASIDE_DIRECTORY : SET_ASIDE_ENTRIES_DIRECTORY,
-                     &creation, message);
+                     &creation, why);
     /* The transaction on the node's log was only used for reading, so abort it. */
     lmdb_txn_fail(&source, ECANCELED);
     if (err == OK && !with_state)

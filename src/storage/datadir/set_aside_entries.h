@@ -4,6 +4,7 @@
 #define STORAGE_DATADIR_SET_ASIDE_ENTRIES_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 
 #include <lmdb.h>
 
@@ -20,6 +21,6 @@ struct set_aside;
  *     the old state there too. */
 MUST_CHECK enum err set_aside_entries(const struct data_directory *dir, MDB_env *env,
                                       MDB_dbi entries, const struct set_aside *aside,
-                                      char *message);
+                                      struct error_text *why);
 
 #endif

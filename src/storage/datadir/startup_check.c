@@ -7,6 +7,7 @@
  * The code that opens the files reports those errors. */
 #include <storage/datadir/startup_check.h>
 
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <raft/raft.h>
@@ -95,7 +96,7 @@ static void on_row(void *arg, struct slice key, struct slice stored)
     log_joiner_clear(&scan->joiner);
 }
 
-enum err startup_check_log(const char *path, enum startup_check check, char *message)
+enum err startup_check_log(const char *path, enum startup_check check, struct error_text *why)
 {
     static const char advice[] = "stopping and leaving the log untouched; " DAMAGE_ADVICE;
     struct log_scan scan = { .wants_entries = check == CHECK_REQUESTED };
@@ -108,10 +109,10 @@ enum err startup_check_log(const char *path, enum startup_check check, char *mes
     log_joiner_clear(&scan.joiner);
     close(fd);
     if (err != OK)
-        return storage_fail(message, ERR_CORRUPT, "a page of %.250s/" LOG_FILE " is %s; %s", path,
+        return storage_fail(why, ERR_CORRUPT, "a page of %.250s/" LOG_FILE " is %s; %s", path,
                             err == ERR_IO ? "unreadable" : "damaged or missing", advice);
     if (scan.damaged != 0)
-        return storage_fail(message, ERR_CORRUPT,
+        return storage_fail(why, ERR_CORRUPT,
                             "the log entry %" PRIu64 " in %.250s does not match its checksum; %s",
                             scan.damaged, path, advice);
     return OK;
@@ -119,7 +120,7 @@ enum err startup_check_log(const char *path, enum startup_check check, char *mes
 
 /* ---- Checking the state */
 
-bool startup_check_state(const char *path, enum startup_check check, char *damage)
+bool startup_check_state(const char *path, enum startup_check check, struct error_text *damage)
 {
     struct verifier verifier;
     if (check == CHECK_NONE)
@@ -135,6 +136,6 @@ bool startup_check_state(const char *path, enum startup_check check, char *damag
     bool damaged = verify_pages(&verifier, fd) != OK && !verifier.unsupported;
     close(fd);
     if (damaged)
-        memcpy(damage, verifier.fault, sizeof verifier.fault);
+        memcpy(damage->text, verifier.fault.text, sizeof verifier.fault);
     return damaged;
 }

@@ -4,13 +4,15 @@
 #define STORAGE_DATADIR_STARTUP_CHECK_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <storage/datadir/data_directory.h>
 
-/* Verifies the log as far as `check` asks.  Returns ERR_CORRUPT, with advice in `message`, if the
+/* Verifies the log as far as `check` asks.  Returns ERR_CORRUPT, with advice in `why`, if the
  * log is damaged. */
-MUST_CHECK enum err startup_check_log(const char *path, enum startup_check check, char *message);
+MUST_CHECK enum err startup_check_log(const char *path, enum startup_check check,
+                                      struct error_text *why);
 /* Verifies the state, unless `check` is CHECK_NONE.  Returns true if it is damaged, and then
- * describes the damage in `damage`, which has STORAGE_MESSAGE_MAX bytes. */
-bool startup_check_state(const char *path, enum startup_check check, char *damage);
+ * describes the damage in `damage`. */
+bool startup_check_state(const char *path, enum startup_check check, struct error_text *damage);
 
 #endif

@@ -2,6 +2,7 @@
  * translates LMDB's error codes into ours, with advice for the operator. */
 #include <storage/lmdb/lmdb_env.h>
 
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/memory_limit.h>
 #include <base/panic.h>
@@ -43,7 +44,7 @@ uint64_t lmdb_map_default(void)
     return MIN(map_unlimited, whole_mib);
 }
 
-enum err storage_check_maps(const struct storage_options *options, char *message)
+enum err storage_check_maps(const struct storage_options *options, struct error_text *why)
 {
     uint64_t log = options->log_map_bytes > 0 ? options->log_map_bytes : lmdb_map_default();
     uint64_t state = options->state_map_bytes > 0 ? options->state_map_bytes : lmdb_map_default();
@@ -57,7 +58,7 @@ enum err storage_check_maps(const struct storage_options *options, char *message
     uint64_t needed = all_maps / MAPS * ADDRESS_SPACE_SHARES;
     bool smaller_maps_fit = ADDRESS_SPACE_SHARES * map_min <= memory_address_space();
     if (needed > memory_address_space())
-        return storage_fail(message, ERR_IO,
+        return storage_fail(why, ERR_IO,
                             "the address space is limited to %" PRIu64 " KiB, too little for the "
                             "maps of the log, the state and a copy: raise it with ulimit -v "
                             "%" PRIu64 "%s",
@@ -118,11 +119,11 @@ bool storage_failure_is_temporary(void)
     return is_temporary;
 }
 
-enum err storage_fail(char *message, enum err err, const char *format, ...)
+enum err storage_fail(struct error_text *why, enum err err, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    vsnprintf(message, STORAGE_MESSAGE_MAX, format, args);
+    vsnprintf(why->text, ERROR_TEXT_MAX, format, args);
     va_end(args);
     is_temporary = err == ERR_LOCKED || err == ERR_NO_SPACE || err == ERR_IO;
     return err;
@@ -157,7 +158,7 @@ static bool is_wrong_path(int code)
            code == ENAMETOOLONG || code == ELOOP || code == EINVAL;
 }
 
-enum err storage_fail_code(char *message, int code, const char *what, const char *path)
+enum err storage_fail_code(struct error_text *why, int code, const char *what, const char *path)
 {
     enum err err = lmdb_err(code);
     if (err == ERR_NOT_FOUND) {
@@ -167,10 +168,10 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
     }
     if (err == ERR_NO_SPACE) {
         enum shortage shortage = lmdb_shortage(path);
-        return storage_fail(message, err, "cannot %s %.300s: %s; %s and start again", what, path,
+        return storage_fail(why, err, "cannot %s %.300s: %s; %s and start again", what, path,
                             shortage_cause(shortage), shortage_advice(shortage));
     }
-    storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
+    storage_fail(why, err, "cannot %s %.300s: %s%s", what, path,
                  code == LMDB_TRUNCATED ? "data.mdb is truncated" : mdb_strerror(code),
                  advice(code));
     is_temporary = is_temporary && !is_wrong_path(code);
@@ -179,16 +180,16 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
 
 /* Fails if the data file is missing or empty.  Without this check, LMDB would silently create an
  * empty environment, and the node would start without its votes and data. */
-static enum err must_exist(const char *path, char *message)
+static enum err must_exist(const char *path, struct error_text *why)
 {
     char file[ENV_PATH_MAX];
     struct stat found;
     if (snprintf(file, sizeof file, "%s/data.mdb", path) >= (int)sizeof file)
-        return storage_fail_code(message, ENAMETOOLONG, "open", path);
+        return storage_fail_code(why, ENAMETOOLONG, "open", path);
     if (stat(file, &found) != 0 && errno != ENOENT)
-        return storage_fail_code(message, errno, "open", file);
+        return storage_fail_code(why, errno, "open", file);
     if (stat(file, &found) != 0 || found.st_size == 0)
-        return storage_fail(message, ERR_CORRUPT, "%.300s is missing or empty%s", file,
+        return storage_fail(why, ERR_CORRUPT, "%.300s is missing or empty%s", file,
                             advice(MDB_CORRUPTED));
     return OK;
 }
@@ -255,11 +256,11 @@ int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env
 }
 
 enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
-                       char *message)
+                       struct error_text *why)
 {
-    enum err err = create ? OK : must_exist(path, message);
+    enum err err = create ? OK : must_exist(path, why);
     int code = err == OK ? lmdb_open_with(path, 0, map_bytes, out) : 0;
-    return code == 0 ? err : storage_fail_code(message, code, "open", path);
+    return code == 0 ? err : storage_fail_code(why, code, "open", path);
 }
 
 /* mdb_env_get_path and mdb_env_get_fd fail only if `env` is NULL, so their results are not

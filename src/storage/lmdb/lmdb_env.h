@@ -3,6 +3,7 @@
 #define STORAGE_LMDB_LMDB_ENV_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/shortage.h>
 #include <base/slice.h>
 #include <storage/state_store.h>
@@ -27,12 +28,12 @@ bool lmdb_is_disk_full(int code);
  * before removing any files there, which could change the answer. */
 enum shortage lmdb_shortage(const char *path);
 
-/* Formats `message`, which has STORAGE_MESSAGE_MAX bytes, and returns `err`. */
-enum err storage_fail(char *message, enum err err, const char *format, ...)
+/* Formats `why`, and returns `err`. */
+enum err storage_fail(struct error_text *why, enum err err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Converts `code`, an LMDB error code or an errno, to an `enum err`.  Also sets `message` to
+/* Converts `code`, an LMDB error code or an errno, to an `enum err`.  Also sets `why` to
  * "cannot <what> <path>: <reason>; <advice>". */
-enum err storage_fail_code(char *message, int code, const char *what, const char *path);
+enum err storage_fail_code(struct error_text *why, int code, const char *what, const char *path);
 
 /* Returns the default size of LMDB's memory map, which applies unless the operator sets a size. */
 uint64_t lmdb_map_default(void);
@@ -41,7 +42,7 @@ uint64_t lmdb_map_default(void);
  * Commits are fully synchronous, and read transactions are not tied to threads.  If `map_bytes` is
  * 0, the map has the default size, or less if the address space is too small. */
 MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
-                                  char *message);
+                                  struct error_text *why);
 /* Opens or creates an environment as lmdb_env_open does, but with further `flags` for mdb_env_open.
  * Returns 0 or LMDB's error code. */
 int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);

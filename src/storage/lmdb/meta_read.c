@@ -7,6 +7,7 @@
 #include <storage/lmdb/meta_read.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <storage/format_version.h>
@@ -24,9 +25,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum err meta_fail_foreign(const char *path, char *message)
+enum err meta_fail_foreign(const char *path, struct error_text *why)
 {
-    return storage_fail(message, ERR_FOREIGN,
+    return storage_fail(why, ERR_FOREIGN,
                         "%.300s is an LMDB environment, but not Holdfast's; choose another "
                         "--data-dir",
                         path);
@@ -93,7 +94,7 @@ static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_sc
     return code == MDB_NOTFOUND && scan->rows == stat.ms_entries;
 }
 
-enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *message)
+enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, struct error_text *why)
 {
     char found[META_TEXT_MAX] = "";
     const char *path = lmdb_path(mdb_txn_env(txn));
@@ -109,33 +110,34 @@ enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *messa
     if (is_complete && scan.sound == 0)
         return OK;
     if (scan.damaged[0] != '\0')
-        return storage_fail(message, ERR_CORRUPT,
+        return storage_fail(why, ERR_CORRUPT,
                             "the row \"%s\" of meta in %.300s does not match its checksum",
                             scan.damaged, path);
     if (!is_complete || found[0] == '\0')
-        return storage_fail(message, ERR_CORRUPT,
-                            "a row of meta in %.300s is missing or out of place", path);
+        return storage_fail(why, ERR_CORRUPT, "a row of meta in %.300s is missing or out of place",
+                            path);
     return OK;
 }
 
-static enum err verify_with_advice(MDB_txn *txn, MDB_dbi meta, const char *name, char *message)
+static enum err verify_with_advice(MDB_txn *txn, MDB_dbi meta, const char *name,
+                                   struct error_text *why)
 {
     const char *format = strcmp(name, "log") == 0 ? LOG_FORMAT : STATE_FORMAT;
-    enum err err = meta_verify(txn, meta, format, message);
+    enum err err = meta_verify(txn, meta, format, why);
     if (err != OK)
-        text_append(message, STORAGE_MESSAGE_MAX, "; ", DAMAGE_ADVICE);
+        error_text_append(why, "; %s", DAMAGE_ADVICE);
     return err;
 }
 
 enum err meta_read(const char *path, const char *name, struct meta_put *rows, size_t n,
-                   char *message)
+                   struct error_text *why)
 {
     char full[ENV_PATH_MAX];
     MDB_env *env;
     MDB_txn *txn = NULL;
     MDB_dbi meta = 0;
     snprintf(full, sizeof full, "%s/%s", path, name);
-    enum err err = lmdb_env_open(full, 0, false, &env, message);
+    enum err err = lmdb_env_open(full, 0, false, &env, why);
     if (err != OK)
         return err;
     int code = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
@@ -145,15 +147,15 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
     if (code == 0 && !is_damaged)
         code = mdb_dbi_open(txn, "meta", 0, &meta);
     if (is_damaged)
-        err = storage_fail(message, ERR_CORRUPT,
+        err = storage_fail(why, ERR_CORRUPT,
                            "a page of %.250s/data.mdb is damaged or missing; " DAMAGE_ADVICE, full);
     /* The file is a valid LMDB file, but without `meta` it is not Holdfast's. */
     else if (code == MDB_NOTFOUND)
-        err = meta_fail_foreign(full, message);
+        err = meta_fail_foreign(full, why);
     else if (code != 0)
-        err = storage_fail_code(message, code, "read", full);
+        err = storage_fail_code(why, code, "read", full);
     else
-        err = verify_with_advice(txn, meta, name, message);
+        err = verify_with_advice(txn, meta, name, why);
     for (size_t i = 0; err == OK && i < n; i++) {
         enum err ignored = meta_get_row(txn, meta, rows[i].key, rows[i].text);
         /* Damage has been ruled out above.  So an error means that the row is absent, or that the

@@ -4,6 +4,7 @@
 #include <base/blob.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/format_version.h>
@@ -59,18 +60,18 @@ static const char *const log_databases[] = { "meta", "log" };
 
 /* ---- Opening and closing */
 
-static enum err open_env(struct readonly *readonly, char *message)
+static enum err open_env(struct readonly *readonly, struct error_text *why)
 {
     char file[ENV_PATH_MAX + 16];
     struct stat found;
     snprintf(file, sizeof file, "%s/data.mdb", readonly->path);
     if (stat(file, &found) != 0 && (errno == ENOENT || errno == ENOTDIR))
-        return storage_fail(message, ERR_NOT_FOUND, "there is no %.300s", file);
+        return storage_fail(why, ERR_NOT_FOUND, "there is no %.300s", file);
     if (stat(file, &found) == 0 && found.st_size == 0)
-        return storage_fail(message, ERR_CORRUPT, "%.300s is empty", file);
+        return storage_fail(why, ERR_CORRUPT, "%.300s is empty", file);
     int code = lmdb_try_open(readonly->path, MDB_RDONLY, (uint64_t)found.st_size + GROWTH_BYTES,
                              &readonly->env);
-    return code == 0 ? OK : storage_fail_code(message, code, "read", readonly->path);
+    return code == 0 ? OK : storage_fail_code(why, code, "read", readonly->path);
 }
 
 static const char *known_format(const struct readonly *readonly)
@@ -78,54 +79,53 @@ static const char *known_format(const struct readonly *readonly)
     return readonly->which == READONLY_LOG ? LOG_FORMAT : STATE_FORMAT;
 }
 
-enum err readonly_verify_meta(struct readonly *readonly, char *message)
+enum err readonly_verify_meta(struct readonly *readonly, struct error_text *why)
 {
-    return meta_verify(readonly->txn, readonly->dbis[TABLE_META], known_format(readonly), message);
+    return meta_verify(readonly->txn, readonly->dbis[TABLE_META], known_format(readonly), why);
 }
 
 /* Refuses a file that belongs to another program or has another format. */
-static enum err check_format(struct readonly *readonly, char *message)
+static enum err check_format(struct readonly *readonly, struct error_text *why)
 {
     char format[META_TEXT_MAX], version[META_TEXT_MAX];
     readonly->n = 1;
     enum err err = readonly_begin(readonly);
     if (err == ERR_NOT_FOUND)
-        return storage_fail(message, ERR_FOREIGN,
-                            "%.300s is an LMDB environment, but not Holdfast's", readonly->path);
+        return storage_fail(why, ERR_FOREIGN, "%.300s is an LMDB environment, but not Holdfast's",
+                            readonly->path);
     if (err != OK)
-        return storage_fail(message, err, "cannot read %.300s: %s", readonly->path, err_text(err));
+        return storage_fail(why, err, "cannot read %.300s: %s", readonly->path, err_text(err));
     if (!readonly_row(readonly, META_CLUSTER_VERSION, version, sizeof version))
         version[0] = '\0';
     /* If the `meta` table is damaged, the file's format is unknown.  Accept the file anyway, so
      * that the tools can still show what is in it. */
-    if (readonly_verify_meta(readonly, message) != OK)
-        message[0] = '\0';
+    if (readonly_verify_meta(readonly, why) != OK)
+        why->text[0] = '\0';
     else if (!readonly_row(readonly, "format", format, sizeof format))
-        err = storage_fail(message, ERR_FOREIGN,
-                           "%.300s is an LMDB environment, but not Holdfast's", readonly->path);
+        err = storage_fail(why, ERR_FOREIGN, "%.300s is an LMDB environment, but not Holdfast's",
+                           readonly->path);
     else
-        err = format_check(readonly->path, known_format(readonly), format, version, message);
+        err = format_check(readonly->path, known_format(readonly), format, version, why);
     readonly_end(readonly);
     readonly->n = readonly->which == READONLY_LOG ? 2 : STATE_DATABASES;
     return err;
 }
 
 enum err readonly_open(const char *path, enum readonly_env which, struct readonly **out,
-                       char *message)
+                       struct error_text *why)
 {
     *out = NULL;
-    enum err err = lmdb_version_check_directory(path, message);
+    enum err err = lmdb_version_check_directory(path, why);
     if (err != OK)
         return err;
     struct readonly *readonly = memory_new(sizeof *readonly);
     readonly->which = which;
     int size = snprintf(readonly->path, sizeof readonly->path, "%s/%s", path,
                         which == READONLY_LOG ? "log" : "state");
-    err = size < (int)sizeof readonly->path
-              ? open_env(readonly, message)
-              : storage_fail_code(message, ENAMETOOLONG, "read", path);
+    err = size < (int)sizeof readonly->path ? open_env(readonly, why)
+                                            : storage_fail_code(why, ENAMETOOLONG, "read", path);
     if (err == OK)
-        err = check_format(readonly, message);
+        err = check_format(readonly, why);
     if (err != OK) {
         readonly_close(readonly);
         return err;
@@ -379,7 +379,7 @@ enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
     if (err == OK)
         err = verify_pages(verifier, lmdb_fd(readonly->env));
     else
-        snprintf(verifier->fault, sizeof verifier->fault, "cannot be read: %s", err_text(err));
+        error_text_set(&verifier->fault, "cannot be read: %s", err_text(err));
     if (err == OK)
         err = verifier_load(verifier, readonly_store(readonly, &(uint64_t){ 0 }));
     readonly_end(readonly);

@@ -4,6 +4,7 @@
 #include <storage/lmdb_internals/lmdb_version.h>
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb_internals/page_format.h>
@@ -40,12 +41,12 @@ static bool is_of_another_version(int fd)
     return false;
 }
 
-enum err lmdb_version_check_file(const char *file, char *message)
+enum err lmdb_version_check_file(const char *file, struct error_text *why)
 {
     int major, minor, patch;
     mdb_version(&major, &minor, &patch);
     if (!LMDB_IS_KNOWN(major, minor, patch))
-        return storage_fail(message, ERR_FOREIGN,
+        return storage_fail(why, ERR_FOREIGN,
                             "this program does not know the layout of LMDB %s, and has changed "
                             "nothing; run it with a release of LMDB 0.9 (Debian: liblmdb0)",
                             storage_version());
@@ -57,10 +58,10 @@ enum err lmdb_version_check_file(const char *file, char *message)
     bool has_failed = errno == EIO;
     close(fd);
     if (has_failed)
-        return storage_fail_code(message, EIO, "read", file);
+        return storage_fail_code(why, EIO, "read", file);
     if (!is_foreign)
         return OK;
-    return storage_fail(message, ERR_FOREIGN,
+    return storage_fail(why, ERR_FOREIGN,
                         "%.200s is from another version of LMDB than %s; keep it.  Replace one "
                         "node at a time (--join --replace, with a new --data-dir), or run "
                         "`holdfast backup` on the build that wrote it and `holdfast restore` with "
@@ -68,12 +69,12 @@ enum err lmdb_version_check_file(const char *file, char *message)
                         file, storage_version());
 }
 
-enum err lmdb_version_check_directory(const char *path, char *message)
+enum err lmdb_version_check_directory(const char *path, struct error_text *why)
 {
     static const char *const names[] = { "log/data.mdb", "state/data.mdb" };
     char file[ENV_PATH_MAX];
     enum err err = OK;
     for (size_t i = 0; err == OK && i < 2 && files_join(file, path, names[i]) == 0; i++)
-        err = lmdb_version_check_file(file, message);
+        err = lmdb_version_check_file(file, why);
     return err;
 }

@@ -11,6 +11,7 @@
  * unchanged. */
 #include <storage/snapshot/snapshot_incoming.h>
 
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <storage/crash_point.h>
@@ -235,19 +236,20 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     if (err == OK)
         err = bulk_load_step(&in->load);
     crash_point("snapshot: part written");
-    return err == OK ? OK : discard(in, state_stream_end(&in->reader, err), in->verifier.fault);
+    return err == OK ? OK
+                     : discard(in, state_stream_end(&in->reader, err), in->verifier.fault.text);
 }
 
 /* Checks that the state machine can load the received state. */
 static enum err try_loading(struct incoming *in)
 {
-    char path[ENV_PATH_MAX], message[STORAGE_MESSAGE_MAX];
+    char path[ENV_PATH_MAX];
+    struct error_text why;
     struct state_env *env;
     files_join(path, in->directory->path, INCOMING_DIRECTORY);
     /* This call also creates LMDB's lock.mdb.  If that were left to the snapshot's installation, a
      * full disk could make the installation fail. */
-    enum err err =
-        state_env_open(path, in->map_bytes, in->directory->identity.cluster, &env, message);
+    enum err err = state_env_open(path, in->map_bytes, in->directory->identity.cluster, &env, &why);
     if (err != OK)
         return err;
     struct state_store *view = state_lmdb_view_new(env);
@@ -280,5 +282,6 @@ enum err incoming_verify(struct incoming *in, const struct snapshot_job *job)
     /* If the process is shutting down, keep the data, so that the next start can resume. */
     if (err == OK || is_cancelled())
         return err;
-    return discard(in, err, verifier->fault[0] != '\0' ? verifier->fault : "cannot be stored");
+    return discard(in, err,
+                   verifier->fault.text[0] != '\0' ? verifier->fault.text : "cannot be stored");
 }

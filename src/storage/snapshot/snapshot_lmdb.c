@@ -8,6 +8,7 @@
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/job_queue.h>
 #include <base/limits.h>
 #include <base/log.h>
@@ -122,7 +123,7 @@ static enum err scrub_state(struct state_env *state, const atomic_uint *n_queued
     if (err == OK || err == ERR_SHUTTING_DOWN)
         return err == OK ? OK : ERR_OVERLOADED;
     log_error("the state is damaged", "path=%s why=\"it %s\"", lmdb_path(state->env),
-              verifier.fault);
+              verifier.fault.text);
     return ERR_CORRUPT;
 }
 
@@ -295,7 +296,7 @@ static const struct snapshot_store_ops ops = {
 
 enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *state,
                             const struct storage_options *options, struct snapshot_store **out,
-                            char *message)
+                            struct error_text *why)
 {
     struct snapshot_lmdb *store = memory_new(sizeof *store);
     store->base.ops = &ops;
@@ -305,7 +306,7 @@ enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *stat
     store->writer = writer_new("snapshot", work_jobs, NULL, store, options);
     if (store->writer == NULL) {
         free(store);
-        return storage_fail(message, ERR_IO, "cannot create the snapshot thread");
+        return storage_fail(why, ERR_IO, "cannot create the snapshot thread");
     }
     *out = &store->base;
     return OK;

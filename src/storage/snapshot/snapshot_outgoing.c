@@ -116,7 +116,7 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
     }
     job->info = verifier.info;
     if (err != OK && !is_cancelled())
-        log_error("the state is damaged", "why=\"it %s\"", verifier.fault);
+        log_error("the state is damaged", "why=\"it %s\"", verifier.fault.text);
     if (err == OK)
         *result = out;
     else

@@ -11,6 +11,7 @@
 #include <storage/snapshot/snapshot_swap.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/shortage.h>
@@ -140,14 +141,14 @@ static bool parse_install(const char *text, raft_index *index)
 /* Reads two values from the state in the folder `<path>/<name>`: its applied index, and its
  * incarnation, which is the random id of the data directory in which the state was created. */
 static enum err read_state(const char *path, const char *name, raft_index *applied,
-                           char incarnation[META_TEXT_MAX], char *message)
+                           char incarnation[META_TEXT_MAX], struct error_text *why)
 {
     struct meta_put rows[] = { { "applied_index", "" }, { "incarnation", "" } };
-    enum err err = meta_read(path, name, rows, 2, message);
+    enum err err = meta_read(path, name, rows, 2, why);
     *applied = 0;
     if (err == OK && rows[0].text[0] != '\0' &&
         !text_read_number(slice_text(rows[0].text), applied))
-        err = storage_fail(message, ERR_CORRUPT,
+        err = storage_fail(why, ERR_CORRUPT,
                            "the applied index in %.200s/%s is not a number; " DAMAGE_ADVICE, path,
                            name);
     memcpy(incarnation, rows[1].text, META_TEXT_MAX);
@@ -158,7 +159,7 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
  * must be verified, must end at the log index `install`, and must have been received by this data
  * directory, whose id is `incarnation`. */
 static enum err check_incoming(const char *path, raft_index install, const char *incarnation,
-                               char *message)
+                               struct error_text *why)
 {
     char found[META_TEXT_MAX];
     struct snapshot_progress progress;
@@ -167,43 +168,45 @@ static enum err check_incoming(const char *path, raft_index install, const char 
     if (err == OK && (!progress.verified || progress.info.index != install))
         err = ERR_NOT_FOUND;
     if (err == OK)
-        err = read_state(path, INCOMING_DIRECTORY, &applied, found, message);
+        err = read_state(path, INCOMING_DIRECTORY, &applied, found, why);
     if (err == OK && (applied != install || strcmp(found, incarnation) != 0))
         err = ERR_CORRUPT;
     if (err == OK)
         return OK;
     if (err == ERR_IO || err == ERR_NO_SPACE)
-        return storage_fail(message, err, "cannot read %.300s/" INCOMING_DIRECTORY ": %s", path,
+        return storage_fail(why, err, "cannot read %.300s/" INCOMING_DIRECTORY ": %s", path,
                             err == ERR_IO ? err_text(err) : shortage_cause(lmdb_shortage(path)));
-    return storage_fail(message, ERR_CORRUPT,
+    return storage_fail(why, ERR_CORRUPT,
                         "the log in %.200s continues after a snapshot at entry %" PRIu64 ", "
                         "which is not in %.60s (%s); " DAMAGE_ADVICE,
                         path, install, INCOMING_DIRECTORY, err_text(err));
 }
 
-static enum err finish(const char *path, raft_index install, const char *incarnation, char *message)
+static enum err finish(const char *path, raft_index install, const char *incarnation,
+                       struct error_text *why)
 {
-    enum err err = check_incoming(path, install, incarnation, message);
+    enum err err = check_incoming(path, install, incarnation, why);
     if (err != OK)
         return err;
     int code = swap_in(path);
     if (code != 0)
-        return storage_fail_code(message, code, "install a snapshot in", path);
+        return storage_fail_code(why, code, "install a snapshot in", path);
     log_info("finished the installation of a snapshot", "path=%s index=%" PRIu64, path, install);
     return OK;
 }
 
-static enum err read_log(const char *path, raft_index *install, raft_index *base, char *message)
+static enum err read_log(const char *path, raft_index *install, raft_index *base,
+                         struct error_text *why)
 {
     struct meta_put rows[] = { { "install", "" }, { "base_index", "" } };
     *base = 0;
-    enum err err = meta_read(path, "log", rows, 2, message);
+    enum err err = meta_read(path, "log", rows, 2, why);
     if (err != OK)
         return err;
     if (!parse_install(rows[0].text, install) ||
         (rows[1].text[0] != '\0' && !text_read_number(slice_text(rows[1].text), base)))
         return storage_fail(
-            message, ERR_CORRUPT,
+            why, ERR_CORRUPT,
             "the rows install and base_index in %.300s/log are not numbers; " DAMAGE_ADVICE, path);
     return OK;
 }
@@ -222,16 +225,16 @@ static void remove_outdated(int *code, const char *path, raft_index applied)
 }
 
 enum err swap_recover(const char *path, bool has_state, const struct identity *identity,
-                      char *message)
+                      struct error_text *why)
 {
     raft_index install, base, applied = 0;
     char ours[INCARNATION_TEXT], found[META_TEXT_MAX];
     meta_incarnation_text(identity->incarnation, ours);
-    enum err err = read_log(path, &install, &base, message);
+    enum err err = read_log(path, &install, &base, why);
     if (err == OK && has_state)
-        err = read_state(path, STATE_DIRECTORY, &applied, found, message);
+        err = read_state(path, STATE_DIRECTORY, &applied, found, why);
     if (err == OK && (!has_state || applied < install)) {
-        err = finish(path, install, ours, message);
+        err = finish(path, install, ours, why);
         applied = install;
     }
     if (err != OK)
@@ -243,11 +246,11 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
         code = swap_clear(path);
     remove_outdated(&code, path, applied);
     if (code != 0)
-        return storage_fail_code(message, code,
-                                 "remove the leftovers of a snapshot's installation in", path);
+        return storage_fail_code(why, code, "remove the leftovers of a snapshot's installation in",
+                                 path);
     /* If the log begins after the state's applied index, the entries in between are lost. */
     if (base > applied)
-        return storage_fail(message, ERR_CORRUPT,
+        return storage_fail(why, ERR_CORRUPT,
                             "the log in %.200s begins after entry %" PRIu64 ", but the state "
                             "ends at %" PRIu64 "; " DAMAGE_ADVICE,
                             path, base, applied);

@@ -3,6 +3,7 @@
 #define STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <storage/directory_identity.h>
 
 #define STATE_DIRECTORY "state"
@@ -41,6 +42,6 @@ int swap_clear(const char *path);
  * table.  Then checks that there is no gap between the last entry applied to the state and the
  * first entry of the log.  `has_state` says whether the folder `state` exists. */
 MUST_CHECK enum err swap_recover(const char *path, bool has_state, const struct identity *identity,
-                                 char *message);
+                                 struct error_text *why);
 
 #endif

@@ -10,6 +10,7 @@
 #include <storage/snapshot/verify.h>
 
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <storage/format_version.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/state/long_keys.h>
@@ -191,10 +192,11 @@ static void on_row(void *arg, struct slice key, struct slice stored)
 
 enum err verify_format(struct verifier *verifier, const char *format)
 {
-    char refusal[STORAGE_MESSAGE_MAX];
+    struct error_text refusal;
     verifier->unsupported =
-        format_check("it", STATE_FORMAT, format, verifier->cluster_version, refusal) != OK;
-    return verifier->unsupported ? FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it ")) : OK;
+        format_check("it", STATE_FORMAT, format, verifier->cluster_version, &refusal) != OK;
+    return verifier->unsupported ? FAULT(verifier, ERR_CORRUPT, "%s", refusal.text + strlen("it "))
+                                 : OK;
 }
 
 enum err verify_pages(struct verifier *verifier, int fd)

@@ -7,6 +7,7 @@
 #define HOLDFAST_VERIFY_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/meta_table.h>
 #include <storage/state_store.h>
@@ -50,7 +51,7 @@ struct verifier {
     uint64_t keys, damaged_rows, digest;
     /* After an error, a phrase that describes it, such as "holds 31 keys, but the recorded count is
      * 30". */
-    char fault[STORAGE_MESSAGE_MAX];
+    struct error_text fault;
     /* True if verification failed because the backup's format is too new for this program, and not
      * because of damage. */
     bool unsupported;

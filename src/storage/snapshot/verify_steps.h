@@ -8,7 +8,7 @@
 struct verifier;
 
 /* Writes a printf-style message to verifier->fault, and returns `err`. */
-#define FAULT(verifier, err, ...) storage_fail((verifier)->fault, err, __VA_ARGS__)
+#define FAULT(verifier, err, ...) storage_fail(&(verifier)->fault, err, __VA_ARGS__)
 
 /* Runs the verifier on all pages and rows of the LMDB data file `fd`, and checks that the rows add
  * up to the totals that the state records.  It does not test whether the state machine can load the

@@ -8,6 +8,7 @@
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/random.h>
 #include <base/secret_file.h>
 #include <base/shortage.h>
@@ -58,7 +59,7 @@ static X509 *cert_read(const char *path)
 }
 
 /* Reads a private key, which the caller frees.  Returns NULL with a message in `why` on failure. */
-static EVP_PKEY *read_key(const char *path, char *why)
+static EVP_PKEY *read_key(const char *path, struct error_text *why)
 {
     char text[16 * 1024 + 1];
     char no_password[] = "";
@@ -70,13 +71,14 @@ static EVP_PKEY *read_key(const char *path, char *why)
     BIO_free(bio);
     OPENSSL_cleanse(text, sizeof text);
     if (key == NULL)
-        reject(why, "%s contains no readable private key: %s", path, cert_reason());
+        error_text_set(why, "%s contains no readable private key: %s", path, cert_reason());
     return key;
 }
 
 /* Writes the contents of a memory BIO to a file, and frees the BIO even on failure.  An existing
  * file is an error unless `replace` is true. */
-static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, char *why)
+static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace,
+                      struct error_text *why)
 {
     char *text;
     long size = BIO_get_mem_data(bio, &text);
@@ -86,14 +88,15 @@ static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, c
     return ok;
 }
 
-static bool write_key(const char *path, EVP_PKEY *key, char *why)
+static bool write_key(const char *path, EVP_PKEY *key, struct error_text *why)
 {
     BIO *bio = BIO_new(BIO_s_secmem());
     PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL);
     return write_bio(path, bio, 0600, false, why);
 }
 
-static bool write_certificate(const char *path, X509 *certificate, bool replace, char *why)
+static bool write_certificate(const char *path, X509 *certificate, bool replace,
+                              struct error_text *why)
 {
     BIO *bio = BIO_new(BIO_s_mem());
     PEM_write_bio_X509(bio, certificate);
@@ -102,13 +105,13 @@ static bool write_certificate(const char *path, X509 *certificate, bool replace,
 
 /* Returns the key in the file `path` if `may_exist` is true and the file exists, as for a renewal.
  * Otherwise it generates a new key and writes it to `path`. */
-static EVP_PKEY *load_or_create_key(const char *path, bool may_exist, char *why)
+static EVP_PKEY *load_or_create_key(const char *path, bool may_exist, struct error_text *why)
 {
     if (may_exist && access(path, F_OK) == 0)
         return read_key(path, why);
     EVP_PKEY *key = EVP_EC_gen("P-256");
     if (key == NULL)
-        reject(why, "cannot create a key: %s", cert_reason());
+        error_text_set(why, "cannot create a key: %s", cert_reason());
     else if (!write_key(path, key, why)) {
         EVP_PKEY_free(key);
         return NULL;
@@ -201,7 +204,7 @@ static bool fill_member(X509 *certificate, EVP_PKEY *key, X509 *ca, EVP_PKEY *ca
 /* ---- `holdfast cert init` creates or renews the authority */
 
 static bool make_authority(const struct cert_options *options, const char *crt,
-                           const char *key_path, char *why)
+                           const char *key_path, struct error_text *why)
 {
     X509 *before = options->renew ? cert_read(crt) : NULL;
     if (options->renew && before == NULL)
@@ -226,7 +229,8 @@ static bool make_authority(const struct cert_options *options, const char *crt,
 
 int cert_init(const struct cert_options *options, const char *dir)
 {
-    char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], why[WHY_MAX], where[CERT_PATH_MAX + 16] = "";
+    char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], where[CERT_PATH_MAX + 16] = "";
+    struct error_text why;
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return usage_error("cannot create the directory %s: %s", dir,
                            shortage_strerror(errno, dir));
@@ -237,8 +241,8 @@ int cert_init(const struct cert_options *options, const char *dir)
             "there is an authority in %s already; issue certificates with: holdfast "
             "cert issue NAME HOST, extend its validity with: holdfast cert init --renew",
             dir);
-    if (!make_authority(options, crt, key, why))
-        return usage_error("%s", why);
+    if (!make_authority(options, crt, key, &why))
+        return usage_error("%s", why.text);
     if (strcmp(dir, ".") != 0)
         snprintf(where, sizeof where, " --dir=%s", dir);
     if (options->renew) {
@@ -260,7 +264,7 @@ int cert_init(const struct cert_options *options, const char *dir)
  * --renew, the hosts of the old certificate `crt` are kept too.  A certificate with at least one
  * host is a node certificate. */
 static bool read_names(const struct cert_options *options, int argc, char **argv, const char *crt,
-                       struct cert_names *names, char *why)
+                       struct cert_names *names, struct error_text *why)
 {
     if (options->renew) {
         X509 *before = cert_read(crt);
@@ -285,7 +289,7 @@ struct cert_authority {
 
 /* Loads the authority's certificate and key from `dir`.  Call cert_close_authority afterwards, even
  * if this fails. */
-static bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
+static bool cert_open_authority(const char *dir, struct cert_authority *out, struct error_text *why)
 {
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX];
     cert_path(crt, dir, "ca", "crt");
@@ -308,7 +312,7 @@ static void cert_close_authority(struct cert_authority *authority)
 }
 
 static bool issue(const struct cert_options *options, const struct cert_names *names,
-                  const char *crt, const char *key_path, char *why)
+                  const char *crt, const char *key_path, struct error_text *why)
 {
     struct cert_authority ca;
     X509 *certificate = X509_new();
@@ -328,10 +332,11 @@ static bool issue(const struct cert_options *options, const struct cert_names *n
 
 int cert_issue(const struct cert_options *options, int argc, char **argv)
 {
-    char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], ca[CERT_PATH_MAX], why[WHY_MAX];
+    char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], ca[CERT_PATH_MAX];
+    struct error_text why;
     struct cert_names names = { .n = 0 };
-    if (!value_name(argv[0], names.name, why))
-        return usage_error("%s; the hosts and addresses go after the name", why);
+    if (!value_name(argv[0], names.name, &why))
+        return usage_error("%s; the hosts and addresses go after the name", why.text);
     if (strcmp(names.name, "ca") == 0)
         return usage_error("ca is the authority's own name: choose another");
     cert_path(crt, options->dir, names.name, "crt");
@@ -341,9 +346,9 @@ int cert_issue(const struct cert_options *options, int argc, char **argv)
         return usage_error("%s already has a certificate; to renew it, keeping its names and "
                            "adding any you give: holdfast cert issue --renew %s%s",
                            names.name, names.name, argc > 1 ? " HOST..." : "");
-    if (!read_names(options, argc, argv, crt, &names, why) ||
-        !issue(options, &names, crt, key, why))
-        return usage_error("%s", why);
+    if (!read_names(options, argc, argv, crt, &names, &why) ||
+        !issue(options, &names, crt, key, &why))
+        return usage_error("%s", why.text);
     printf("%s and %s: for", crt, key);
     for (unsigned i = 0; i < names.n; i++)
         printf(" %s", strchr(names.hosts[i], ':') + 1);
@@ -399,7 +404,7 @@ static bool sign_list(X509_CRL *list, X509 *ca, EVP_PKEY *key, ASN1_TIME *now)
 /* Adds the certificate to the revocation list in the file `crl`, and signs the list again.  If the
  * file holds no list yet, it starts a new one. */
 static bool revoke_in(const struct cert_authority *ca, X509 *certificate, const char *crl,
-                      char *why)
+                      struct error_text *why)
 {
     ASN1_TIME *now = X509_gmtime_adj(NULL, 0);
     X509_CRL *list = read_list(crl);
@@ -411,7 +416,7 @@ static bool revoke_in(const struct cert_authority *ca, X509 *certificate, const 
         PEM_write_bio_X509_CRL(bio, list);
         ok = write_bio(crl, bio, 0644, true, why);
     } else {
-        reject(why, "cannot create the revocation list: %s", cert_reason());
+        error_text_set(why, "cannot create the revocation list: %s", cert_reason());
     }
     ASN1_TIME_free(now);
     X509_CRL_free(list);
@@ -420,7 +425,8 @@ static bool revoke_in(const struct cert_authority *ca, X509 *certificate, const 
 
 int cert_revoke(const struct cert_options *options, const char *name)
 {
-    char crt[CERT_PATH_MAX], crl[CERT_PATH_MAX], why[WHY_MAX];
+    char crt[CERT_PATH_MAX], crl[CERT_PATH_MAX];
+    struct error_text why;
     struct cert_authority ca;
     cert_path(crt, options->dir, name, "crt");
     cert_path(crl, options->dir, "ca", "crl");
@@ -428,17 +434,17 @@ int cert_revoke(const struct cert_options *options, const char *name)
     if (certificate == NULL)
         return usage_error(
             "there is no certificate %s; revoke takes the name that it was issued to", crt);
-    bool ok = cert_open_authority(options->dir, &ca, why);
+    bool ok = cert_open_authority(options->dir, &ca, &why);
     if (ok && X509_verify(certificate, X509_get0_pubkey(ca.certificate)) != 1)
-        ok = reject(why,
+        ok = reject(&why,
                     "another authority has issued %s, so %s cannot revoke it; revoke it "
                     "there, or revoke that authority if it is an intermediate one",
                     crt, crl);
-    ok = ok && revoke_in(&ca, certificate, crl, why);
+    ok = ok && revoke_in(&ca, certificate, crl, &why);
     X509_free(certificate);
     cert_close_authority(&ca);
     if (!ok)
-        return usage_error("%s", why);
+        return usage_error("%s", why.text);
     printf("%s: %s is revoked.  Copy this list to the nodes and set:\n"
            "  --tls-client-crl=%s for clients, --peer-crl=%s for nodes\n"
            "Delete %s and its key before you issue another certificate to this name.\n",

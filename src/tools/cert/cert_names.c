@@ -3,6 +3,7 @@
 #include <tools/cert/cert_names.h>
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 
 #include <arpa/inet.h>
 #include <openssl/x509v3.h>
@@ -28,7 +29,7 @@ static bool is_address(const char *text)
     return inet_pton(AF_INET, text, address) == 1 || inet_pton(AF_INET6, text, address) == 1;
 }
 
-bool cert_names_add(struct cert_names *names, const char *host, char *why)
+bool cert_names_add(struct cert_names *names, const char *host, struct error_text *why)
 {
     char entry[256];
     bool address = is_address(host);
@@ -51,7 +52,8 @@ bool cert_names_add(struct cert_names *names, const char *host, char *why)
 
 static void add_general(struct cert_names *names, const GENERAL_NAME *name)
 {
-    char text[256] = "", why[WHY_MAX];
+    char text[256] = "";
+    struct error_text why;
     int kind;
     const void *value = GENERAL_NAME_get0_value(name, &kind);
     const unsigned char *data =
@@ -61,7 +63,7 @@ static void add_general(struct cert_names *names, const GENERAL_NAME *name)
     else if (kind == GEN_IPADD)
         inet_ntop(ASN1_STRING_length(value) == 4 ? AF_INET : AF_INET6, data, text, sizeof text);
     if (text[0] != '\0')
-        cert_names_add(names, text, why);
+        cert_names_add(names, text, &why);
 }
 
 void cert_names_of(X509 *certificate, struct cert_names *names)

@@ -2,6 +2,7 @@
 #ifndef TOOLS_CERT_CERT_NAMES_H
 #define TOOLS_CERT_CERT_NAMES_H
 
+#include <base/error_text.h>
 #include <base/limits.h>
 
 #include <openssl/x509.h>
@@ -21,8 +22,8 @@ struct cert_names {
 };
 
 /* Adds a host name or IP address to names->hosts, unless it is already there.  Returns false with a
- * message in `why` (WHY_MAX bytes) if `host` is invalid or the list is full. */
-bool cert_names_add(struct cert_names *names, const char *host, char *why);
+ * message in `why` if `host` is invalid or the list is full. */
+bool cert_names_add(struct cert_names *names, const char *host, struct error_text *why);
 /* Adds the host names and IP addresses of `certificate` to names->hosts. */
 void cert_names_of(X509 *certificate, struct cert_names *names);
 

@@ -6,6 +6,7 @@
 #include <base/config/command_line.h>
 #include <base/encoding/hex.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <tools/cert/cert_issue.h>
 #include <tools/cert/cert_names.h>
@@ -169,10 +170,11 @@ static int handshake(int fd, const char *host, const char *address)
 
 static int show_server(const char *address)
 {
-    char host[256], port_text[8], why[ADDRESS_WHY_MAX];
+    char host[256], port_text[8];
+    struct error_text why;
     uint16_t port;
-    if (!address_parse(address, false, host, &port, why))
-        return usage_error("%s", why);
+    if (!address_parse(address, false, host, &port, &why))
+        return usage_error("%s", why.text);
     snprintf(port_text, sizeof port_text, "%u", port);
     int error;
     int fd = address_connect(host, port_text, TIMEOUT_SECONDS, &error);

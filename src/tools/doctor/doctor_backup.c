@@ -16,6 +16,7 @@
 #include <base/config/when.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_leases.h>
@@ -58,7 +59,7 @@ static void check_full_backups(struct report *report, const char *folder)
             passed(report, "backup", "%s has the history from revision %s to revision %s",
                    backups[i].name, MOMENT_TEXT(file.oldest), MOMENT_TEXT(file.latest));
         else
-            warning(report, "backup", "", "%s", file.message);
+            warning(report, "backup", "", "%s", file.message.text);
         backup_file_close(&file);
     }
     free(backups);
@@ -99,7 +100,7 @@ static void check_checkpoints(struct run_check *check, raft_index index,
         char path[SUMS_PATH_MAX];
         struct backup_file file;
         if (run_reader_checkpoint(check->folder, run, checkpoint, path, &file) != OK) {
-            warning(check->report, check->about, DAMAGE_ADVICE, "%s", file.message);
+            warning(check->report, check->about, DAMAGE_ADVICE, "%s", file.message.text);
         } else if (segment == NULL || checkpoint->index < segment->begin.index) {
             passed(check->report, check->about, "has a checkpoint at revision %s",
                    MOMENT_TEXT(file.latest));
@@ -115,25 +116,25 @@ static void check_checkpoints(struct run_check *check, raft_index index,
 static void check_segment(struct run_check *check, const struct segment *previous,
                           const struct segment *segment)
 {
-    char fault[BACKUP_MESSAGE_MAX];
+    struct error_text fault;
     const raft_index begin = segment->begin.index, end = segment->end.index;
     if (previous != NULL && !segment_adjoins(previous, segment)) {
         end_stretch(check, previous->end_ms, previous->last.revision);
         check->begin_ms = segment->begin_ms;
         check->first_revision = segment->first.revision;
         if (!run_reader_entries(check->folder, check->run, previous->end.index, begin, NULL, NULL,
-                                fault)) {
-            warning(check->report, check->about, DAMAGE_ADVICE, "%s", fault);
+                                &fault)) {
+            warning(check->report, check->about, DAMAGE_ADVICE, "%s", fault.text);
             check->is_in_stretch = false;
         }
     }
-    if (run_reader_entries(check->folder, check->run, begin, end, NULL, NULL, fault)) {
+    if (run_reader_entries(check->folder, check->run, begin, end, NULL, NULL, &fault)) {
         check_checkpoints(check, end, segment);
         return;
     }
     end_stretch(check, segment->begin_ms, segment->first.revision);
     check->is_in_stretch = false;
-    warning(check->report, check->about, DAMAGE_ADVICE, "%s", fault);
+    warning(check->report, check->about, DAMAGE_ADVICE, "%s", fault.text);
 }
 
 static void check_run(struct report *report, const struct backup_listing *listing,
@@ -236,7 +237,8 @@ int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_
     if (err == OK)
         check_age(report, source.current_ms, max_age_ms);
     else
-        problem(report, source.folder != NULL ? "newest" : "backup", "", "%s", source.file.message);
+        problem(report, source.folder != NULL ? "newest" : "backup", "", "%s",
+                source.file.message.text);
     backup_source_close(&source);
     return report_end(report);
 }

@@ -8,6 +8,7 @@
 #include <base/address.h>
 #include <base/blob.h>
 #include <base/encoding/percent.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <http/grpc.h>
 #include <wire/kv.h>
@@ -58,7 +59,7 @@ static void disconnect(struct channel *channel)
 static bool fail(struct channel *channel, struct channel_error *error, const char *text)
 {
     *error = (struct channel_error){ .code = GRPC_UNAVAILABLE, .is_local = true };
-    reject(error->text, "%s", text);
+    error_text_set(&error->why, "%s", text);
     disconnect(channel);
     return false;
 }
@@ -67,19 +68,20 @@ static bool fail_io(struct channel *channel, struct channel_error *error)
 {
     const char *reason = ERR_reason_error_string(ERR_peek_error());
     long verdict = channel->ssl != NULL ? SSL_get_verify_result(channel->ssl) : X509_V_OK;
-    char text[WHY_MAX];
+    struct error_text text;
     if (verdict != X509_V_OK)
-        reject(text, "its certificate is not accepted: %s", X509_verify_cert_error_string(verdict));
+        error_text_set(&text, "its certificate is not accepted: %s",
+                       X509_verify_cert_error_string(verdict));
     else if (reason != NULL)
-        reject(text, "TLS: %s", reason);
+        error_text_set(&text, "TLS: %s", reason);
     else if (errno == 0)
-        reject(text, "the connection was closed");
+        error_text_set(&text, "the connection was closed");
     else if (errno == EAGAIN || errno == EINPROGRESS)
-        reject(text, "it does not respond");
+        error_text_set(&text, "it does not respond");
     else
-        reject(text, "%s", strerror(errno));
+        error_text_set(&text, "%s", strerror(errno));
     ERR_clear_error();
-    return fail(channel, error, text);
+    return fail(channel, error, text.text);
 }
 
 static bool open_socket(struct channel *channel, struct channel_error *error)
@@ -138,14 +140,14 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
                      size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *arg)
 {
     struct channel_error *status = &((struct channel *)arg)->status;
-    struct slice text = slice_of(value, size < WHY_MAX ? size : WHY_MAX - 1);
+    struct slice text = slice_of(value, size < ERROR_TEXT_MAX ? size : ERROR_TEXT_MAX - 1);
     uint64_t code;
     (void)session, (void)frame, (void)flags;
     if (slice_equal(slice_of(name, name_size), slice_text("grpc-status")))
         status->code = slice_number(text, &code) && code < 100 ? (int)code : GRPC_INTERNAL;
     if (slice_equal(slice_of(name, name_size), slice_text("grpc-message"))) {
-        bool is_valid = percent_decode(text, false, (unsigned char *)status->text, &size);
-        status->text[is_valid ? size : 0] = '\0';
+        bool is_valid = percent_decode(text, false, (unsigned char *)status->why.text, &size);
+        status->why.text[is_valid ? size : 0] = '\0';
     }
     return 0;
 }

@@ -10,6 +10,7 @@
 #define TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 
 struct channel_config {
@@ -22,7 +23,7 @@ struct channel_config {
 
 struct channel_error {
     int code; /* A gRPC status code.  A failed connection is reported as GRPC_UNAVAILABLE. */
-    char text[WHY_MAX];
+    struct error_text why;
     /* If the error is that a message exceeded the caller's `size_max`, this is the message's size.
      * Otherwise it is 0. */
     size_t size;

@@ -4,6 +4,7 @@
 
 #include <base/clock.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/secret_file.h>
 #include <base/slice.h>
@@ -91,8 +92,8 @@ bool etcd_open_node(struct etcd *cluster)
     struct holdfast_result *result = holdfast_status(cluster->db, NULL);
     bool found = result->error == HOLDFAST_OK && etcd_open(cluster, result->node);
     if (!found)
-        reject(cluster->error.text, "%s%s%s", result->message, result->hint[0] != '\0' ? "; " : "",
-               result->hint);
+        error_text_set(&cluster->error.why, "%s%s%s", result->message,
+                       result->hint[0] != '\0' ? "; " : "", result->hint);
     holdfast_result_free(result);
     return found;
 }
@@ -118,7 +119,7 @@ void etcd_free(void *response)
 
 static bool fail_invalid(struct etcd *etcd)
 {
-    etcd->error = (struct channel_error){ GRPC_INTERNAL, .text = "it sent an invalid response" };
+    etcd->error = (struct channel_error){ GRPC_INTERNAL, .why = { "it sent an invalid response" } };
     return false;
 }
 
@@ -172,7 +173,7 @@ static bool log_in(struct etcd *etcd)
     return etcd->config.token != NULL;
 }
 
-bool etcd_read_password(struct etcd *etcd, char *why)
+bool etcd_read_password(struct etcd *etcd, struct error_text *why)
 {
     char text[sizeof etcd->password];
     size_t size;
@@ -186,10 +187,11 @@ bool etcd_read_password(struct etcd *etcd, char *why)
 /* Returns true if the password was refused, and its file now has another. */
 static bool renew_password(struct etcd *etcd)
 {
-    char old[sizeof etcd->password], why[WHY_MAX];
+    char old[sizeof etcd->password];
+    struct error_text why;
     strcpy(old, etcd->password);
     return etcd->password_file != NULL && etcd_failed_with(etcd, "authentication failed") &&
-           connect_can_reread(etcd->password_file) && etcd_read_password(etcd, why) &&
+           connect_can_reread(etcd->password_file) && etcd_read_password(etcd, &why) &&
            strcmp(old, etcd->password) != 0;
 }
 
@@ -229,7 +231,7 @@ bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
         etcd->config.token = NULL;
     } else if (is_first) {
         fprintf(stderr, "holdfast: %s at %s: %s; retrying\n", etcd_label(etcd), etcd->url,
-                error->text);
+                error->why.text);
     }
     usleep(RETRY_PAUSE_US);
     return etcd->db == NULL || etcd_open_node(etcd);
@@ -258,7 +260,7 @@ bool etcd_is_compacted(const struct etcd *etcd)
 
 bool etcd_failed_with(const struct etcd *etcd, const char *text)
 {
-    return strstr(etcd->error.text, text) != NULL;
+    return strstr(etcd->error.why.text, text) != NULL;
 }
 
 Etcd__MembersResponse *etcd_members(struct etcd *etcd)
@@ -518,12 +520,13 @@ Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd)
         return response;
     if (valid && response->compact_revision != 0) {
         etcd->error =
-            (struct channel_error){ GRPC_OUT_OF_RANGE, .text = "the changes are compacted" };
+            (struct channel_error){ GRPC_OUT_OF_RANGE, .why = { "the changes are compacted" } };
     } else if (valid) {
         /* etcd cancels a watch with "permission denied" even if the token has merely expired.
          * Report GRPC_UNAUTHENTICATED, so that the retry logs in again. */
         etcd->error = (struct channel_error){ .code = GRPC_UNAUTHENTICATED };
-        reject(etcd->error.text, "it refuses to watch all keys: %.300s", response->cancel_reason);
+        error_text_set(&etcd->error.why, "it refuses to watch all keys: %.300s",
+                       response->cancel_reason);
     }
     etcd_free(response);
     return NULL;

@@ -8,6 +8,7 @@
 
 #include <api/etcd/etcd.pb-c.h>
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <holdfast/client.h>
 #include <tools/etcd_import/etcd_channel.h>
 #include <wire/kv.h>
@@ -38,7 +39,7 @@ bool etcd_open(struct etcd *etcd, const char *endpoint);
  * trusts with it.  Returns false if no node is found. */
 bool etcd_open_node(struct etcd *cluster);
 /* Reads `password_file`.  On failure, keeps the old password and writes the reason to `why`. */
-bool etcd_read_password(struct etcd *etcd, char *why);
+bool etcd_read_password(struct etcd *etcd, struct error_text *why);
 void etcd_close(struct etcd *etcd);
 /* Returns the name of the server for use in messages: "etcd" for a real etcd, or "the cluster" for
  * Holdfast. */

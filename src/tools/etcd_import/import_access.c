@@ -109,7 +109,7 @@ static int check_other_members(const struct move *move, struct protection wanted
                 fprintf(
                     stderr,
                     "holdfast: cannot check that the member at %s refuses unknown clients: %s\n",
-                    url, move->to->error.text);
+                    url, move->to->error.why.text);
         }
     }
     etcd_free(list);

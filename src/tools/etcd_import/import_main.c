@@ -17,6 +17,7 @@
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
 #include <base/config/values.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <holdfast/client.h>
 #include <tools/connect.h>
@@ -74,13 +75,13 @@ static const struct flag flags[] = {
 static int open_etcd(struct import *import, const char *endpoint)
 {
     struct etcd *etcd = &import->etcd;
-    char why[WHY_MAX];
+    struct error_text why;
     if (endpoint == NULL || !etcd_open(etcd, endpoint))
         return usage_error("give one client URL of etcd, as in http://localhost:2379");
     if ((etcd->user == NULL) != (etcd->password_file == NULL))
         return usage_error("give both --etcd-user and --etcd-password-file");
-    if (etcd->user != NULL && !etcd_read_password(etcd, why))
-        return usage_error("%s", why);
+    if (etcd->user != NULL && !etcd_read_password(etcd, &why))
+        return usage_error("%s", why.text);
     return COMMAND_OK;
 }
 
@@ -109,7 +110,7 @@ static int copy(struct import *import)
     cluster->config.token = connect->token != NULL ? memory_strdup(connect->token) : NULL;
     cluster->token_file = connect->token_file;
     if (!etcd_open_node(cluster))
-        return command_fail(COMMAND_NO_CLUSTER, "%s", cluster->error.text);
+        return command_fail(COMMAND_NO_CLUSTER, "%s", cluster->error.why.text);
     move->from = import->back ? cluster : &import->etcd;
     move->to = import->back ? &import->etcd : cluster;
     int status =

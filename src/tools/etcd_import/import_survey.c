@@ -37,7 +37,7 @@ void import_show_progress(const char *verb, const struct etcd_scan *scan)
 
 int import_fail_etcd(const struct etcd *etcd)
 {
-    const char *text = etcd->error.text, *advice = "";
+    const char *text = etcd->error.why.text, *advice = "";
     /* If `db` is set, the server is a Holdfast cluster that speaks etcd's API.  Give no hint then,
      * because the hints below name flags that apply only to a real etcd. */
     if (etcd->db != NULL)

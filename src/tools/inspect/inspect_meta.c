@@ -7,6 +7,7 @@
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/meta_table.h>
@@ -135,13 +136,13 @@ static int show(struct inspect *inspect, enum readonly_env which)
         err = write_json(readonly, which, &print, &facts);
     else if (err == OK)
         err = write_text(readonly, which, &print, &facts);
-    char message[STORAGE_MESSAGE_MAX];
-    bool is_damaged = err == OK && readonly_verify_meta(readonly, message) != OK;
+    struct error_text why;
+    bool is_damaged = err == OK && readonly_verify_meta(readonly, &why) != OK;
     status = inspect_close(inspect, readonly, name_of(which), err == OK ? damage : err, status);
     if (!is_damaged)
         return status;
     fflush(stdout);
-    return command_fail(COMMAND_NOT_FOUND, "%s", message);
+    return command_fail(COMMAND_NOT_FOUND, "%s", why.text);
 }
 
 int inspect_meta(struct inspect *inspect)

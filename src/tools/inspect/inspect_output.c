@@ -6,6 +6,7 @@
 #include <tools/inspect/inspect_output.h>
 
 #include <base/config/command_line.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <storage/storage.h>
 #include <tools/offline.h>
@@ -18,16 +19,17 @@ const char *const inspect_table_names[] = { "kv",   "history",     "leases", "me
 
 struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status)
 {
-    char message[STORAGE_MESSAGE_MAX], line[512];
+    char line[512];
+    struct error_text why;
     struct readonly *readonly;
     snprintf(line, sizeof line,
              inspect->json ? "{\"damaged\":true,\"environment\":\"%s\"}\n"
                            : "damaged: a page of the %s cannot be read\n",
              which == READONLY_LOG ? "log" : "state");
     offline_guard(line);
-    enum err err = readonly_open(inspect->path, which, &readonly, message);
+    enum err err = readonly_open(inspect->path, which, &readonly, &why);
     if (err != OK) {
-        usage_error("%s", message);
+        usage_error("%s", why.text);
         *status = err == ERR_CORRUPT ? COMMAND_NOT_FOUND : COMMAND_USAGE;
         return NULL;
     }

@@ -10,6 +10,7 @@
 #include <base/config/flags.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <statemachine/statemachine_restore.h>
 
@@ -53,7 +54,7 @@ static const struct flag *find_extra_flag(unsigned groups, const char *word, con
  * returns false if a value is missing or invalid. */
 static bool take_extra_flags(unsigned groups, int *argc, char **argv, struct new_cluster_flags *out)
 {
-    char why[WHY_MAX] = "a value is missing";
+    struct error_text why = { "a value is missing" };
     for (int i = 1; i < *argc && strcmp(argv[i], "--") != 0;) {
         const char *value;
         const struct flag *flag = find_extra_flag(groups, argv[i], &value);
@@ -68,8 +69,8 @@ static bool take_extra_flags(unsigned groups, int *argc, char **argv, struct new
             value = argv[i + 1];
             taken = 2;
         }
-        if (value == NULL || !flag->read(flag, value, (char *)out + flag->at, why))
-            return print_failure("--%s: %s", flag->name, why);
+        if (value == NULL || !flag->read(flag, value, (char *)out + flag->at, &why))
+            return print_failure("--%s: %s", flag->name, why.text);
         memmove(argv + i, argv + i + taken, (size_t)(*argc - i - taken + 1) * sizeof *argv);
         *argc -= taken;
     }

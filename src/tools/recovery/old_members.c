@@ -6,6 +6,7 @@
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <holdfast/client.h>
 #include <storage/datadir/data_directory.h>
@@ -110,12 +111,13 @@ static bool ask_list(struct old_members *members, const char *endpoints, const c
 
 struct old_members *old_members_list(const char *path, const char *http_addr)
 {
-    char message[STORAGE_MESSAGE_MAX], cluster_id[20];
+    char cluster_id[20];
+    struct error_text why;
     char why_own[HOLDFAST_MESSAGE_MAX] = "invalid settings",
          why_usual[HOLDFAST_MESSAGE_MAX] = "invalid settings";
     struct identity identity;
-    if (data_directory_identity(path, &identity, message) != OK) {
-        print_failure("%s", message);
+    if (data_directory_identity(path, &identity, &why) != OK) {
+        print_failure("%s", why.text);
         return NULL;
     }
     struct old_members *members = memory_new(sizeof *members);

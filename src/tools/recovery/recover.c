@@ -7,6 +7,7 @@
 #include <base/config/when.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -59,19 +60,19 @@ static void name_members_to_stop(const char *members)
 static void describe(const char *path, const struct recovery *r)
 {
     printf("%s:\n", path);
-    if (r->state_fault[0] != '\0')
+    if (r->state_fault.text[0] != '\0')
         printf("  its state %s\n"
                "    it is rebuilt from the log; an old one is kept as state.damaged-*\n",
-               r->state_fault);
+               r->state_fault.text);
     else
         printf("  its state: %s at revision %" PRIu64 ", entry %" PRIu64 " applied\n",
                COUNTED(r->keys, "key"), r->revision, r->applied);
     if (r->diverged)
         puts("    it DIFFERS from the data of other members, and becomes authoritative");
-    if (r->log_fault[0] != '\0')
+    if (r->log_fault.text[0] != '\0')
         printf("  its log %s\n"
                "    a new one is written; an old one is kept as log/damaged-*.mdb\n",
-               r->log_fault);
+               r->log_fault.text);
     printf("  its data ends at entry %" PRIu64 " of term %" PRIu64 ", written at %s\n\n", r->last,
            r->last_term, r->last_ms != 0 ? TIME_TEXT(r->last_ms) : "an unknown time");
 }
@@ -84,9 +85,9 @@ static void explain(const struct recovery *r)
                r->applied + 1, r->last);
     if (r->lost > 0)
         printf("%" PRIu64 " later %s LOST.\n", r->lost, r->lost == 1 ? "entry IS" : "entries ARE");
-    else if (r->log_fault[0] != '\0')
+    else if (r->log_fault.text[0] != '\0')
         puts("The log cannot tell how many later entries are lost.");
-    if (r->log_fault[0] != '\0')
+    if (r->log_fault.text[0] != '\0')
         puts("Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
              "and passwords may work again.  Check that before clients can reach the node.");
     printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
@@ -104,7 +105,7 @@ static void explain(const struct recovery *r)
 /* Raises *end to what the node has saved. */
 static void read_backup_end(const char *path, struct raft_position *end)
 {
-    struct log_facts log;
+    struct stored_log log;
     directory_log_facts(path, &log);
     if (raft_is_before(*end, log.backup_end))
         *end = log.backup_end;
@@ -159,9 +160,9 @@ static bool confirm(void *arg, const struct recovery *found)
  * cannot overwrite newer values. */
 static void advise_export(const char *path, const char *name)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     struct directory_scan scan;
-    if (directory_scan(path, &scan, message) != OK || !scan.state)
+    if (directory_scan(path, &scan, &why) != OK || !scan.state)
         return;
     char *retire = server_retire_command(path);
     char *export = server_tool_command("inspect state --export", path);
@@ -193,13 +194,13 @@ static int fail(enum err err, const char *path, const char *name, const char *me
  * and returns false if the node keeps its files open. */
 static bool pause_node(const char *path)
 {
-    char message[STORAGE_MESSAGE_MAX];
-    enum err err = directory_request_release(path, RELEASE_WAIT_MS, message);
+    struct error_text why;
+    enum err err = directory_request_release(path, RELEASE_WAIT_MS, &why);
     if (err == ERR_TIMEOUT)
         return print_failure("the node in %s keeps running, because it has a leader, or has only "
                              "just lost it; nothing was changed; see: holdfast doctor",
                              path);
-    return err == OK || print_failure("%s", message);
+    return err == OK || print_failure("%s", why.text);
 }
 
 /* If a node runs in `path`, makes it close its files, and checks that its cluster has no leader and
@@ -207,11 +208,11 @@ static bool pause_node(const char *path)
 static bool take_from_lost_cluster(const char *path, const struct options *options,
                                    struct raft_position *backup_end)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     struct directory_scan scan;
     /* A node may be running even though the scan has failed, so call pause_node.  The same call is
      * harmless if no node runs: it then returns at once. */
-    if (directory_scan(path, &scan, message) != OK || !scan.running)
+    if (directory_scan(path, &scan, &why) != OK || !scan.running)
         return pause_node(path);
     struct old_members *members = old_members_list(path, options->http_addr);
     /* The order matters: pause_node also acts as a delay.  It blocks until our node has had no
@@ -226,7 +227,8 @@ static bool take_from_lost_cluster(const char *path, const struct options *optio
 
 static int run(const struct options *options, const struct new_cluster_flags *flags)
 {
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
+    struct error_text why;
     struct recovery recovery;
     if (options->storage != STORAGE_LMDB)
         return usage_error("recover works on a data directory, and --storage=memory has none");
@@ -239,7 +241,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     if (flags->running && !take_from_lost_cluster(path, options, &dialogue.backup_end))
         return EXIT_STATUS_USAGE;
     read_backup_end(path, &dialogue.backup_end);
-    struct state_facts state;
+    struct stored_state state;
     directory_state_facts(path, &state);
     dialogue.has_witness = state.has_witness;
     server_stored_members(path, dialogue.members);
@@ -250,9 +252,9 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
                                               .checks = &statemachine_checks,
                                               .confirm = confirm,
                                               .arg = &dialogue };
-    enum err err = data_directory_recover(path, &request, &recovery, message);
+    enum err err = data_directory_recover(path, &request, &recovery, &why);
     if (err != OK)
-        return fail(err, path, options->id, message);
+        return fail(err, path, options->id, why.text);
     if (!recovery.done && !dialogue.confirmed)
         return EXIT_STATUS_USAGE;
     const char *raft_addr = recovery.identity.raft_addr;

@@ -16,6 +16,7 @@
 #include <base/config/when.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/limits.h>
 #include <base/panic.h>
@@ -223,32 +224,32 @@ static int refuse_directory(enum err err, const char *message)
 
 static bool has_replay_refused(const struct backup_source *source)
 {
-    return source->file.message[0] != '\0';
+    return source->file.message.text[0] != '\0';
 }
 
 static int create_directory(const char *path, const struct options *options,
                             struct restore *restore)
 {
-    char message[STORAGE_MESSAGE_MAX], why[WHY_MAX];
+    struct error_text message, why;
     const struct backup_source *source = restore->source;
     const struct adoption adopt = { edit_state, restore, options->state_map_bytes,
                                     source->replays ? replay_entries : NULL };
     if (!source->replays)
         choose_identity(restore, source->file.sm);
     enum err err = data_directory_restore(path, &restore->config->identity, &source->file.file,
-                                          &adopt, message);
+                                          &adopt, &message);
     if (err == OK) {
         print_restored(restore, path);
-        if (!restore->is_beside_node && !server_check_protections(options, restore->sm, why))
-            printf("Note: %s.\n", why);
+        if (!restore->is_beside_node && !server_check_protections(options, restore->sm, &why))
+            printf("Note: %s.\n", why.text);
     }
     /* No flush can still be using these state machines, because data_directory_restore has closed
      * the database. */
     statemachine_free(restore->replay_sm);
     statemachine_free(restore->sm);
-    return err == OK
-               ? EXIT_STATUS_OK
-               : refuse_directory(err, has_replay_refused(source) ? source->file.message : message);
+    return err == OK ? EXIT_STATUS_OK
+                     : refuse_directory(err, has_replay_refused(source) ? source->file.message.text
+                                                                        : message.text);
 }
 
 /* ---- Checking the flags, and running the command */
@@ -271,8 +272,8 @@ static int check_options(const struct options *options)
 static bool is_age(const char *at)
 {
     struct when when;
-    char why[WHY_MAX];
-    return at != NULL && when_parse(slice_text(at), &when, why) && when.kind == WHEN_AGE;
+    struct error_text why;
+    return at != NULL && when_parse(slice_text(at), &when, &why) && when.kind == WHEN_AGE;
 }
 
 /* Finds and verifies the backup that covers the point in time given by --at, or the newest point if
@@ -322,7 +323,8 @@ static int refuse_folder(const struct options *options, const char *folder,
 
 static int run_beside_node(struct options *options, const char *backup, struct restore *restore)
 {
-    char path[DATA_PATH_MAX], why[WHY_MAX];
+    char path[DATA_PATH_MAX];
+    struct error_text why;
     struct stat found;
     if (strcmp(backup, "-") != 0 && stat(backup, &found) == 0 && S_ISDIR(found.st_mode))
         return refuse_folder(options, backup, restore);
@@ -338,8 +340,8 @@ static int run_beside_node(struct options *options, const char *backup, struct r
         status = restore_running_take_directory(path, &restore->source->file, options);
     if (status != EXIT_STATUS_OK)
         return status;
-    if (!server_first_members(options, restore->config, why))
-        return usage_error("%s", why);
+    if (!server_first_members(options, restore->config, &why))
+        return usage_error("%s", why.text);
     return create_directory(path, options, restore);
 }
 
@@ -350,21 +352,22 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
     struct restore restore = { source, &config, flags->at, flags->run,
                                .min_revision = flags->min_revision };
     struct restore_announcement announcement;
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], why[WHY_MAX], message[STORAGE_MESSAGE_MAX];
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
+    struct error_text why, message;
     if (flags->running)
         return run_beside_node(options, backup, &restore);
     int status = check_options(options);
     if (status != EXIT_STATUS_OK)
         return status;
-    if (!server_first_members(options, &config, why))
-        return usage_error("%s", why);
+    if (!server_first_members(options, &config, &why))
+        return usage_error("%s", why.text);
     server_data_path(options, path, sizeof path);
     /* Create the marker file for an unfinished restore before verifying the backup, which can take
      * minutes.  If the command is interrupted meanwhile, that file keeps the node from starting
      * with no data. */
-    enum err err = data_directory_announce_restore(path, &announcement, message);
+    enum err err = data_directory_announce_restore(path, &announcement, &message);
     if (err != OK)
-        return refuse_directory(err, message);
+        return refuse_directory(err, message.text);
     /* If the command runs as root, it has by now switched to the data directory's owner for file
      * access.  That user may not be allowed to read the backup, so switch back to root to open
      * it. */

@@ -5,6 +5,7 @@
 #include <base/config/command_line.h>
 #include <base/descriptors.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <server/directory/protections.h>
 #include <server/options/options.h>
@@ -90,10 +91,9 @@ static int create_nameless(const char *path)
 
 int restore_running_receive(const char *path, const char **backup)
 {
-    char message[STORAGE_MESSAGE_MAX];
-    if (data_directory_act_as_owner(path, message) != OK ||
-        directory_check_waiting(path, message) != OK)
-        return usage_error("%s" UNCHANGED, message);
+    struct error_text why;
+    if (data_directory_act_as_owner(path, &why) != OK || directory_check_waiting(path, &why) != OK)
+        return usage_error("%s" UNCHANGED, why.text);
     if (strcmp(*backup, "-") != 0)
         return EXIT_STATUS_OK;
     if (isatty(STDIN_FILENO))
@@ -113,7 +113,7 @@ bool restore_running_name_input(struct backup_file *backup)
         return false;
     ASSERT(name_size <= path_size);
     backup->path = INPUT_NAME;
-    for (char *at; (at = strstr(backup->message, input_path)) != NULL;) {
+    for (char *at; (at = strstr(backup->message.text, input_path)) != NULL;) {
         memcpy(at, INPUT_NAME, name_size);
         memmove(at + name_size, at + path_size, strlen(at + path_size) + 1);
     }
@@ -123,10 +123,10 @@ bool restore_running_name_input(struct backup_file *backup)
 int restore_running_take_directory(const char *path, const struct backup_file *backup,
                                    struct options *options)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     struct restore_answer node;
-    if (directory_request_restore(path, ANSWER_WAIT_MS, &node, message) != OK)
-        return usage_error("%s" UNCHANGED, message);
+    if (directory_request_restore(path, ANSWER_WAIT_MS, &node, &why) != OK)
+        return usage_error("%s" UNCHANGED, why.text);
     /* Such a node would refuse to start on the restored data. */
     uint64_t lacking = server_lacking_protections(node.protections, backup->sm);
     if (lacking != 0)

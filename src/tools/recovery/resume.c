@@ -6,6 +6,7 @@
  * row. */
 #include <base/config/command_line.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <server/directory/directory_advice.h>
@@ -31,20 +32,19 @@ static void clear_row(struct log_store *log)
  * replaced this node's cluster.  If so, this function deletes the row.  It also copies the row's
  * content, the newer cluster's address, to `raft_addr` (META_TEXT_MAX bytes). */
 static enum err resume(const struct options *options, const char *path, char *raft_addr,
-                       char *message)
+                       struct error_text *why)
 {
     const struct storage_options storage = { .log_map_bytes = options->log_map_bytes };
     struct data_directory *directory = NULL;
     struct identity identity;
     struct log_store *log;
-    enum err err = data_directory_act_as_owner(path, message);
+    enum err err = data_directory_act_as_owner(path, why);
     if (err == OK)
-        err = data_directory_identity(path, &identity, message);
+        err = data_directory_identity(path, &identity, why);
     if (err == OK)
-        err = data_directory_open(path, &identity, data_directory_check_due(path), &directory,
-                                  message);
+        err = data_directory_open(path, &identity, data_directory_check_due(path), &directory, why);
     if (err == OK)
-        err = log_lmdb_open(directory, &storage, &log, message);
+        err = log_lmdb_open(directory, &storage, &log, why);
     if (err == OK) {
         if (log->ops->meta_get(log, SUPERSEDED_ROW, raft_addr) == OK)
             clear_row(log);
@@ -56,16 +56,17 @@ static enum err resume(const struct options *options, const char *path, char *ra
 
 static int run(const struct options *options)
 {
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
+    struct error_text why;
     char raft_addr[META_TEXT_MAX] = "";
     server_data_path(options, path, sizeof path);
-    enum err err = resume(options, path, raft_addr, message);
+    enum err err = resume(options, path, raft_addr, &why);
     if (err == ERR_NOT_FOUND)
         return usage_error(
             "there is no node in %s; use the --data-dir and --id that it was started with", path);
     if (err != OK)
         return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
-                            message);
+                            why.text);
     if (raft_addr[0] == '\0')
         puts("nothing to do: this node is not fenced");
     else

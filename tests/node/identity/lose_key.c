@@ -1,5 +1,6 @@
 /* Simulates a diverged node. `lose-key DIRECTORY KEY` deletes the key from the index of a
  * stopped node, and updates the counters and the digest to match. */
+#include <base/error_text.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_compaction.h>
@@ -14,15 +15,15 @@
 
 static struct state_store *open_store(const char *directory)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     char path[4096];
     snprintf(path, sizeof path, "%s", directory);
     struct data_directory at = { .path = path };
     struct storage_options options = { 0 };
     struct state_store *store;
-    if (state_lmdb_open(&at, &options, &store, message) == OK)
+    if (state_lmdb_open(&at, &options, &store, &message) == OK)
         return store;
-    fprintf(stderr, "lose-key: %s\n", message);
+    fprintf(stderr, "lose-key: %s\n", message.text);
     exit(1);
 }
 

@@ -37,7 +37,7 @@ struct request {
     struct cluster *cluster;
     uint32_t node;
     bool done;
-    char why[AUTH_WHY_MAX + 1];
+    char why[MISSING_PERMISSION_MAX + 1];
     size_t returned; /* by a list or a count */
     uint64_t revision;
 };

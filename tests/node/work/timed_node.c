@@ -5,6 +5,7 @@
 #include "tests/node/one_node.h"
 #include "tests/storage/harness.h"
 
+#include <base/error_text.h>
 #include <node/apply/apply_log.h>
 #include <node/shared/node_private.h>
 #include <storage/lmdb_stores.h>
@@ -23,13 +24,13 @@ void timed_node_start(struct timed_node *timed)
     const struct storage_options options = { .wake = ignore_wake };
     struct identity identity = identity_example();
     struct state_store *state;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     make_temporary(timed->path);
     enum err err =
-        data_directory_open(timed->path, &identity, CHECK_NONE, &timed->directory, message);
+        data_directory_open(timed->path, &identity, CHECK_NONE, &timed->directory, &message);
     if (err == OK)
-        err = state_lmdb_open(timed->directory, &options, &state, message);
-    ck_assert_msg(err == OK, "%s", message);
+        err = state_lmdb_open(timed->directory, &options, &state, &message);
+    ck_assert_msg(err == OK, "%s", message.text);
     timed->cluster = one_node_new(state);
     timed->node = cluster_node(timed->cluster, 0);
     timed->node->config.history_bytes = timed->node->config.flush_ms = INT32_MAX;

@@ -3,6 +3,7 @@
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
+#include <base/error_text.h>
 #include <storage/memory_stores.h>
 
 #include <inttypes.h>
@@ -54,7 +55,7 @@ static void on_refused(void *arg, const struct refusal *refusal)
 {
     struct real_node *m = arg;
     MUST(m->replaced, "n%u is refused by its cluster though nothing is wrong with it: %s",
-         m->self + 1, refusal->why);
+         m->self + 1, refusal->why.text);
     m->refused = m->gone = true;
 }
 
@@ -345,7 +346,7 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
 struct startup {
     struct node_config config;
     enum err err;
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
 };
 
 static void create_node(struct real_world *w, struct real_node *m, void *arg)
@@ -362,7 +363,7 @@ static void create_node(struct real_world *w, struct real_node *m, void *arg)
                               .fenced = on_fenced,
                               .arg = m };
     startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network,
-                            &m->node, startup->message);
+                            &m->node, &startup->message);
 }
 
 void real_restart(struct real_world *w, uint32_t i)
@@ -389,9 +390,9 @@ void real_restart(struct real_world *w, uint32_t i)
     guarded(w, i, &(struct call){ create_node, &startup });
     MUST(m->disk->log.last == last, "I15: n%u starts and truncates its log", i + 1);
     if (m->node == NULL) {
-        TRACE("%10" PRIu64 "  n%u cannot start: %s", w->now_us, i + 1, startup.message);
+        TRACE("%10" PRIu64 "  n%u cannot start: %s", w->now_us, i + 1, startup.message.text);
         MUST(startup.err == ERR_CORRUPT && m->corrupted, "n%u cannot start: %s", i + 1,
-             startup.message);
+             startup.message.text);
         w->coverage[REAL_CORRUPT_EXITS]++;
         memory_disk_crash(m->disk, 0, 0);
         m->gone = m->disk->damaged || !real_repair_restarts(w, i); /* damaged: it knows no peer */

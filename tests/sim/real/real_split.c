@@ -5,6 +5,7 @@
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
+#include <base/error_text.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
 #include <storage/memory_stores.h>
@@ -137,7 +138,7 @@ static void start_second(struct real_world *w)
     const struct node_host host = {
         .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake
     };
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text message;
     ops = *w->node[0].network.ops;
     ops.send = drop;
     second.network.ops = &ops;
@@ -159,8 +160,8 @@ static void start_second(struct real_world *w)
            sizeof config.members[0].raft_addr);
     MUST(node_new(&config, &host, log_memory_open(second.disk, &storage),
                   state_memory_open(second.disk, &storage), NULL, &second.network, &second.node,
-                  message) == OK,
-         "I28: the second cluster does not start: %s", message);
+                  &message) == OK,
+         "I28: the second cluster does not start: %s", message.text);
     for (int i = 0; second.node->role != RAFT_LEADER || node_is_catching_up(second.node); i++) {
         MUST(i < 10000, "I28: the second cluster does not serve");
         second.now_ms += 5;

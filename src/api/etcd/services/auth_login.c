@@ -24,6 +24,7 @@
 #include <base/blob.h>
 #include <base/config/values.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <http/http.h>
@@ -71,9 +72,9 @@ static void on_token_verified(struct call *call)
 static void verify_token(struct call *call, char *token)
 {
     struct login *login = call->rpc->state;
-    char why[WHY_MAX];
+    struct error_text why;
     login->token = token;
-    call_parse_token(call, token, &call->op.credential, why);
+    call_parse_token(call, token, &call->op.credential, &why);
     call->op.need.identity = true;
     call_submit(call, OP_STATUS, on_token_verified);
 }
@@ -173,7 +174,8 @@ void etcd_login(struct call *call)
     struct admission *admission = call->worker->api->config.admission;
     const Etcd__NameRequest *request = call->rpc->request;
     struct login *login = rpc_state(call, sizeof *login);
-    char address[HTTP_PEER_MAX], why[WHY_MAX];
+    char address[HTTP_PEER_MAX];
+    struct error_text why;
     if (admission == NULL ||
         protobuf_c_message_get_packed_size(&request->base) > LOGIN_REQUEST_MAX) {
         rpc_fail(call, FAILED);
@@ -183,7 +185,7 @@ void etcd_login(struct call *call)
         snprintf(login->name, sizeof login->name, "%s", request->name);
     http_request_peer(call->http, address);
     login->login_key = admission_login_key(admission, address, slice_text(login->name));
-    bool is_token = call_parse_token(call, request->password, &login->claimed, why);
+    bool is_token = call_parse_token(call, request->password, &login->claimed, &why);
     /* A root token is verified locally, so an operator can log in with it even without a quorum. */
     if (is_root(call) && call_auth_is_enabled(call))
         verify_token(call, request->password);

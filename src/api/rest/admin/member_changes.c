@@ -18,6 +18,7 @@
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <http/http.h>
@@ -410,10 +411,11 @@ static const char *sender_raft_addr(const struct call *call, const struct member
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {
-    char host[256], why[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text why;
     uint16_t port;
     const char *sender_addr = sender_raft_addr(call, change);
-    if (!call->from_node || (address_parse(sender_addr, false, host, &port, why) &&
+    if (!call->from_node || (address_parse(sender_addr, false, host, &port, &why) &&
                              http_request_matches_host(call->http, host)))
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,

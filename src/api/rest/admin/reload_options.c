@@ -9,6 +9,7 @@
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <string.h>
@@ -16,7 +17,7 @@
 struct reload {
     bool good;
     struct reloaded reloaded;
-    char why[API_WHY_MAX];
+    struct error_text why;
 };
 
 static void write_names(struct json *out, const char *name, const char *names)
@@ -38,7 +39,7 @@ static void reply(struct call *call)
     struct json out;
     if (!reload->good) {
         call_reject(call, ERR_BAD_REQUEST, "fix it and try again; nothing has changed", "%s",
-                    reload->why);
+                    reload->why.text);
         return;
     }
     json_init_object(&out);
@@ -54,9 +55,9 @@ static void run(struct call *call)
     const struct api_config *config = &call->worker->api->config;
     struct reload *reload = call->ctx;
     if (config->reload != NULL)
-        reload->good = config->reload(config->arg, &reload->reloaded, reload->why);
+        reload->good = config->reload(config->arg, &reload->reloaded, &reload->why);
     else
-        strcpy(reload->why, "this node has no options to reload");
+        strcpy(reload->why.text, "this node has no options to reload");
     call_from_main(call, call->worker, reply);
 }
 

@@ -7,6 +7,7 @@
 #include <base/blob.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/job_queue.h>
 #include <base/log.h>
 #include <base/memory_limit.h>
@@ -282,16 +283,16 @@ static bool sets_aside(const struct job_link *link)
  * Returns false if the disk has no space for the copy.  The job must then wait. */
 static bool set_aside(struct log_lmdb *log, struct log_job *job)
 {
-    char message[STORAGE_MESSAGE_MAX];
-    enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, message);
+    struct error_text why;
+    enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, &why);
     /* The job may still have to wait for space and run again.  So once the entries are copied,
      * clear the job's request to set them aside, or they would be copied a second time. */
     if (err == OK)
         job->set_aside.what = SET_ASIDE_NOTHING;
     else if (err != ERR_NO_SPACE)
-        panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
+        panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", why.text);
     else if (!log->committer.blocked)
-        log_error("no space; a write is blocked until space is freed", "why=\"%s\"", message);
+        log_error("no space; a write is blocked until space is freed", "why=\"%s\"", why.text);
     if (err == OK && log->committer.blocked)
         log_info("a write is no longer blocked", "store=%s", log->committer.name);
     log->committer.blocked = err != OK;
@@ -373,13 +374,13 @@ static int open_databases(struct log_lmdb *log, MDB_dbi *entries, MDB_dbi *meta)
 
 static enum err replace_file(struct log_lmdb *log)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     MDB_dbi entries, meta;
     enum err err = log_rewrite(log->env, log->path, log->stats.used_bytes, &log->rewrite.shortage);
     if (err != OK)
         return err;
-    if (lmdb_env_open(log->path, lmdb_map_bytes(log->env), false, &log->env, message) != OK)
-        panic(EXIT_STATUS_IO, "%s", message);
+    if (lmdb_env_open(log->path, lmdb_map_bytes(log->env), false, &log->env, &why) != OK)
+        panic(EXIT_STATUS_IO, "%s", why.text);
     int code = open_databases(log, &entries, &meta);
     if (code != 0)
         lmdb_txn_panic(log->env, code, "log");
@@ -674,17 +675,17 @@ static const struct log_store_ops ops = {
 
 /* Opens the databases, removes the leftovers of an interrupted defragmentation, and finds the log's
  * first and last entry. */
-static enum err load(struct log_lmdb *log, char *message)
+static enum err load(struct log_lmdb *log, struct error_text *why)
 {
     int code = open_databases(log, &log->log, &log->meta);
     if (code == 0)
         code = remove_copy(log->path);
     if (code != 0)
-        return storage_fail_code(message, code, "read", log->path);
+        return storage_fail_code(why, code, "read", log->path);
 
     enum err err = begin(log);
     if (err != OK)
-        return storage_fail(message, err, "cannot read the log in %.300s: %s", log->path,
+        return storage_fail(why, err, "cannot read the log in %.300s: %s", log->path,
                             err_text(err));
     raft_term base_term;
     err = get_base(log, &log->bounds.compacted, &base_term);
@@ -693,28 +694,27 @@ static enum err load(struct log_lmdb *log, char *message)
                           &log->bounds.next_part);
     loop_reader_end(log->reading);
     if (err != OK)
-        return storage_fail(message, err,
-                            "the log in %.300s has a gap or a damaged page; " DAMAGE_ADVICE,
-                            log->path);
+        return storage_fail(
+            why, err, "the log in %.300s has a gap or a damaged page; " DAMAGE_ADVICE, log->path);
     return OK;
 }
 
 enum err log_lmdb_open(struct data_directory *dir, const struct storage_options *options,
-                       struct log_store **out, char *message)
+                       struct log_store **out, struct error_text *why)
 {
     struct log_lmdb *log = memory_new(sizeof *log);
     log->base.ops = &ops;
     log->directory = dir;
     log->committer.allocation.is_witness = dir->identity.witness;
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
-    enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, message);
+    enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, why);
     log->reading = log->env;
     if (err == OK)
-        err = load(log, message);
+        err = load(log, why);
     if (err == OK) {
         log->writer = writer_new("log-writer", work, on_idle, log, options);
         if (log->writer == NULL)
-            err = storage_fail(message, ERR_IO, "cannot create the log writer thread");
+            err = storage_fail(why, ERR_IO, "cannot create the log writer thread");
     }
     if (err != OK) {
         log_close(&log->base);

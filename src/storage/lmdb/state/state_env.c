@@ -4,6 +4,7 @@
 #include <storage/lmdb/state/state_env.h>
 
 #include <base/blob.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/lmdb/loop_reader.h>
 #include <storage/lmdb_internals/reader_table.h>
@@ -50,10 +51,10 @@ void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB
 }
 
 enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
-                        struct state_env **out, char *message)
+                        struct state_env **out, struct error_text *why)
 {
     MDB_env *lmdb;
-    enum err err = lmdb_env_open(path, map_bytes, false, &lmdb, message);
+    enum err err = lmdb_env_open(path, map_bytes, false, &lmdb, why);
     if (err != OK)
         return err;
     struct state_env *env = memory_new(sizeof *env);
@@ -70,7 +71,7 @@ enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
         code = loop_reader_attach(lmdb);
     if (code != 0) {
         state_env_unref(env);
-        return storage_fail_code(message, code, "read", path);
+        return storage_fail_code(why, code, "read", path);
     }
     *out = env;
     return OK;

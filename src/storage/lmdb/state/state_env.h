@@ -4,6 +4,7 @@
 #define STORAGE_LMDB_STATE_ENV_H
 
 #include <base/err.h>
+#include <base/error_text.h>
 #include <storage/directory_identity.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/lmdb_txn.h>
@@ -35,7 +36,7 @@ void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB
  * If the state's `meta` table has no cluster id, stores `cluster` as the id.  That happens after
  * the operator has run `holdfast recover`. */
 MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
-                                   struct state_env **out, char *message);
+                                   struct state_env **out, struct error_text *why);
 struct state_env *state_env_ref(struct state_env *env);
 void state_env_unref(struct state_env *env); /* Releases a reference.  `env` may be NULL. */
 

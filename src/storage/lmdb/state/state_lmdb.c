@@ -12,6 +12,7 @@
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/job_queue.h>
 #include <base/limits.h>
 #include <base/log.h>
@@ -205,16 +206,16 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
  * it. */
 static void swap_state(struct state_lmdb *state)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     allocation_release_ballast(&state->committer.allocation, state->committer.env);
     int code = swap_in(state->directory);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot install a snapshot in %s: %s", state->directory,
               mdb_strerror(code));
     enum err err =
-        state_env_open(state->path, state->map_bytes, state->cluster, &state->writing, message);
+        state_env_open(state->path, state->map_bytes, state->cluster, &state->writing, &why);
     if (err != OK)
-        panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
+        panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", why.text);
     committer_attach(&state->committer, "state", state->writing->env, state->writing->used_bytes);
     atomic_store(&state->stats.used_bytes, state->writing->used_bytes);
     atomic_store(&state->revisions_bytes, 0);
@@ -686,7 +687,7 @@ static const struct state_store_ops ops = {
 };
 
 enum err state_lmdb_open(struct data_directory *dir, const struct storage_options *options,
-                         struct state_store **out, char *message)
+                         struct state_store **out, struct error_text *why)
 {
     struct state_lmdb *state = memory_new(sizeof *state);
     state->base.ops = &ops;
@@ -698,17 +699,17 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     snprintf(state->path, sizeof state->path, "%s/" STATE_DIRECTORY, dir->path);
     char empty[ENV_PATH_MAX];
     snprintf(empty, sizeof empty, "%s/" EMPTY_STATE_DIRECTORY, dir->path);
-    state->base.damaged = dir->damage[0] != '\0';
+    state->base.damaged = dir->damage.text[0] != '\0';
     state->base.discarded = dir->discarded;
     enum err err = state_env_open(state->base.damaged ? empty : state->path, state->map_bytes,
-                                  state->cluster, &state->env, message);
+                                  state->cluster, &state->env, why);
     if (err == OK) {
         state->writing = state->env;
         committer_attach(&state->committer, "state", state->env->env, state->env->used_bytes);
         atomic_store(&state->stats.used_bytes, state->env->used_bytes);
         state->writer = writer_new("state-writer", write_jobs, on_idle, state, options);
         if (state->writer == NULL)
-            err = storage_fail(message, ERR_IO, "cannot create the state writer thread");
+            err = storage_fail(why, ERR_IO, "cannot create the state writer thread");
     }
     if (err != OK) {
         state_close(&state->base);

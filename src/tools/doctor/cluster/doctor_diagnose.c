@@ -10,6 +10,7 @@
 #include <base/address.h>
 #include <base/arithmetic.h>
 #include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <holdfast/client.h>
 #include <raft/raft.h>
@@ -288,11 +289,12 @@ static void advise_recovery(const struct observed_cluster *cluster,
 
 static void advise_link(const struct observed_link *link, char *out, size_t size)
 {
-    char host[256], why[ADDRESS_WHY_MAX];
+    char host[256];
+    struct error_text why;
     uint16_t port;
     if (strcmp(link->step, "resolve") == 0)
         snprintf(out, size, "check the name on that node's machine: getent hosts %s",
-                 address_parse(link->raft_addr, false, host, &port, why) ? host : "NAME");
+                 address_parse(link->raft_addr, false, host, &port, &why) ? host : "NAME");
     else if (strcmp(link->step, "connect") == 0)
         snprintf(out, size,
                  "check the firewall and --raft-listen; if the members have new addresses, start "
@@ -376,7 +378,8 @@ static bool is_blocked_from_leader(const struct observed_cluster *cluster,
 static void check_packet_sizes(struct report *report, const struct observed_cluster *cluster,
                                const struct observed_member *member)
 {
-    char host[256], why[ADDRESS_WHY_MAX], advice[sizeof host + 256];
+    char host[256], advice[sizeof host + 256];
+    struct error_text why;
     uint16_t port;
     for (const struct observed_node *from = cluster->nodes;
          from < cluster->nodes + cluster->n_nodes; from++) {
@@ -389,7 +392,7 @@ static void check_packet_sizes(struct report *report, const struct observed_clus
             "until this ping gets a reply, and set the MTU to that size plus 28: ping -M do -s "
             "1472 %s",
             link->blocked ? ", or a firewall or proxy" : "",
-            address_parse(member->raft_addr, false, host, &port, why) ? host : "HOST");
+            address_parse(member->raft_addr, false, host, &port, &why) ? host : "HOST");
         report_finding(report, link->blocked ? FINDING_PROBLEM : FINDING_WARNING, "network", advice,
                        "the link from %s to %s %s", node_label(from), member_label(member),
                        link->blocked ? "carries heartbeats, but no entries"

@@ -8,6 +8,7 @@
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/shortage.h>
 #include <base/slice.h>
@@ -145,15 +146,15 @@ static void check_disk(struct directory_check *check)
 
 static struct readonly *open_one(struct directory_check *check, enum readonly_env which)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     struct readonly *readonly;
     if (which == READONLY_LOG ? !check->directory.log : !check->directory.state)
         return NULL;
     directory_check_guard(check, which);
-    enum err err = readonly_open(check->path, which, &readonly, message);
+    enum err err = readonly_open(check->path, which, &readonly, &why);
     if (err != OK)
         problem(check->report, which == READONLY_LOG ? "log" : "state",
-                err == ERR_CORRUPT ? directory_check_advice(check) : "", "%s", message);
+                err == ERR_CORRUPT ? directory_check_advice(check) : "", "%s", why.text);
     return readonly;
 }
 
@@ -170,11 +171,12 @@ static bool begin(struct directory_check *check, struct readonly *readonly, cons
 
 static void read_log_rows(struct directory_check *check)
 {
-    char install[META_TEXT_MAX], message[STORAGE_MESSAGE_MAX];
+    char install[META_TEXT_MAX];
+    struct error_text why;
     if (!begin(check, check->log, "log"))
         return;
-    if (readonly_verify_meta(check->log, message) != OK)
-        problem(check->report, "log", directory_check_advice(check), "%s", message);
+    if (readonly_verify_meta(check->log, &why) != OK)
+        problem(check->report, "log", directory_check_advice(check), "%s", why.text);
     readonly_number(check->log, "base_index", &check->base);
     readonly_number(check->log, "base_term", &check->base_term);
     if (readonly_row(check->log, "install", install, sizeof install))
@@ -254,7 +256,7 @@ static void prepare_advice(struct directory_check *check)
     char *aside = server_aside_command(check->path);
     char *recover = server_tool_command("recover", check->path);
     server_stored_peers(check->path, peers);
-    struct log_facts log;
+    struct stored_log log;
     directory_log_facts(check->path, &log);
     check->is_witness = log.is_witness;
     bool has_peers_to_copy_from = peers[0] != '\0';
@@ -284,16 +286,16 @@ static void prepare_advice(struct directory_check *check)
 
 int doctor_offline(struct report *report, const char *path)
 {
-    char message[STORAGE_MESSAGE_MAX];
+    struct error_text why;
     struct directory_check check = { .report = report };
     set_path(&check, path);
-    enum err err = directory_scan(path, &check.directory, message);
+    enum err err = directory_scan(path, &check.directory, &why);
     if (err != OK)
-        return usage_error("%s", message);
+        return usage_error("%s", why.text);
     /* Another version of Holdfast may lay out its files differently.  The checks below would
      * mistake the different layout for damage, and advise replacing an intact directory. */
-    if (directory_scan_versions(check.path, message) != OK) {
-        problem(report, "version", "", "nothing was checked, because %s", message);
+    if (directory_scan_versions(check.path, &why) != OK) {
+        problem(report, "version", "", "nothing was checked, because %s", why.text);
         return report_end(report);
     }
     if (check.directory.restoring && !check.directory.log) {

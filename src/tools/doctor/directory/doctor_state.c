@@ -120,7 +120,7 @@ void doctor_check_state(struct directory_check *directory)
     if (err != OK)
         problem(check.report, "state",
                 directory->is_repairable ? check.advice : directory_check_advice(directory), "%s",
-                verifier->fault);
+                verifier->fault.text);
     else
         passed(check.report, "state",
                "%s at entry %" PRIu64 ", all checksums match; %s %016" PRIx64,
