@@ -6,8 +6,8 @@
  *
  * All functions are thread-safe, except admission_open and admission_close.  The caller supplies
  * the time: `now_ms` is from a monotonic clock, and `wall_ms` is milliseconds since 1970. */
-#ifndef HOLDFAST_ADMISSION_H
-#define HOLDFAST_ADMISSION_H
+#ifndef ADMISSION_ADMISSION_H
+#define ADMISSION_ADMISSION_H
 
 #include <auth/auth.h>
 #include <base/blob.h>

@@ -1,7 +1,7 @@
 /* new_credentials.h - creates the cluster's tokens, sets users' passwords, and exchanges a
  * password for a login token.  src/admission/credential.c explains the format of the tokens. */
-#ifndef HOLDFAST_NEW_CREDENTIALS_H
-#define HOLDFAST_NEW_CREDENTIALS_H
+#ifndef ADMISSION_NEW_CREDENTIALS_H
+#define ADMISSION_NEW_CREDENTIALS_H
 
 #include <auth/auth.h>
 #include <base/err.h>

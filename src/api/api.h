@@ -5,8 +5,8 @@
  * responses.  It may start HTTP threads of its own.
  *
  * The functions below must be called on the thread of the node's event loop. */
-#ifndef HOLDFAST_API_H
-#define HOLDFAST_API_H
+#ifndef API_API_H
+#define API_API_H
 
 #include <admission/admission.h>
 #include <base/err.h>

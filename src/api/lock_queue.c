@@ -46,7 +46,7 @@ static void clear_waiter(void *ctx)
     blob_unref(waiter->predecessor);
     free(waiter->ahead);
     blob_unref(waiter->prefix_end);
-    kv_page_clear(&waiter->items);
+    encoded_items_clear(&waiter->items);
 }
 
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name)
@@ -113,7 +113,7 @@ static void on_listed(struct call *call)
     struct lock_waiter *waiter = call->ctx;
     const struct list_result *page = &call->op.list.page;
     struct kv_item item;
-    for (size_t at = 0; call->op.err == OK && kv_page_next(&page->items, &at, &item);)
+    for (size_t at = 0; call->op.err == OK && encoded_items_next(&page->items, &at, &item);)
         if (waiter->uses_etcd_api || is_queue_entry(waiter, &item))
             waiter->visit(waiter, &item);
     if (call->op.err == OK && page->more) {
@@ -275,12 +275,12 @@ void lock_queue_abandon(struct call *call)
 
 /* Returns true if the waiter's turn might have come, so that it must list the lock's queue again.
  * `changes` are the changes that the waiter's watch has just reported. */
-static bool may_be_next(struct lock_waiter *waiter, const struct kv_page *changes)
+static bool may_be_next(struct lock_waiter *waiter, const struct encoded_items *changes)
 {
     struct kv_change change;
     if (waiter->limit == 1)
         return changes->size > 0;
-    for (size_t at = 0; kv_page_next_change(changes, &at, &change);) {
+    for (size_t at = 0; encoded_items_next_change(changes, &at, &change);) {
         /* An overwrite may detach a key from its lease, which can change whether the key counts as
          * a queue entry (is_queue_entry).  So list the queue again. */
         bool is_overwrite = !change.deleted && change.item.version > 1;

@@ -65,7 +65,7 @@ struct lock_waiter {
     uint32_t op_timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
-    struct kv_page items;
+    struct encoded_items items;
 
     /* ---- Fields that lock_queue.c sets, and the handler may read */
     /* The lock's name, the prefix of its waiters' keys, and this waiter's key: for example "jobs",

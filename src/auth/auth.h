@@ -7,8 +7,8 @@
  * applied, so that all nodes reach the same decision.
  *
  * The functions here are pure: they do no I/O and read no clock. */
-#ifndef HOLDFAST_AUTH_H
-#define HOLDFAST_AUTH_H
+#ifndef AUTH_AUTH_H
+#define AUTH_AUTH_H
 
 #include <base/blob.h>
 #include <base/limits.h>

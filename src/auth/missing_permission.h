@@ -1,7 +1,7 @@
 /* missing_permission.h - describes which permission a refused request lacks, for the error
  * message. */
-#ifndef HOLDFAST_MISSING_PERMISSION_H
-#define HOLDFAST_MISSING_PERMISSION_H
+#ifndef AUTH_MISSING_PERMISSION_H
+#define AUTH_MISSING_PERMISSION_H
 
 #include <auth/auth.h>
 #include <base/slice.h>

@@ -1,8 +1,8 @@
 /* permission_checks.h - decides what an identity may do.  auth_rights_init combines the
  * permissions of the identity's roles, and the other functions check keys, ranges of keys and
  * administrative areas against the result. */
-#ifndef HOLDFAST_PERMISSION_CHECKS_H
-#define HOLDFAST_PERMISSION_CHECKS_H
+#ifndef AUTH_PERMISSION_CHECKS_H
+#define AUTH_PERMISSION_CHECKS_H
 
 #include <auth/auth.h>
 #include <base/limits.h>

@@ -2,8 +2,8 @@
  *
  * If several clients edit the same role at once, all their edits take effect.  If each client
  * replaced the whole role instead, only the last change would survive. */
-#ifndef HOLDFAST_ROLE_EDITS_H
-#define HOLDFAST_ROLE_EDITS_H
+#ifndef AUTH_ROLE_EDITS_H
+#define AUTH_ROLE_EDITS_H
 
 #include <auth/auth.h>
 #include <base/err.h>

@@ -1,8 +1,8 @@
 /* backup_checksums.h - computes two checksums of a backup in one pass.  XXH3 is the checksum that
  * the nodes compute, so it shows whether a download is intact.  SHA-256 lets an operator verify the
  * saved file with standard tools such as sha256sum. */
-#ifndef HOLDFAST_BACKUP_CHECKSUMS_H
-#define HOLDFAST_BACKUP_CHECKSUMS_H
+#ifndef BACKUP_BACKUP_CHECKSUMS_H
+#define BACKUP_BACKUP_CHECKSUMS_H
 
 #include <base/error_text.h>
 

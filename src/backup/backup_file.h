@@ -2,8 +2,8 @@
  *
  * The commands backup, doctor, restore and export all use backup_file_open, so they all accept and
  * refuse the same files. */
-#ifndef HOLDFAST_BACKUP_FILE_H
-#define HOLDFAST_BACKUP_FILE_H
+#ifndef BACKUP_BACKUP_FILE_H
+#define BACKUP_BACKUP_FILE_H
 
 #include <base/config/when.h>
 #include <base/err.h>

@@ -6,8 +6,8 @@
  *
  * backup_rotation.h decides which backups to keep.  Functions that return an int return 0 on
  * success, or an errno value. */
-#ifndef HOLDFAST_BACKUP_FOLDER_H
-#define HOLDFAST_BACKUP_FOLDER_H
+#ifndef BACKUP_BACKUP_FOLDER_H
+#define BACKUP_BACKUP_FOLDER_H
 
 #include <backup/backup_file.h>
 

@@ -1,7 +1,7 @@
 /* backup_label.h - the facts about a backup that its state cannot show.  `holdfast backup` adds
  * them to the file as rows of the table `meta`. */
-#ifndef HOLDFAST_BACKUP_LABEL_H
-#define HOLDFAST_BACKUP_LABEL_H
+#ifndef BACKUP_BACKUP_LABEL_H
+#define BACKUP_BACKUP_LABEL_H
 
 #include <base/config/when.h>
 #include <base/err.h>

@@ -8,8 +8,8 @@
  * A *run* is an unbroken piece of one cluster's log, and a *checkpoint* is a full backup within a
  * run.  Only the *head* ever changes.  Its header names its run and its number, so a copy of the
  * folder shows which files it should have.  docs/reference/backup-format.md has the details. */
-#ifndef HOLDFAST_BACKUP_LISTING_H
-#define HOLDFAST_BACKUP_LISTING_H
+#ifndef BACKUP_BACKUP_LISTING_H
+#define BACKUP_BACKUP_LISTING_H
 
 #include <backup/backup_checksums.h>
 #include <backup/backup_segment.h>

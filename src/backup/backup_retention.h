@@ -4,8 +4,8 @@
  * and neither a gap nor a step of the cluster's clock makes anything expire.  Two intact
  * checkpoints and the entries since the older one always stay.  So do the runs that have another
  * timeline than the newest run. */
-#ifndef HOLDFAST_BACKUP_RETENTION_H
-#define HOLDFAST_BACKUP_RETENTION_H
+#ifndef BACKUP_BACKUP_RETENTION_H
+#define BACKUP_BACKUP_RETENTION_H
 
 #include <backup/backup_listing.h>
 #include <raft/raft.h>

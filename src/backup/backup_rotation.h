@@ -11,8 +11,8 @@
  * A cluster that begins empty gets a new timeline.  A restored or recovered cluster keeps the old
  * cluster's timeline and skips to a higher revision, so its backups do replace those of the old
  * cluster. */
-#ifndef HOLDFAST_BACKUP_ROTATION_H
-#define HOLDFAST_BACKUP_ROTATION_H
+#ifndef BACKUP_BACKUP_ROTATION_H
+#define BACKUP_BACKUP_ROTATION_H
 
 #include <backup/backup_file.h>
 #include <backup/backup_folder.h>

@@ -3,8 +3,8 @@
  *
  * The header says what the blocks hold, so a moment can be chosen without reading entries.  It also
  * says where the blocks end, so damage is never mistaken for an interrupted write. */
-#ifndef HOLDFAST_BACKUP_SEGMENT_H
-#define HOLDFAST_BACKUP_SEGMENT_H
+#ifndef BACKUP_BACKUP_SEGMENT_H
+#define BACKUP_BACKUP_SEGMENT_H
 
 #include <base/config/when.h>
 #include <wire/entry_block.h>

@@ -3,8 +3,8 @@
  *
  * The result is the state that was asked for, or a refusal that names the choices.  After an error,
  * backup_source.file.message says what is wrong, and backup_file_fail prints that message. */
-#ifndef HOLDFAST_BACKUP_SOURCE_H
-#define HOLDFAST_BACKUP_SOURCE_H
+#ifndef BACKUP_BACKUP_SOURCE_H
+#define BACKUP_BACKUP_SOURCE_H
 
 #include <backup/backup_checksums.h>
 #include <backup/backup_file.h>

@@ -3,8 +3,8 @@
  *
  * Readers refuse a backup without its trailer.  The writer adds the trailer only after all checks,
  * so even a pipe never receives a complete backup from a command that fails. */
-#ifndef HOLDFAST_BACKUP_WRITER_H
-#define HOLDFAST_BACKUP_WRITER_H
+#ifndef BACKUP_BACKUP_WRITER_H
+#define BACKUP_BACKUP_WRITER_H
 
 #include <backup/backup_checksums.h>
 #include <backup/backup_label.h>

@@ -1,7 +1,7 @@
 /* run_reader.h - reads and verifies the checkpoints and the entries of a run.  The follower may
  * be writing meanwhile. */
-#ifndef HOLDFAST_RUN_READER_H
-#define HOLDFAST_RUN_READER_H
+#ifndef BACKUP_RUN_READER_H
+#define BACKUP_RUN_READER_H
 
 #include <backup/backup_checksums.h>
 #include <backup/backup_file.h>

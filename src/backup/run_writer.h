@@ -3,8 +3,8 @@
  * The caller must have locked the folder.  Times named now_ms are on the monotonic clock.
  * Functions that return an int return 0 or an errno value.  After an error, the folder is as after
  * a crash: close the writer, and open it again with a new listing. */
-#ifndef HOLDFAST_RUN_WRITER_H
-#define HOLDFAST_RUN_WRITER_H
+#ifndef BACKUP_RUN_WRITER_H
+#define BACKUP_RUN_WRITER_H
 
 #include <backup/backup_listing.h>
 #include <backup/backup_segment.h>

@@ -4,8 +4,8 @@
  * On a full disk, these functions return ERR_NO_SPACE instead of waiting for space forever.  After
  * that error, close the store before freeing the state machine, because the store's unfinished
  * write still uses the state machine's memory. */
-#ifndef HOLDFAST_STATE_FLUSH_H
-#define HOLDFAST_STATE_FLUSH_H
+#ifndef BACKUP_STATE_FLUSH_H
+#define BACKUP_STATE_FLUSH_H
 
 #include <base/err.h>
 #include <statemachine/statemachine.h>

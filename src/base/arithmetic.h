@@ -1,7 +1,7 @@
 /* arithmetic.h - minimum, maximum and saturating subtraction for unsigned sizes and times.  These
  * are functions, so unlike the macros MIN and MAX they evaluate each argument only once. */
-#ifndef HOLDFAST_ARITHMETIC_H
-#define HOLDFAST_ARITHMETIC_H
+#ifndef BASE_ARITHMETIC_H
+#define BASE_ARITHMETIC_H
 
 #include <stdint.h>
 

@@ -1,8 +1,8 @@
 /* blob.h - a blob owns some bytes and counts its references, so that several modules and threads
  * can share one value without copying it.  This header also has the allocation functions that
  * exit the process when memory is exhausted. */
-#ifndef HOLDFAST_BLOB_H
-#define HOLDFAST_BLOB_H
+#ifndef BASE_BLOB_H
+#define BASE_BLOB_H
 
 #include <base/slice.h>
 

@@ -19,8 +19,8 @@
  * A budget only counts and advises.  The caller does the actual refusing and evicting.  All
  * functions are thread-safe and deterministic.  A budget owns no memory while no client holds
  * anything, so it needs no destructor. */
-#ifndef HOLDFAST_BUDGET_H
-#define HOLDFAST_BUDGET_H
+#ifndef BASE_BUDGET_H
+#define BASE_BUDGET_H
 
 #include <bsd/sys/tree.h>
 #include <pthread.h>

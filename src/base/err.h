@@ -4,8 +4,8 @@
  * Two kinds of failure have no code, because they end the process (panic.h): a bug fails an ASSERT,
  * and a failure of the machine calls panic.  Every other failure is returned as an `enum err`,
  * which the caller must handle. */
-#ifndef HOLDFAST_ERR_H
-#define HOLDFAST_ERR_H
+#ifndef BASE_ERR_H
+#define BASE_ERR_H
 
 #include <stdbool.h>
 

@@ -4,8 +4,8 @@
  * The values are counted in buckets.  Larger values have wider buckets, so that a reported quantile
  * is never off by more than a sixteenth of its value.  Adding a value takes a few nanoseconds and
  * allocates nothing.  The counts are never reset.  A histogram is not thread-safe. */
-#ifndef HOLDFAST_HISTOGRAM_H
-#define HOLDFAST_HISTOGRAM_H
+#ifndef BASE_HISTOGRAM_H
+#define BASE_HISTOGRAM_H
 
 #include <stdint.h>
 

@@ -6,8 +6,8 @@
  * allocated.  The queue accepts any number of these, so the sender must limit them.  The second
  * kind is a "record": a copy of some bytes, such as a log line, that the queue allocates itself.  A
  * record is dropped if the queue is full. */
-#ifndef HOLDFAST_JOB_QUEUE_H
-#define HOLDFAST_JOB_QUEUE_H
+#ifndef BASE_JOB_QUEUE_H
+#define BASE_JOB_QUEUE_H
 
 #include <base/blob.h>
 #include <base/slice.h>

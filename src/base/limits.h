@@ -1,16 +1,16 @@
 /* limits.h - the limits that clients can reach, and the limits that several modules share.  A
  * limit that only one module uses is defined in that module.  Sizes are in bytes, unless the
  * name says otherwise. */
-#ifndef HOLDFAST_LIMITS_H
-#define HOLDFAST_LIMITS_H
+#ifndef BASE_LIMITS_H
+#define BASE_LIMITS_H
 
 enum {
     /* ---- keys, values and requests */
 
     KEY_SIZE_MAX = 8192, /* A key has from 1 to this many bytes. */
-    /* A key longer than this is stored in several pieces (segments), because LMDB limits the
-     * size of its keys.  Each further segment makes a lookup more expensive. */
-    KEY_SEGMENT_SIZE = 448,
+    /* A key longer than this is stored in several pieces (fragments), because LMDB limits the
+     * size of its keys.  Each further fragment makes a lookup more expensive. */
+    KEY_FRAGMENT_SIZE = 448,
     /* Each stored key counts this many bytes against the storage quota, in addition to the sizes of
      * the key and its value. */
     KEY_OVERHEAD = 80,

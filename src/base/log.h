@@ -8,8 +8,8 @@
  * literally in the format string, and a given key must always have a number or always have a string
  * as its value.  Never log stored values or secrets.  Any thread may log, and lines from different
  * threads are never interleaved. */
-#ifndef HOLDFAST_LOG_H
-#define HOLDFAST_LOG_H
+#ifndef BASE_LOG_H
+#define BASE_LOG_H
 
 #include <stdint.h>
 

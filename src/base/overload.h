@@ -1,8 +1,8 @@
 /* overload.h - counts how often each limit of this process has turned a client away.  The counts
  * appear in the log, in /status, in the metrics and in `holdfast doctor`, so that an operator knows
  * which limit to raise.  All functions are thread-safe. */
-#ifndef HOLDFAST_OVERLOAD_H
-#define HOLDFAST_OVERLOAD_H
+#ifndef BASE_OVERLOAD_H
+#define BASE_OVERLOAD_H
 
 #include <stdbool.h>
 #include <stdint.h>

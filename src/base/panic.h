@@ -3,8 +3,8 @@
  * Use ASSERT for conditions that only a bug can break.  It is compiled into every build.  Never
  * assert anything about input from the network, a disk or a user.  Use panic() for failures of the
  * machine, such as a failed commit or a corrupt record.  Any thread may use either. */
-#ifndef HOLDFAST_PANIC_H
-#define HOLDFAST_PANIC_H
+#ifndef BASE_PANIC_H
+#define BASE_PANIC_H
 
 #include <stdbool.h>
 

@@ -2,8 +2,8 @@
  *
  * `*` matches any sequence of bytes that has no `/`, and `**` matches any sequence of bytes.  A
  * backslash makes the next byte literal.  A pattern must match the whole key. */
-#ifndef HOLDFAST_PATTERN_H
-#define HOLDFAST_PATTERN_H
+#ifndef BASE_PATTERN_H
+#define BASE_PATTERN_H
 
 #include <base/limits.h>
 #include <base/slice.h>

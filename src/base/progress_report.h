@@ -1,7 +1,7 @@
-/* progress_report.h - reports how far a long task, such as a restore, has come, and estimates the time
- * that remains. */
-#ifndef HOLDFAST_PROGRESS_H
-#define HOLDFAST_PROGRESS_H
+/* progress_report.h - reports how far a long task, such as a restore, has come, and estimates the
+ * time that remains. */
+#ifndef BASE_PROGRESS_REPORT_H
+#define BASE_PROGRESS_REPORT_H
 
 #include <stdint.h>
 

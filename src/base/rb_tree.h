@@ -1,6 +1,6 @@
 /* rb_tree.h - an addition to libbsd's red-black trees. */
-#ifndef HOLDFAST_RB_TREE_H
-#define HOLDFAST_RB_TREE_H
+#ifndef BASE_RB_TREE_H
+#define BASE_RB_TREE_H
 
 #include <bsd/sys/tree.h>
 

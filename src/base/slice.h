@@ -1,8 +1,8 @@
 /* slice.h - a slice is a pointer to borrowed bytes, with their size.  Keys and values may
  * contain NUL, so they are passed as slices, not as C strings.  This header also has helpers for
  * ranges of keys, and for numbers that are stored as bytes. */
-#ifndef HOLDFAST_SLICE_H
-#define HOLDFAST_SLICE_H
+#ifndef BASE_SLICE_H
+#define BASE_SLICE_H
 
 #include <endian.h>
 #include <stdbool.h>

@@ -70,7 +70,7 @@ enum {
 };
 
 /* The state of one library call across all its attempts. */
-struct call {
+struct client_call {
     struct holdfast *db;
     const struct request *request;
     struct result *result;
@@ -115,7 +115,7 @@ enum verdict { CALL_DONE, CALL_TRY_NEXT };
  * The deadline is not extended if the call is a write that may already have been applied.  A late
  * retry could arrive after the cluster has forgotten the write's idempotency key, and the write
  * would be applied twice. */
-static void extend_deadline_by_lookup(struct call *call, uint64_t lookup_ms)
+static void extend_deadline_by_lookup(struct client_call *call, uint64_t lookup_ms)
 {
     if (call->rounds > 0 || call->key.outcome_unknown)
         return;
@@ -129,7 +129,7 @@ static void extend_deadline_by_lookup(struct call *call, uint64_t lookup_ms)
  * Set `shows_readiness` if the HTTP status shows whether the node can serve requests: for
  * GET /readyz, or if the response shows that the node knows a leader.  Any status but 503 then
  * marks the node as ready, and the client skips GET /readyz for that node for a while. */
-static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
+static void learn_from(struct client_call *call, const char *node, const struct exchange *exchange,
                        bool shows_readiness)
 {
     struct holdfast *db = call->db;
@@ -158,7 +158,8 @@ static void learn_from(struct call *call, const char *node, const struct exchang
 }
 
 /* Sets the result's error for a request that could not be sent to `node` at all. */
-static void report_unreachable(struct call *call, const char *node, const struct exchange *exchange)
+static void report_unreachable(struct client_call *call, const char *node,
+                               const struct exchange *exchange)
 {
     if (exchange->untrusted) {
         result_error(call->result, HOLDFAST_UNTRUSTED, "%s", exchange->error);
@@ -172,7 +173,7 @@ static void report_unreachable(struct call *call, const char *node, const struct
 
 /* Sets the result's error and outcome for an exchange that ended without a complete response, and
  * decides whether another node may be tried. */
-static enum verdict handle_failure(struct call *call, const char *node,
+static enum verdict handle_failure(struct client_call *call, const char *node,
                                    const struct exchange *exchange)
 {
     struct result *result = call->result;
@@ -210,7 +211,7 @@ static enum verdict handle_failure(struct call *call, const char *node,
     return must_not_repeat || result->failed ? CALL_DONE : CALL_TRY_NEXT;
 }
 
-static enum verdict handle_invalid_response(struct call *call, const char *node, int status)
+static enum verdict handle_invalid_response(struct client_call *call, const char *node, int status)
 {
     bool is_write = call->request->is_write;
     result_error(call->result, HOLDFAST_BROKEN_ANSWER,
@@ -219,7 +220,7 @@ static enum verdict handle_invalid_response(struct call *call, const char *node,
     return is_write ? CALL_DONE : CALL_TRY_NEXT;
 }
 
-static enum verdict handle_error_response(struct call *call, const char *node, cJSON *json,
+static enum verdict handle_error_response(struct client_call *call, const char *node, cJSON *json,
                                           struct exchange *exchange)
 {
     struct holdfast_result *r = &call->result->public;
@@ -256,7 +257,8 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
     return again ? CALL_TRY_NEXT : CALL_DONE;
 }
 
-static enum verdict handle_response(struct call *call, const char *node, struct exchange *exchange)
+static enum verdict handle_response(struct client_call *call, const char *node,
+                                    struct exchange *exchange)
 {
     struct result *result = call->result;
     struct holdfast_result *r = &result->public;
@@ -300,7 +302,7 @@ static enum verdict handle_response(struct call *call, const char *node, struct 
 
 /* Returns true if the call has no other node to fall back on, because the application named one
  * node or the handle knows only one. */
-static bool has_single_node(struct call *call)
+static bool has_single_node(struct client_call *call)
 {
     pthread_mutex_lock(&call->db->lock);
     bool alone = call->only_node != NULL || nodes_count(&call->db->nodes) == 1;
@@ -309,7 +311,7 @@ static bool has_single_node(struct call *call)
 }
 
 /* Returns true if the request should be sent even to a node whose readiness check answered 503. */
-static bool accepts_unready_node(const struct call *call, uint64_t now)
+static bool accepts_unready_node(const struct client_call *call, uint64_t now)
 {
     const struct request *request = call->request;
     if (request->works_without_leader)
@@ -327,7 +329,8 @@ static bool accepts_unready_node(const struct call *call, uint64_t now)
 
 /* Records in the result why `node` failed its readiness check.  If the result already has an HTTP
  * response from an earlier attempt, keeps that response, which is more informative. */
-static void report_unready(struct call *call, const char *node, const struct exchange *exchange)
+static void report_unready(struct client_call *call, const char *node,
+                           const struct exchange *exchange)
 {
     struct result *result = call->result;
     struct holdfast_result *r = &result->public;
@@ -359,7 +362,8 @@ static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remainin
 
 /* Sends GET /readyz to the node with a short timeout.  `out` gets the status and the headers, and
  * the body is discarded. */
-static void ask_ready(struct call *call, const char *node, uint64_t now, struct exchange *out)
+static void ask_ready(struct client_call *call, const char *node, uint64_t now,
+                      struct exchange *out)
 {
     static const struct request ready = { .method = "GET", .target = "/readyz" };
     uint32_t remaining = (uint32_t)min_u64(call->deadline_ms - now, UINT32_MAX);
@@ -378,7 +382,7 @@ static void ask_ready(struct call *call, const char *node, uint64_t now, struct 
 
 /* Asks `node` whether it is ready, and returns true if the request should be sent to it.  Otherwise
  * `call->result` records why the node was skipped. */
-static bool check_node(struct call *call, const char *node, uint64_t now)
+static bool check_node(struct client_call *call, const char *node, uint64_t now)
 {
     struct exchange exchange;
     ask_ready(call, node, now, &exchange);
@@ -391,7 +395,7 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
 }
 
 /* Returns true if the last attempt was refused, and can be repeated with a new token. */
-static bool switch_token(struct call *call)
+static bool switch_token(struct client_call *call)
 {
     const struct holdfast_result *r = &call->result->public;
     if (call->switched_token || !handle_renew_token(call->db, r, call->token_version))
@@ -407,7 +411,7 @@ static bool switch_token(struct call *call)
     return true;
 }
 
-static enum verdict try_node(struct call *call, const char *node, uint64_t now)
+static enum verdict try_node(struct client_call *call, const char *node, uint64_t now)
 {
     struct holdfast *db = call->db;
     uint32_t remaining = (uint32_t)(call->deadline_ms - now);
@@ -469,7 +473,7 @@ static uint32_t random_below(uint32_t n)
 /* Sleeps before the call tries all nodes once more, and resets the record of which nodes were
  * tried.  The pause grows exponentially with each pass over the nodes, and half of the pause is
  * random.  Returns false, without sleeping, if the pause would reach the call's deadline. */
-static bool back_off(struct call *call)
+static bool back_off(struct client_call *call)
 {
     uint32_t max_ms =
         call->rounds < DOUBLINGS_MAX ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
@@ -494,7 +498,7 @@ static bool back_off(struct call *call)
 
 /* Chooses the next node to ask, and writes its URL to `node`.  If all nodes have been asked, it
  * first pauses and starts over.  Returns false if the call must give up. */
-static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
+static bool choose_node(struct client_call *call, char node[HOLDFAST_URL_MAX])
 {
     struct holdfast *db = call->db;
     if (call->only_node != NULL) {
@@ -530,7 +534,7 @@ static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
  * have dropped it silently.  Without the test, the real request would wait for its whole timeout,
  * and a write would end with an unknown outcome.  If the test fails, libcurl closes the connection,
  * and the real request gets a new one. */
-static void check_idle_connection(struct call *call, const char *node, uint64_t now)
+static void check_idle_connection(struct client_call *call, const char *node, uint64_t now)
 {
     uint64_t used_ms = call->connection->used_ms;
     struct exchange exchange;
@@ -538,7 +542,7 @@ static void check_idle_connection(struct call *call, const char *node, uint64_t 
         ask_ready(call, node, now, &exchange);
 }
 
-static bool is_ready(struct call *call, const char *node, uint64_t now)
+static bool is_ready(struct client_call *call, const char *node, uint64_t now)
 {
     pthread_mutex_lock(&call->db->lock);
     bool known = nodes_is_ready(&call->db->nodes, node, now);
@@ -552,7 +556,7 @@ static bool is_ready(struct call *call, const char *node, uint64_t now)
 /* Returns true if there is time for another attempt.  A write is not retried just before the
  * deadline: the retry would probably time out, and turn the certain outcome "not applied" into
  * "unknown". */
-static bool has_time_for_attempt(const struct call *call, uint64_t now)
+static bool has_time_for_attempt(const struct client_call *call, uint64_t now)
 {
     bool again = call->result->public.attempts > 0 && call->request->is_write;
     return now + (again ? WRITE_AGAIN_MIN_MS : 0) < call->deadline_ms;
@@ -560,12 +564,12 @@ static bool has_time_for_attempt(const struct call *call, uint64_t now)
 
 /* Returns true if a callback of the application has forked during this call, and this process is
  * the child. */
-static bool is_inherited(const struct call *call)
+static bool is_inherited(const struct client_call *call)
 {
     return fork_is_inherited(call->connection->generation);
 }
 
-static void try_until_done(struct call *call)
+static void try_until_done(struct client_call *call)
 {
     char node[HOLDFAST_URL_MAX];
     while (!request_is_cancelled(call->request) && choose_node(call, node) && !is_inherited(call)) {
@@ -627,11 +631,11 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
         return 0;
     uint64_t quarter_ms = (deadline_ms - now) / 4;
     uint64_t most_ms = min_u64(quarter_ms, REFRESH_TIMEOUT_MS);
-    struct call call = { .db = db,
-                         .request = &request,
-                         .result = result,
-                         .connection = connection,
-                         .deadline_ms = now + most_ms };
+    struct client_call call = { .db = db,
+                                .request = &request,
+                                .result = result,
+                                .connection = connection,
+                                .deadline_ms = now + most_ms };
     char node[HOLDFAST_URL_MAX];
     pthread_mutex_lock(&db->lock);
     bool found = nodes_pick(&db->nodes, &call.round, false, now, node);
@@ -647,20 +651,20 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
 
 /* Gives the call its timeout, counted from `start_ms`.  In the last quarter of that time, the call
  * also tries nodes that report that they are not ready. */
-static void set_deadline(struct call *call, uint64_t start_ms)
+static void set_deadline(struct client_call *call, uint64_t start_ms)
 {
     call->deadline_ms = start_ms + call->timeout_ms;
     call->last_resort_ms = call->deadline_ms - call->timeout_ms / 4;
 }
 
-static void allow_full_wait(struct call *call)
+static void allow_full_wait(struct client_call *call)
 {
     uint32_t poll_ms = call->request->poll_ms != 0 ? call->request->poll_ms : POLL_MS;
     call->poll_ms = (uint32_t)max_u64(min_u64(poll_ms, POLL_MS), WAIT_MIN_MS);
     set_deadline(call, call->wait_until_ms);
 }
 
-static void set_times(struct call *call, uint32_t timeout_ms)
+static void set_times(struct client_call *call, uint32_t timeout_ms)
 {
     const struct request *request = call->request;
     uint64_t now = monotonic_ms();
@@ -677,7 +681,7 @@ static void set_times(struct call *call, uint32_t timeout_ms)
 
 /* If a poll has answered that the request is still waiting, prepares the next poll, and returns
  * true. */
-static bool prepare_next_poll(struct call *call)
+static bool prepare_next_poll(struct client_call *call)
 {
     struct result *result = call->result;
     if (call->request->wait_ms == 0 || result->public.error != HOLDFAST_OK || result->failed ||
@@ -703,7 +707,7 @@ static bool prepare_next_poll(struct call *call)
     return true;
 }
 
-static bool call_init(struct call *call, const struct holdfast_call *asked,
+static bool call_init(struct client_call *call, const struct holdfast_call *asked,
                       char only_node[HOLDFAST_URL_MAX])
 {
     struct holdfast *db = call->db;
@@ -733,18 +737,18 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
 
 /* Takes a cancelled call out of the queue of waiters for a lock.  The node's response becomes the
  * call's result. */
-static void withdraw(struct call *call)
+static void withdraw(struct client_call *call)
 {
     struct request request = *call->request;
     /* Without a wait, the node grants the lock if its turn has come, and otherwise removes the
      * waiter.  It finds the waiter by `resume`, or else by the idempotency key. */
     request.wait_ms = 0;
     request.cancel = NULL;
-    struct call last = { .db = call->db,
-                         .request = &request,
-                         .result = call->result,
-                         .connection = call->connection,
-                         .key = call->key };
+    struct client_call last = { .db = call->db,
+                                .request = &request,
+                                .result = call->result,
+                                .connection = call->connection,
+                                .key = call->key };
     memcpy(last.resume, call->resume, sizeof(last.resume));
     set_times(&last, call->db->timeout_ms);
     try_until_done(&last);
@@ -754,7 +758,7 @@ static void withdraw(struct call *call)
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *asked,
               struct result *result)
 {
-    struct call call = { .db = db, .request = request, .result = result };
+    struct client_call call = { .db = db, .request = request, .result = result };
     char only_node[HOLDFAST_URL_MAX];
     if (!call_init(&call, asked, only_node))
         return;

@@ -1,6 +1,6 @@
 /* http_client.h - sends one HTTP request to another node, on a new connection. */
-#ifndef HOLDFAST_HTTP_CLIENT_H
-#define HOLDFAST_HTTP_CLIENT_H
+#ifndef DIAL_HTTP_CLIENT_H
+#define DIAL_HTTP_CLIENT_H
 
 #include <base/blob.h>
 #include <base/slice.h>

@@ -1,7 +1,7 @@
 /* name_lookup.h - runs a blocking name lookup on a thread of its own, and reports the result on the
  * event loop. */
-#ifndef HOLDFAST_LOOKUP_H
-#define HOLDFAST_LOOKUP_H
+#ifndef DIAL_NAME_LOOKUP_H
+#define DIAL_NAME_LOOKUP_H
 
 #include <stddef.h>
 

@@ -10,8 +10,8 @@
  *
  * These functions never run a callback of the caller's, such as one set with grpc_listen, before
  * they return. */
-#ifndef HOLDFAST_GRPC_H
-#define HOLDFAST_GRPC_H
+#ifndef HTTP_GRPC_H
+#define HTTP_GRPC_H
 
 #include <base/blob.h>
 #include <base/slice.h>

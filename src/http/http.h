@@ -8,8 +8,8 @@
  * Another thread may read an unanswered request (method, path, target, query, headers, body) while
  * the owning thread does not touch the request.  Create and free servers only while no other thread
  * runs a server. */
-#ifndef HOLDFAST_HTTP_H
-#define HOLDFAST_HTTP_H
+#ifndef HTTP_HTTP_H
+#define HTTP_HTTP_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -17,7 +17,7 @@
 #include <http/http.h>
 #include <http/http2/h2.h>
 #include <http/listen.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/request/request.h>
 #include <http/response/reply.h>
 #include <http/response/response.h>

@@ -23,7 +23,7 @@
 #include <http/http.h>
 #include <http/listen.h>
 #include <http/request/chunked_body.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/request/header_list.h>
 #include <http/request/query.h>
 #include <http/stranger_queue.h>

@@ -14,7 +14,7 @@
 #include <http/evict.h>
 #include <http/http.h>
 #include <http/http2/h2.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/response/response.h>
 #include <tls/tls.h>
 

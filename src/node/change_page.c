@@ -16,13 +16,13 @@ struct encoding {
 
 struct change_page {
     atomic_uint references;
-    struct kv_page changes;
+    struct encoded_items changes;
     /* A cache of `changes` in serialized form, with one slot per output format.  The slots are
      * filled from the front, and unused ones are NULL. */
     _Atomic(struct encoding *) encodings[CHANGE_PAGE_ENCODINGS_MAX];
 };
 
-struct change_page *change_page_new(struct kv_page changes)
+struct change_page *change_page_new(struct encoded_items changes)
 {
     struct change_page *page = memory_new(sizeof *page);
     atomic_init(&page->references, 1);
@@ -49,13 +49,13 @@ void change_page_unref(struct change_page *page)
         return;
     for (int i = 0; i < CHANGE_PAGE_ENCODINGS_MAX; i++)
         free_encoding(atomic_load(&page->encodings[i]));
-    kv_page_clear(&page->changes);
+    encoded_items_clear(&page->changes);
     free(page);
 }
 
-const struct kv_page *change_page_changes(const struct change_page *page)
+const struct encoded_items *change_page_changes(const struct change_page *page)
 {
-    static const struct kv_page no_changes;
+    static const struct encoded_items no_changes;
     return page != NULL ? &page->changes : &no_changes;
 }
 

@@ -7,8 +7,8 @@
  * become stale.
  *
  * Any thread that holds a reference may call these functions. */
-#ifndef HOLDFAST_CHANGE_PAGE_H
-#define HOLDFAST_CHANGE_PAGE_H
+#ifndef NODE_CHANGE_PAGE_H
+#define NODE_CHANGE_PAGE_H
 
 #include <base/blob.h>
 #include <wire/kv.h>
@@ -28,11 +28,11 @@ enum {
 };
 
 /* Takes ownership of `changes`, and returns a page with one reference. */
-struct change_page *change_page_new(struct kv_page changes);
+struct change_page *change_page_new(struct encoded_items changes);
 struct change_page *change_page_ref(struct change_page *page); /* Returns `page`. */
 void change_page_unref(struct change_page *page);              /* Does nothing for NULL. */
 /* Returns the changes, which stay valid as long as the page.  For NULL, returns no changes. */
-const struct kv_page *change_page_changes(const struct change_page *page);
+const struct encoded_items *change_page_changes(const struct change_page *page);
 
 /* Describes one way to encode a page.  The page uses this struct as the key of its cache of encoded
  * bytes, so two equal structs must produce the same bytes for the page. */

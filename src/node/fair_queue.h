@@ -3,8 +3,8 @@
  *
  * Example: if client A adds A1, A2 and A3, and then client B adds B1, the requests leave the queue
  * in the order A1, B1, A2, A3. */
-#ifndef HOLDFAST_FAIR_QUEUE_H
-#define HOLDFAST_FAIR_QUEUE_H
+#ifndef NODE_FAIR_QUEUE_H
+#define NODE_FAIR_QUEUE_H
 
 #include <node/op.h>
 #include <node/op_list.h>

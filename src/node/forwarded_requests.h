@@ -7,8 +7,8 @@
  * reply if it may be a duplicate, for example if this node could have seen it before a restart.
  * Running the request could apply it twice, and a refusal could wrongly say that it was not
  * applied. */
-#ifndef NODE_REQUESTS_FORWARDED_REQUESTS_H
-#define NODE_REQUESTS_FORWARDED_REQUESTS_H
+#ifndef NODE_FORWARDED_REQUESTS_H
+#define NODE_FORWARDED_REQUESTS_H
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>

@@ -18,7 +18,7 @@
 #include <base/log.h>
 #include <base/panic.h>
 #include <node/forwarded_requests.h>
-#include <node/health/health_probes.h>
+#include <node/health/health_reports.h>
 #include <node/identity/digest_check.h>
 #include <node/identity/lost_writes.h>
 #include <node/identity/peer_identity.h>
@@ -210,7 +210,7 @@ static void on_info(struct node *node, raft_id from, const struct frame *frame)
 static void on_report(struct node *node, raft_id from, const struct frame *frame)
 {
     charge_limit_on_report(node, from, frame);
-    probes_on_report(node, from, frame);
+    reports_on_report(node, from, frame);
 }
 
 static void (*const handlers[])(struct node *node, raft_id from, const struct frame *frame) = {
@@ -230,7 +230,7 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_DIGEST_REPLY] = digest_on_reply,
     [FRAME_ACKNOWLEDGED] = lost_on_receipt,
     [FRAME_REPORT] = on_report,
-    [FRAME_REPORT_REPLY] = probes_on_reply,
+    [FRAME_REPORT_REPLY] = reports_on_reply,
 };
 _Static_assert(sizeof handlers / sizeof *handlers == FRAME_TYPE_LAST + 1, "raise FRAME_TYPE_LAST");
 
@@ -303,7 +303,7 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     /* Only a failed control connection shows that the peer is lost.  The bulk connection
      * (LANE_BULK) is reported as unreachable even when its send queue has merely overflowed. */
     if (lane == LANE_CONTROL)
-        probes_peer_lost(node, id);
+        reports_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)
         return;
     peer->silent = true;

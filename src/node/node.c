@@ -14,7 +14,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <node/apply/apply_log.h>
-#include <node/health/health_probes.h>
+#include <node/health/health_reports.h>
 #include <node/health/latency.h>
 #include <node/health/leadership.h>
 #include <node/health/probation.h>
@@ -24,7 +24,7 @@
 #include <node/identity/digest_check.h>
 #include <node/identity/lost_writes.h>
 #include <node/identity/refusals.h>
-#include <node/identity/split_guard.h>
+#include <node/identity/split.h>
 #include <node/identity/survivors.h>
 #include <node/inbox.h>
 #include <node/log/leader_promise.h>
@@ -130,7 +130,7 @@ static void check_removed(struct node *node)
 
 static void on_step(struct node *node, const struct raft_update *update, bool new_leader)
 {
-    probes_accompany_votes(node, update);
+    reports_accompany_votes(node, update);
     node->vote = update->vote;
     if (update->what & RAFT_FETCH_SNAPSHOT)
         inbox_want_snapshot(node);
@@ -748,12 +748,12 @@ static const struct node_task TASKS[] = {
     { .start = promotion_start, .run = promotion_run, .deadline = promotion_deadline },
 
     /* After a disk problem, probation_run can make this node report itself as unhealthy until the
-     * disk has proved reliable.  This task must come before probes_run, which sends the report to
+     * disk has proved reliable.  This task must come before reports_run, which sends the report to
      * the other members. */
     { .start = probation_start, .run = probation_run },
-    { .start = probes_start,
-      .run = probes_run,
-      .deadline = probes_deadline,
+    { .start = reports_start,
+      .run = reports_run,
+      .deadline = reports_deadline,
       .runs_on_witness = true },
 
     /* Lease keepalives arrive in the write queue, but are answered like reads.  Take them out
@@ -788,7 +788,7 @@ static const struct node_task TASKS[] = {
     { .run = reads_run_large, .budget_divisor = 16 },
     /* The tasks above may have changed this node's health, or the longest disk stall that the node
      * expects (`pause_ms`).  If so, report the new values to the peers now. */
-    { .run = probes_report_changes, .runs_on_witness = true },
+    { .run = reports_report_changes, .runs_on_witness = true },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };
 _Static_assert(N_TASKS <= 64, "raise the count in the pragmas that unroll the loops over TASKS");
@@ -992,7 +992,7 @@ static void free_memory(struct node *node)
     free(node->log_writer);
     free(node->outbox);
     free(node->probation);
-    free(node->probes);
+    free(node->reports);
     free(node->promise);
     free(node->promotion);
     free(node->reads);

@@ -10,8 +10,8 @@
  *    the node has called `wake`;
  *  - call node_on_storage when a store has finished a job;
  *  - pass the network's events to the callbacks of node_network_events. */
-#ifndef HOLDFAST_NODE_H
-#define HOLDFAST_NODE_H
+#ifndef NODE_NODE_H
+#define NODE_NODE_H
 
 #include <auth/auth.h>
 #include <base/err.h>
@@ -130,7 +130,7 @@ struct node_host {
      * `holdfast recover` or `restore` has created to replace this node's cluster.  `raft_addr` is
      * the address of a node of the new cluster.
      *
-     * The process keeps running, and split_guard.h says when it resumes serving.  If a fenced node
+     * The process keeps running, and split.h says when it resumes serving.  If a fenced node
      * is restarted, node_new calls this function again. */
     void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
@@ -423,7 +423,7 @@ struct node_member {
     /* A running total of this node's round-trip probes that the member has not answered.  A probe
      * counts only if the member already seems unreachable, for example because it has not answered
      * for a few seconds. */
-    uint64_t probes_unanswered;
+    uint64_t reports_unanswered;
     bool receiving;           /* True while a large message from the member is arriving. */
     bool blocked;             /* True if small messages reach the member, but large ones do not. */
     bool narrow;              /* True if messages reach the member only in small packets. */
@@ -457,8 +457,7 @@ struct other_cluster {
 
 /* Suppose that most members of a cluster lose their disks.  When they restart, they may form a new,
  * empty cluster at the same addresses.  A member that still has the old data, and finds the new
- * cluster at the address of one of its former peers, is called a *survivor*.  The new cluster is
- * called the *rival*.  See src/node/identity/survivors.h. */
+ * cluster at the address of one of its former peers, is called a *survivor*.  See src/node/identity/survivors.h. */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
@@ -467,12 +466,12 @@ struct survivor {
     struct raft_position last; /* The last entry in the survivor's log. */
     bool witness, has_leader;
     /* The raft address at which this member (the survivor) expected a voter of its own cluster, but
-     * found a node of another cluster (the rival). */
-    char rival_addr[ADDRESS_MAX + 1];
-    /* True if the cluster at `rival_addr` has a leader.  False only if that cluster comes from a
-     * restore or a recovery, and is still waiting for its members to join.  Any other cluster
-     * without a leader does not count as a rival. */
-    bool rival_has_leader;
+     * found a node of another cluster. */
+    char new_cluster_addr[ADDRESS_MAX + 1];
+    /* True if the cluster at `new_cluster_addr` has a leader.  False only if that cluster comes
+     * from a restore or a recovery, and is still waiting for its members to join.  Any other
+     * cluster without a leader does not count. */
+    bool new_cluster_has_leader;
 };
 
 /* What the process at `raft_addr` has answered when it was asked for its identity. */

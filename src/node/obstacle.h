@@ -5,8 +5,8 @@
  * src/node/health/serving.c, and node_status.obstacles holds the ones that apply now.  /readyz,
  * /health, gRPC's health service, the metrics and the report to systemd all derive their answers
  * from that field. */
-#ifndef HOLDFAST_OBSTACLE_H
-#define HOLDFAST_OBSTACLE_H
+#ifndef NODE_OBSTACLE_H
+#define NODE_OBSTACLE_H
 
 #include <base/err.h>
 

@@ -108,7 +108,7 @@ void op_clear_result(struct op *op)
     case OP_WATCH:
         change_page_unref(op->watch.page);
         op->watch.page = NULL;
-        op->watch.changes = (struct kv_page){ 0 };
+        op->watch.changes = (struct encoded_items){ 0 };
         break;
     case OP_INFO:
         free(op->info.view);

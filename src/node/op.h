@@ -21,8 +21,8 @@
  *
  * From node_submit until `done`, only the node may touch the op. Other code may only set
  * `cancelled`. */
-#ifndef HOLDFAST_OP_H
-#define HOLDFAST_OP_H
+#ifndef NODE_OP_H
+#define NODE_OP_H
 
 #include <auth/auth.h>
 #include <base/blob.h>
@@ -466,12 +466,12 @@ struct watch_op {
     bool is_internal;
 
     /* The node returns the changes to the watched keys here, oldest first.  Read them with
-     * kv_page_next_change.  The bytes belong to the shared change_page in the next field, so do not
-     * change or free them.
+     * encoded_items_next_change.  The bytes belong to the shared change_page in the next field, so
+     * do not change or free them.
      *
      * All changes of one revision are returned together, unless they exceed WATCH_REVISION_BYTES.
      * The next OP_WATCH then continues with the rest. */
-    struct kv_page changes;
+    struct encoded_items changes;
     /* A counted reference to the memory that holds `changes`, which other watches may share
      * (change_page.h).  NULL if there are no changes. */
     struct change_page *page;

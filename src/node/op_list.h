@@ -1,7 +1,7 @@
 /* op_list.h - queues of pending client requests (`struct op`), oldest first. An op has one link, so
  * it is in at most one queue. */
-#ifndef HOLDFAST_OP_LIST_H
-#define HOLDFAST_OP_LIST_H
+#ifndef NODE_OP_LIST_H
+#define NODE_OP_LIST_H
 
 #include <base/arithmetic.h>
 #include <node/op.h>

@@ -1,8 +1,8 @@
 /* space_reserves.h - checks that a node will have enough disk space to run with the state file that
  * `holdfast restore` has built for it.  The check uses the same calculation as a running node
  * (src/node/space/space_budget.c). */
-#ifndef HOLDFAST_SPACE_RESERVES_H
-#define HOLDFAST_SPACE_RESERVES_H
+#ifndef NODE_SPACE_RESERVES_H
+#define NODE_SPACE_RESERVES_H
 
 #include <statemachine/statemachine_charges.h>
 #include <storage/state_store.h>

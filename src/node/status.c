@@ -10,13 +10,13 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <node/health/backup_lag.h>
-#include <node/health/health_probes.h>
+#include <node/health/health_reports.h>
 #include <node/health/latency.h>
 #include <node/health/member_health.h>
 #include <node/health/repair.h>
 #include <node/health/scrub_schedule.h>
 #include <node/health/serving.h>
-#include <node/identity/split_guard.h>
+#include <node/identity/split.h>
 #include <node/identity/survivors.h>
 #include <node/log/log_writer.h>
 #include <node/node.h>
@@ -147,7 +147,7 @@ void node_status(const struct node *node, struct node_status *out)
     };
     space_status(node, out);
     fetch_status(node, out);
-    probes_status(node, out);
+    reports_status(node, out);
     repair_status(node, out);
     scrub_status(node, out);
     if (node->role != RAFT_LEADER)
@@ -218,7 +218,7 @@ uint32_t node_members(const struct node *node, struct node_member *out)
                                         .stays = current->stays[i],
                                         .replaces = current->replaces[i],
                                         .silence_ms = silence_of(node, at->id) };
-        probes_member(node, member);
+        reports_member(node, member);
         struct link_status link = peers_link_status(node, at->id);
         member->receiving = link.receiving;
         member->narrow = link.narrow;

@@ -93,13 +93,14 @@ void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue
 
 void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out)
 {
-    struct claim claim;
+    struct attestation attestation;
     snprintf(out->process, sizeof out->process, "%016" PRIx64, endpoint->own.process);
     out->n = 0;
     out->at[out->n++] = (struct http_header){ PROCESS_HEADER, out->process };
-    if (own_claim_against(&endpoint->own, &endpoint->events, endpoint->own.rival, &claim)) {
-        claim_format(&claim, out->claim);
-        out->at[out->n++] = (struct http_header){ CLAIM_HEADER, out->claim };
+    if (own_attestation_against(&endpoint->own, &endpoint->events, endpoint->own.rival,
+                                &attestation)) {
+        attestation_format(&attestation, out->attestation);
+        out->at[out->n++] = (struct http_header){ ATTESTATION_HEADER, out->attestation };
     }
 }
 

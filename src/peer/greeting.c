@@ -21,7 +21,7 @@ static void add_header(char headers[GREETING_HEADERS_MAX], const char *name, con
 }
 
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
-                            const struct claim *rival, char out[GREETING_HEADERS_MAX])
+                            const struct attestation *rival, char out[GREETING_HEADERS_MAX])
 {
     struct process_headers process;
     snprintf(out, GREETING_HEADERS_MAX, "Content-Type: application/octet-stream\r\n%s", extra);
@@ -30,8 +30,8 @@ void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
     for (size_t i = 0; i < process.n; i++)
         add_header(out, process.at[i].name, process.at[i].value);
     if (rival->process != 0) {
-        char text[CLAIM_TEXT_SIZE];
-        claim_format(rival, text);
+        char text[ATTESTATION_TEXT_SIZE];
+        attestation_format(rival, text);
         add_header(out, RIVAL_HEADER, text);
     }
 }
@@ -64,9 +64,9 @@ static struct slice header_of(const struct http_client_response *response, const
     return slice_of(value, strcspn(value, "\r"));
 }
 
-struct claim greeting_rival(const struct http_client_response *response)
+struct attestation greeting_rival(const struct http_client_response *response)
 {
-    return claim_parse(header_of(response, RIVAL_HEADER));
+    return attestation_parse(header_of(response, RIVAL_HEADER));
 }
 
 uint64_t greeting_process(const struct http_client_response *response)
@@ -85,5 +85,6 @@ struct applicant greeting_applicant(const struct endpoint *endpoint, raft_id id,
         return (struct applicant){ 0 };
     return (struct applicant){ .process = greeting_process(response),
                                .incarnation = raft_incarnation_of(envelope.incarnation),
-                               .claim = claim_parse(header_of(response, CLAIM_HEADER)) };
+                               .attestation =
+                                   attestation_parse(header_of(response, ATTESTATION_HEADER)) };
 }

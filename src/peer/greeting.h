@@ -5,24 +5,25 @@
 
 #include <base/limits.h>
 #include <dial/http_client.h>
-#include <peer/claim.h>
+#include <peer/attestation.h>
 #include <peer/frame_body.h>
 #include <peer/incumbent.h>
 #include <raft/raft.h>
 
-/* The headers contain one address and up to two claims.  A claim is a signed statement that
- * identifies a node's running process (claim.h).  384 bytes are enough for all header names and the
- * remaining short values. */
-enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
+/* The headers contain one address and up to two attestations.  An attestation is a signed statement
+ * that identifies a node's running process (attestation.h).  384 bytes are enough for all header
+ * names and the remaining short values. */
+enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * ATTESTATION_TEXT_SIZE + 384 };
 
 /* Writes to `out` the header lines of the request that opens a connection to a peer.  `extra` holds
  * additional lines, or is "".
  *
  * `rival` matters only if two processes are running with the peer's member id.  This request goes
- * to one of them, and `rival` is the other one's signed report of its Raft state (claim.h).  The
- * receiver uses the report to decide which of the two must stop.  A zeroed `rival` is not sent. */
+ * to one of them, and `rival` is the other one's signed report of its Raft state (attestation.h).
+ * The receiver uses the report to decide which of the two must stop.  A zeroed `rival` is not sent.
+ */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
-                            const struct claim *rival, char out[GREETING_HEADERS_MAX]);
+                            const struct attestation *rival, char out[GREETING_HEADERS_MAX]);
 
 /* ---- Reading the response.  These functions require `response->failure` to be HTTP_CLIENT_OK. */
 
@@ -32,9 +33,9 @@ bool greeting_is_answered_by_node(const struct http_client_response *response);
 /* Returns true if the peer says that it is connected to another process with this node's id. */
 bool greeting_is_contested(const struct http_client_response *response);
 /* If a second process runs with this node's id, the peer's response may pass on that process's
- * claim, a signed statement that it is running (claim.h).  Returns that claim, or an empty claim if
- * the response has none. */
-struct claim greeting_rival(const struct http_client_response *response);
+ * attestation, a signed statement that it is running (attestation.h).  Returns that attestation, or
+ * an empty attestation if the response has none. */
+struct attestation greeting_rival(const struct http_client_response *response);
 /* Returns the random number that identifies the responding process, or 0 if the response has
  * none. */
 uint64_t greeting_process(const struct http_client_response *response);

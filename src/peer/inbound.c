@@ -22,11 +22,11 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <dial/http_client.h>
-#include <peer/claim.h>
+#include <peer/attestation.h>
 #include <peer/greeting.h>
 #include <peer/incumbent.h>
 #include <peer/outbound_link.h>
-#include <peer/own_claim.h>
+#include <peer/own_attestation.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
 #include <tls/tls.h>
@@ -138,10 +138,10 @@ static void answer(struct stream *stream, const unsigned char *bytes, size_t siz
     http_write_now(stream->bev);
 }
 
-static void answer_with_ticket(struct stream *stream, unsigned type, uint64_t ticket)
+static void answer_with_nonce(struct stream *stream, unsigned type, uint64_t nonce)
 {
-    unsigned char bytes[TICKET_ANSWER_SIZE] = { (unsigned char)type };
-    little_endian_put(bytes + 1, ticket, sizeof ticket);
+    unsigned char bytes[NONCE_ANSWER_SIZE] = { (unsigned char)type };
+    little_endian_put(bytes + 1, nonce, sizeof nonce);
     answer(stream, bytes, sizeof bytes);
 }
 
@@ -204,9 +204,9 @@ static void report_progress(struct stream *stream)
     stream->pinged = false;
 }
 
-/* Two processes may claim to be the same peer, for example after a machine was cloned.  This node
- * talks to only one of them, the incumbent.  Returns the incumbent if `stream` comes from it, and
- * NULL otherwise. */
+/* Two processes may attestation to be the same peer, for example after a machine was cloned.  This
+ * node talks to only one of them, the incumbent.  Returns the incumbent if `stream` comes from it,
+ * and NULL otherwise. */
 static struct incumbent *incumbent_of(const struct stream *stream)
 {
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
@@ -245,22 +245,23 @@ static void note_input(struct stream *stream)
 /* Passes a received batch of messages to the node, and releases the reference to `body`.  Returns
  * false if the node no longer accepts the sender.
  *
- * A body of exactly CLAIM_SIZE bytes is not a batch, but a *claim*: a signed statement that the
- * sender is still running.  This node asks the sender for a claim when a second process appears
- * with the sender's id (incumbent.h). */
+ * A body of exactly ATTESTATION_SIZE bytes is not a batch, but an *attestation*: a signed statement
+ * that the sender is still running.  This node asks the sender for an attestation when a second
+ * process appears with the sender's id (incumbent.h). */
 static bool take_body(struct stream *stream, struct blob *body)
 {
-    _Static_assert((int)CLAIM_SIZE < (int)ENVELOPE_SIZE, "a claim is recognized by its size");
+    _Static_assert((int)ATTESTATION_SIZE < (int)ENVELOPE_SIZE,
+                   "an attestation is recognized by its size");
     raft_id from;
     struct refusal refusal;
-    if (body->size != CLAIM_SIZE)
+    if (body->size != ATTESTATION_SIZE)
         return body_deliver(stream->endpoint, body, &stream->sender, &from, &refusal) ==
                VERDICT_ACCEPTED;
     struct incumbent *incumbent = incumbent_of(stream);
-    struct claim claim = claim_decode(body->data);
+    struct attestation attestation = attestation_decode(body->data);
     blob_unref(body);
     if (incumbent != NULL)
-        incumbent_on_answer(incumbent, &claim);
+        incumbent_on_answer(incumbent, &attestation);
     return true;
 }
 
@@ -366,7 +367,7 @@ static void send_challenge(struct endpoint *endpoint, const struct incumbent *in
 {
     unsigned char bytes[CHALLENGE_ANSWER_SIZE] = { ANSWER_CHALLENGE };
     struct stream *stream;
-    claim_encode(&incumbent->challenge, bytes + 1);
+    attestation_encode(&incumbent->challenge, bytes + 1);
     TAILQ_FOREACH (stream, &endpoint->streams, link)
         if (incumbent_of(stream) == incumbent)
             answer(stream, bytes, sizeof bytes);
@@ -403,12 +404,12 @@ void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *pe
 /* ---- Calling back: connections that the receiver of the messages opens (inbound.h) */
 
 /* Asks `peer` to open a control or bulk connection (`lane`), because this node cannot connect to
- * the peer.  The peer must present the random number `ticket` on the new connection.
+ * the peer.  The peer must present the random number `nonce` on the new connection.
  *
  * The request travels backward, as an answer, on a connection that brings the peer's messages to
  * this node.  That connection must be still active, and come from the peer's current address. */
 static void request_call_back(struct endpoint *endpoint, const struct peer_links *peer,
-                              enum lane lane, uint64_t ticket)
+                              enum lane lane, uint64_t nonce)
 {
     struct stream *stream;
     TAILQ_FOREACH (stream, &endpoint->streams, link) {
@@ -418,7 +419,7 @@ static void request_call_back(struct endpoint *endpoint, const struct peer_links
         bool is_active =
             clock_monotonic_ms() < stream->answered_ms + endpoint->config.response_timeout_ms;
         if (has_current_address && is_active) {
-            answer_with_ticket(stream, ANSWER_CALL + lane, ticket);
+            answer_with_nonce(stream, ANSWER_CALL + lane, nonce);
             return;
         }
     }
@@ -515,7 +516,7 @@ static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer
                         struct http_request *request, const struct sender *sender)
 {
     struct refusal refusal;
-    char claim[CLAIM_TEXT_SIZE];
+    char attestation[ATTESTATION_TEXT_SIZE];
     refusal_set(&refusal, REFUSED_DUPLICATE,
                 "another process runs as the member at %s, with a copy of the same data directory",
                 peer->address.text);
@@ -525,8 +526,8 @@ static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer
             "two processes run with copies of one data directory, and only one is accepted",
             "peer=%016" PRIx64 " accepted=%s refused=%s", peer->address.id, peer->address.text,
             sender->raft_addr);
-    claim_format(&peer->address.incumbent.answer, claim);
-    reply_refusal(request, &refusal, &(struct http_header){ RIVAL_HEADER, claim });
+    attestation_format(&peer->address.incumbent.answer, attestation);
+    reply_refusal(request, &refusal, &(struct http_header){ RIVAL_HEADER, attestation });
 }
 
 /* Returns true if the sender may connect.  If another process with the sender's member id is still
@@ -549,10 +550,10 @@ static bool check_incumbent(struct endpoint *endpoint, struct peer_links *peer,
     return false;
 }
 
-static struct claim claim_in(const struct http_request *request, const char *header)
+static struct attestation attestation_in(const struct http_request *request, const char *header)
 {
     const char *text = http_request_header(request, header);
-    return claim_parse(slice_text(text != NULL ? text : ""));
+    return attestation_parse(slice_text(text != NULL ? text : ""));
 }
 
 /* Checks the sender's certificate, and that no other process with the sender's id is connected.
@@ -574,11 +575,11 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
     struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (!check_certificate(endpoint, peer, request, sender))
         return false;
-    struct claim rival = claim_in(request, RIVAL_HEADER);
-    own_claim_on_rival(&endpoint->own, &endpoint->events, envelope.from, &rival);
+    struct attestation rival = attestation_in(request, RIVAL_HEADER);
+    own_attestation_on_rival(&endpoint->own, &endpoint->events, envelope.from, &rival);
     *applicant = (struct applicant){ .process = sender->process,
                                      .incarnation = raft_incarnation_of(envelope.incarnation),
-                                     .claim = claim_in(request, CLAIM_HEADER) };
+                                     .attestation = attestation_in(request, ATTESTATION_HEADER) };
     return peer == NULL || envelope.cluster != endpoint->config.cluster ||
            check_incumbent(endpoint, peer, request, sender, applicant);
 }
@@ -601,11 +602,11 @@ static void accept_call(struct peer_links *peer, struct http_request *request,
 {
     bool is_bulk = slice_equal(http_request_path(request), slice_text("/raft/bulk"));
     struct link *link = &peer->links[is_bulk ? LANE_BULK : LANE_CONTROL];
-    uint64_t ticket;
-    if (link->ticket != 0 && text_read_id(slice_text(text), &ticket) && ticket == link->ticket)
+    uint64_t nonce;
+    if (link->nonce != 0 && text_read_id(slice_text(text), &nonce) && nonce == link->nonce)
         link_adopt(link, request, sender->process);
     else
-        reply_error(request, 403, "forbidden", "this node does not expect a call with this ticket");
+        reply_error(request, 403, "forbidden", "this node does not expect a call with this nonce");
 }
 
 static void accept_body(struct endpoint *endpoint, const struct peer_table *peers,
@@ -614,13 +615,13 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
 {
     struct peer_links *peer = peer_table_find(peers, sender->expected);
     const char *upgrade = http_request_header(request, "Upgrade");
-    const char *ticket = http_request_header(request, TICKET_HEADER);
+    const char *nonce = http_request_header(request, NONCE_HEADER);
     unsigned char envelope[ENVELOPE_SIZE];
     incumbent_accept(&peer->address.incumbent, applicant);
     /* If the peer's new process has just replaced an earlier one, the earlier process's connections
      * must be closed.  endpoint_wake schedules that for the end of this event loop iteration. */
     endpoint_wake(endpoint);
-    for (int i = 0; i < LANES && ticket == NULL; i++)
+    for (int i = 0; i < LANES && nonce == NULL; i++)
         link_end_backoff(&peer->links[i]);
     http_request_trust(request);
     if (upgrade == NULL || strcasecmp(upgrade, STREAM_PROTOCOL) != 0) {
@@ -629,8 +630,8 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
         body_envelope(endpoint, peer->address.id, 0, envelope);
         http_reply(request, 200, octets, headers.at, headers.n,
                    slice_of(envelope, sizeof envelope));
-    } else if (ticket != NULL) {
-        accept_call(peer, request, sender, ticket);
+    } else if (nonce != NULL) {
+        accept_call(peer, request, sender, nonce);
     } else {
         open_stream(endpoint, peers, request, sender);
     }
@@ -673,9 +674,9 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
 static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
 {
     for (int lane = 0; lane < LANES; lane++) {
-        uint64_t ticket = link_ticket(&peer->links[lane]);
-        if (ticket != 0)
-            request_call_back(endpoint, peer, (enum lane)lane, ticket);
+        uint64_t nonce = link_nonce(&peer->links[lane]);
+        if (nonce != 0)
+            request_call_back(endpoint, peer, (enum lane)lane, nonce);
     }
 }
 
@@ -690,19 +691,19 @@ static void on_response(void *arg, const struct http_client_response *response)
     if (response->status == 101)
         adopt_connection(call, response->connection, greeting_process(response));
     else if (link_next_key(call->link, response, &call->key))
-        call->greeting = link_greet(call->link, call->key, call->ticket, on_response, call);
+        call->greeting = link_greet(call->link, call->key, call->nonce, on_response, call);
 }
 
 static void call_peer(struct peer_table *peers, struct peer_links *peer, enum lane lane)
 {
     struct peer_call *call = &peer->calls[lane];
-    uint64_t ticket = peer->address.call_tickets[lane];
-    if (ticket == 0 || call->greeting != NULL)
+    uint64_t nonce = peer->address.call_nonces[lane];
+    if (nonce == 0 || call->greeting != NULL)
         return;
-    peer->address.call_tickets[lane] = 0;
-    *call = (struct peer_call){ .link = &peer->links[lane], .peers = peers, .ticket = ticket };
+    peer->address.call_nonces[lane] = 0;
+    *call = (struct peer_call){ .link = &peer->links[lane], .peers = peers, .nonce = nonce };
     call->tls_generation = endpoint_tls_generation(call->link->endpoint);
-    call->greeting = link_greet(call->link, 0, ticket, on_response, call);
+    call->greeting = link_greet(call->link, 0, nonce, on_response, call);
 }
 
 void call_back_run(struct endpoint *endpoint, struct peer_table *peers)

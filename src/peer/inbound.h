@@ -33,11 +33,11 @@ size_t inbound_error_body(void *arg, int status, const char *code, const char *m
  * example because B is behind NAT, then A asks B to open the connection instead:
  *
  *     B -> A   HTTP upgrade request              B opens its own connection, as always
- *     B <- A   "call back", with a ticket        A asks on that connection
- *     B -> A   HTTP upgrade request with ticket  B opens a second connection
+ *     B <- A   "call back", with a nonce        A asks on that connection
+ *     B -> A   HTTP upgrade request with nonce  B opens a second connection
  *     B <- A   status 101, then A's messages     A uses it like a connection of its own
  *
- * The ticket is a random number that is valid once, so a replayed request receives no messages.  A
+ * The nonce is a random number that is valid once, so a replayed request receives no messages.  A
  * keeps trying B's address, and returns to a connection of its own when B answers there.  A node
  * learns that a peer refuses it only on connections that it opened for its own messages. */
 

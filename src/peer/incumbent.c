@@ -15,16 +15,17 @@ static bool is_gone(const struct incumbent *incumbent, uint64_t now_ms, uint32_t
 
 /* Schedules a challenge: a message that asks the incumbent to prove that it is still alive.  The
  * incumbent is the peer process that this node talks to.  The challenge names `applicant`, a second
- * process with the same member id, and passes on the applicant's signed state (claim.h), if any.
+ * process with the same member id, and passes on the applicant's signed state (attestation.h), if
+ * any.
  *
  * The applicant keeps reconnecting, and each attempt calls this function.  If each call reset
  * `challenged_ms`, the challenge would never time out.  So only the first call sets it. */
 static void issue_challenge(struct incumbent *incumbent, const struct applicant *applicant,
                             uint64_t now_ms)
 {
-    bool has_claim = applicant->claim.process == applicant->process;
-    incumbent->challenge =
-        has_claim ? applicant->claim : (struct claim){ .process = applicant->process };
+    bool has_attestation = applicant->attestation.process == applicant->process;
+    incumbent->challenge = has_attestation ? applicant->attestation
+                                           : (struct attestation){ .process = applicant->process };
     if (incumbent->challenged_ms == 0)
         incumbent->challenged_ms = now_ms;
     incumbent->must_challenge = true;
@@ -59,7 +60,7 @@ void incumbent_accept(struct incumbent *incumbent, const struct applicant *appli
                                      .must_evict = incumbent->process != 0 };
 }
 
-void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer)
+void incumbent_on_answer(struct incumbent *incumbent, const struct attestation *answer)
 {
     if (answer->process != incumbent->process)
         return;

@@ -6,25 +6,27 @@
  *
  * To tell which, the node must find out whether the incumbent is still alive.  Open connections do
  * not prove that: a dead process's connections may linger, and a proxy may still deliver their
- * data.  So the node sends the incumbent a challenge.  The incumbent must answer with a *claim*, a
- * signed statement of its state (claim.h).  The claim repeats the random id that the newcomer chose
- * at startup, to prove that the claim was made after the newcomer started.  The outcome:
+ * data.  So the node sends the incumbent a challenge.  The incumbent must answer with an
+ * *attestation*, a signed statement of its state (attestation.h).  The attestation repeats the
+ * random id that the newcomer chose at startup, to prove that the attestation was made after the
+ * newcomer started.  The outcome:
  *
  *   If the incumbent...                        then the newcomer...
  *   still has time to answer                   waits
  *   is disconnected, or has timed out          replaces the incumbent
- *   has answered                               is refused for now, and gets the incumbent's claim
+ *   has answered                               is refused for now, and gets the incumbent's
+ * attestation
  *
  * In the last case both processes are alive, and they settle between themselves which one must
- * stop.  The newcomer compares the incumbent's claim with its own state, such as its term and
- * commit index (claim_outranks).  It then either stops, or sends back its own claim, which stops
- * the incumbent.
+ * stop.  The newcomer compares the incumbent's attestation with its own state, such as its term and
+ * commit index (attestation_outranks).  It then either stops, or sends back its own attestation,
+ * which stops the incumbent.
  *
  * This module only makes the decisions.  inbound.c and outbound_link.c own the connections. */
 #ifndef PEER_INCUMBENT_H
 #define PEER_INCUMBENT_H
 
-#include <peer/claim.h>
+#include <peer/attestation.h>
 #include <raft/raft.h>
 
 struct incumbent {
@@ -41,16 +43,16 @@ struct incumbent {
      * to prove that it is alive.
      *
      * `challenge.process` is the newcomer's random id.  The other fields are 0, unless the newcomer
-     * has sent a signed statement of its state (claim.h) for the incumbent to compare with its
-     * own. */
-    struct claim challenge;
+     * has sent a signed statement of its state (attestation.h) for the incumbent to compare with
+     * its own. */
+    struct attestation challenge;
     /* The time since which this node has been waiting for `process` to answer a challenge, and so
      * prove that it is alive.  It is 0 if this node is not waiting.  Repeating the challenge does
      * not change this time. */
     uint64_t challenged_ms;
     /* The last signed reply by which `process` has proved that it is still running.  Zeroed if
      * there is none. */
-    struct claim answer;
+    struct attestation answer;
 
     /* The next two flags record pending work.  inbound_enforce_incumbents does that work, and
      * clears the flags. */
@@ -68,8 +70,8 @@ struct applicant {
     raft_incarnation incarnation;
     /* The applicant's signed demand that another process with its member id stop.  Normally zeroed.
      * The applicant sends it once a peer has shown it the other process's state, and it has found
-     * that it takes precedence (claim_outranks).  This node relays the demand. */
-    struct claim claim;
+     * that it takes precedence (attestation_outranks).  This node relays the demand. */
+    struct attestation attestation;
 };
 
 enum admission_verdict {
@@ -81,8 +83,8 @@ enum admission_verdict {
      * connecting process (the applicant) must try again later. */
     APPLICANT_WAITS,
     /* The applicant is refused, because the process that this node already talks to under the same
-     * member id has proved that it is alive.  The signed proof (claim.h) is in the field `answer`
-     * of struct incumbent. */
+     * member id has proved that it is alive.  The signed proof (attestation.h) is in the field
+     * `answer` of struct incumbent. */
     APPLICANT_REFUSED,
 };
 
@@ -98,8 +100,8 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
 void incumbent_accept(struct incumbent *incumbent, const struct applicant *applicant);
 /* Records the answer to a challenge.  When a second process appears with a peer's member id, this
  * node challenges the process that it accepted earlier (the incumbent).  The signed answer
- * (claim.h) shows that the incumbent is still alive. */
-void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer);
+ * (attestation.h) shows that the incumbent is still alive. */
+void incumbent_on_answer(struct incumbent *incumbent, const struct attestation *answer);
 /* Returns true if this node has accepted some process as the peer, and that process is not
  * `process`.  Connections to `process` must then be closed. */
 bool incumbent_excludes(const struct incumbent *incumbent, uint64_t process);

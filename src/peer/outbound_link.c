@@ -25,9 +25,9 @@
 #include <base/panic.h>
 #include <base/random.h>
 #include <base/slice.h>
-#include <peer/claim.h>
+#include <peer/attestation.h>
 #include <peer/greeting.h>
-#include <peer/own_claim.h>
+#include <peer/own_attestation.h>
 #include <tls/tls.h>
 #include <wire/frame/envelope.h>
 
@@ -326,24 +326,26 @@ static void on_written(struct bufferevent *bev, void *arg)
 /* ---- Reading the peer's answers */
 
 /* Handles the peer's report that a second process is running with this node's member id.
- * `challenge` describes that process, and may include its signed Raft state (its claim, claim.h).
- * If the claim outranks this process's state, this process must stop (own_claim_on_rival).  Replies
- * with this process's own claim, which the peer relays to the second process.
+ * `challenge` describes that process, and may include its signed Raft state (its attestation,
+ * attestation.h). If the attestation outranks this process's state, this process must stop
+ * (own_attestation_on_rival).  Replies with this process's own attestation, which the peer relays
+ * to the second process.
  *
  * Sends nothing if the output buffer is full, so that a peer that never reads cannot make the
  * buffer grow. */
-static void answer_challenge(struct link *link, const struct claim *challenge)
+static void answer_challenge(struct link *link, const struct attestation *challenge)
 {
     struct endpoint *endpoint = link->endpoint;
     struct evbuffer *out = bufferevent_get_output(link->bev);
-    struct claim claim;
-    own_claim_on_rival(&endpoint->own, &endpoint->events, link->to->id, challenge);
+    struct attestation attestation;
+    own_attestation_on_rival(&endpoint->own, &endpoint->events, link->to->id, challenge);
     if (link->state != LINK_OPEN || evbuffer_get_length(out) >= UNWRITTEN_MAX ||
-        !own_claim_against(&endpoint->own, &endpoint->events, challenge->process, &claim))
+        !own_attestation_against(&endpoint->own, &endpoint->events, challenge->process,
+                                 &attestation))
         return;
-    unsigned char body[LENGTH_PREFIX_SIZE + CLAIM_SIZE];
-    little_endian_put(body, CLAIM_SIZE, LENGTH_PREFIX_SIZE);
-    claim_encode(&claim, body + LENGTH_PREFIX_SIZE);
+    unsigned char body[LENGTH_PREFIX_SIZE + ATTESTATION_SIZE];
+    little_endian_put(body, ATTESTATION_SIZE, LENGTH_PREFIX_SIZE);
+    attestation_encode(&attestation, body + LENGTH_PREFIX_SIZE);
     require_memory(evbuffer_add(out, body, sizeof body) == 0);
     http_write_now(link->bev);
 }
@@ -359,7 +361,7 @@ static size_t answer_size(unsigned char type)
 {
     if (type == ANSWER_CHALLENGE)
         return CHALLENGE_ANSWER_SIZE;
-    return is_call_request(type) ? TICKET_ANSWER_SIZE : 1;
+    return is_call_request(type) ? NONCE_ANSWER_SIZE : 1;
 }
 
 /* Handles the control codes (enum answer) that the peer sends back on this connection.  Any byte
@@ -369,7 +371,7 @@ static bool read_answers(void *arg, struct evbuffer *in)
     struct link *link = arg;
     size_t at = 0, size = evbuffer_get_length(in);
     const unsigned char *bytes = evbuffer_pullup(in, -1);
-    struct claim challenge = { 0 };
+    struct attestation challenge = { 0 };
     require_memory(bytes != NULL || size == 0);
     for (; at < size && answer_size(bytes[at]) <= size - at; at += answer_size(bytes[at])) {
         unsigned char type = bytes[at];
@@ -380,9 +382,9 @@ static bool read_answers(void *arg, struct evbuffer *in)
             link->padding_in_flight = false;
             path_on_padding_confirmed(&link->to->path);
         } else if (type == ANSWER_CHALLENGE) {
-            challenge = claim_decode(content);
+            challenge = attestation_decode(content);
         } else if (is_call_request(type)) {
-            link->to->call_tickets[type - ANSWER_CALL] =
+            link->to->call_nonces[type - ANSWER_CALL] =
                 little_endian_get(content, sizeof(uint64_t));
             endpoint_wake(link->endpoint);
         }
@@ -461,7 +463,7 @@ static void become_open(struct link *link)
     link->backoff_ms = BACKOFF_MIN_MS;
     link->fallback_key_intervals = 0;
     link->next_probe_key = 0;
-    link->ticket = 0;
+    link->nonce = 0;
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
     send_padding_if_due(link);
     endpoint_wake(link->endpoint);
@@ -593,8 +595,8 @@ static void on_rejected(struct link *link, const struct http_client_response *re
     struct address *peer = link->to;
     char why[64];
     if (response->status == 409) {
-        struct claim rival = greeting_rival(response);
-        own_claim_on_rival(&link->endpoint->own, &link->endpoint->events, peer->id, &rival);
+        struct attestation rival = greeting_rival(response);
+        own_attestation_on_rival(&link->endpoint->own, &link->endpoint->events, peer->id, &rival);
         on_refused(link, response->body);
     } else if (response->status == 403) {
         note_failure(peer, "tls", "this node's certificate does not name its raft address");
@@ -636,7 +638,7 @@ static void on_response(void *arg, const struct http_client_response *response)
     }
     note_reachable(link);
     link->cannot_dial = false;
-    link->ticket = 0;
+    link->nonce = 0;
     if (response->status != 101)
         on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
@@ -687,14 +689,13 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     return http_client_start(endpoint->base, &request, done, arg);
 }
 
-struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
+struct http_client *link_greet(struct link *link, unsigned key, uint64_t nonce,
                                http_client_fn *done, void *arg)
 {
     char upgrade[96] = "Connection: Upgrade\r\nUpgrade: " STREAM_PROTOCOL "\r\n";
     size_t used = strlen(upgrade);
-    if (ticket != 0)
-        snprintf(upgrade + used, sizeof upgrade - used, TICKET_HEADER ": %016" PRIx64 "\r\n",
-                 ticket);
+    if (nonce != 0)
+        snprintf(upgrade + used, sizeof upgrade - used, NONCE_HEADER ": %016" PRIx64 "\r\n", nonce);
     return post_envelope(link, key, upgrade, done, arg);
 }
 
@@ -716,11 +717,11 @@ static void connect_link(struct link *link)
 
 /* ---- Sending on a connection that the peer has opened (inbound.h) */
 
-uint64_t link_ticket(struct link *link)
+uint64_t link_nonce(struct link *link)
 {
-    while (link->ticket == 0 && link->bev == NULL)
-        random_bytes(&link->ticket, sizeof link->ticket);
-    return link->ticket;
+    while (link->nonce == 0 && link->bev == NULL)
+        random_bytes(&link->nonce, sizeof link->nonce);
+    return link->nonce;
 }
 
 void link_adopt(struct link *link, struct http_request *request, uint64_t process)
@@ -831,7 +832,8 @@ void link_flush(struct link *link)
     if (!link->endpoint->started)
         return;
     /* If the peer reports a second process with this node's id, reconnect even with nothing to
-     * send.  The connection handshake is how this process learns whether it must stop (claim.h). */
+     * send.  The connection handshake is how this process learns whether it must stop
+     * (attestation.h). */
     bool must_resolve_duplicate = link->lane == LANE_CONTROL && link->to->reports_duplicate;
     if (link->state == LINK_CLOSED &&
         (link->queue.n > 0 || needs_padding_test(link) || must_resolve_duplicate)) {
@@ -882,7 +884,7 @@ void link_reset(struct link *link)
     link->lost = link->lost || link->state == LINK_OPEN || link->state == LINK_RENEWING;
     disconnect(link);
     link->cannot_dial = false;
-    link->ticket = 0;
+    link->nonce = 0;
     link->backoff_ms = BACKOFF_MIN_MS;
     endpoint_wake(link->endpoint);
 }

@@ -54,7 +54,7 @@ struct link {
     struct http_client *probe;
     /* A node that cannot connect to a peer asks the peer to connect instead.  The peer must then
      * present this random number.  0 if no such request is pending. */
-    uint64_t ticket;
+    uint64_t nonce;
     /* True if this node could not connect to the peer, and so the peer opened the connection
      * instead.  The flag is cleared once this node can connect to the peer's address. */
     bool cannot_dial;
@@ -120,9 +120,9 @@ struct address {
      * which the peer sends to this node. */
     bool needs_call_back;
     /* A peer that cannot connect asks this node to open the connection instead.  For each lane
-     * (control or bulk), this array has the random number (ticket) to present when connecting, or 0
+     * (control or bulk), this array has the random number (nonce) to present when connecting, or 0
      * if no request is pending. */
-    uint64_t call_tickets[LANES];
+    uint64_t call_nonces[LANES];
 };
 
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane);
@@ -149,24 +149,24 @@ void link_reset(struct link *link);
  * the response.  If TLS uses secrets that all nodes share (cluster keys), `key` is the index of the
  * secret to use.
  *
- * `ticket` is normally 0.  If the peer has asked this node to open the connection, `ticket` is the
+ * `nonce` is normally 0.  If the peer has asked this node to open the connection, `nonce` is the
  * random number from the peer's request. */
-struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
+struct http_client *link_greet(struct link *link, unsigned key, uint64_t nonce,
                                http_client_fn *done, void *arg);
 /* Returns true if a request failed in the TLS handshake, and this node has another cluster key (a
  * secret that the nodes share for TLS) to try.  `*key` is then the index of that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
-/* Returns the link's *ticket*, and generates one if necessary.  Returns 0 while the link has a
+/* Returns the link's *nonce*, and generates one if necessary.  Returns 0 while the link has a
  * connection.
  *
- * The ticket is a random number that is valid once.  If this node cannot connect to the peer, it
- * sends the peer the ticket and asks the peer to open the connection.  The peer must present the
- * ticket when it connects, so a replayed request is refused (inbound.h). */
-uint64_t link_ticket(struct link *link);
+ * The nonce is a random number that is valid once.  If this node cannot connect to the peer, it
+ * sends the peer the nonce and asks the peer to open the connection.  The peer must present the
+ * nonce when it connects, so a replayed request is refused (inbound.h). */
+uint64_t link_nonce(struct link *link);
 /* If this node cannot connect to the peer, it asks the peer to call back.  This function accepts
  * the peer's call, `request`, and makes its connection the one on which `link` sends.  The caller
- * must have checked that `request` carries the ticket from link_ticket.  `process` is the random id
+ * must have checked that `request` carries the nonce from link_nonce.  `process` is the random id
  * of the peer's process. */
 void link_adopt(struct link *link, struct http_request *request, uint64_t process);
 

@@ -8,8 +8,8 @@
  * Frames may be lost or repeated without notice, which Raft tolerates.  struct network has two
  * implementations: the TCP transport declared below, and an in-memory network for tests and the
  * simulator.  Call all functions on the event loop's thread. */
-#ifndef HOLDFAST_PEER_H
-#define HOLDFAST_PEER_H
+#ifndef PEER_PEER_H
+#define PEER_PEER_H
 
 #include <base/blob.h>
 #include <base/err.h>
@@ -98,7 +98,7 @@ enum verdict {
 /* If two processes run on copies of one data directory, one of them must stop.  This struct has the
  * facts by which they are ranked.  A process that has known a leader since it started wins against
  * one that has not.  Otherwise the higher Raft term wins, and then the higher commit index.
- * src/peer/claim.h has the details. */
+ * src/peer/attestation.h has the details. */
 struct standing {
     /* The secret stored in the data directory.  A signature with it proves that the signer has a
      * copy of the directory. */
@@ -135,8 +135,8 @@ struct network_events {
      * key is not on disk yet. */
     bool (*get_standing)(void *arg, struct standing *out);
     /* Reports that a second process is running on a copy of this node's data directory, and that
-     * only the second process may continue (src/peer/claim.h).  This node must stop taking part in
-     * the cluster.  `peer` is the member that relayed the second process's message. */
+     * only the second process may continue (src/peer/attestation.h).  This node must stop taking
+     * part in the cluster.  `peer` is the member that relayed the second process's message. */
     void (*on_duplicate_wins)(void *arg, raft_id peer);
     void *arg;
 };
@@ -151,9 +151,9 @@ struct network_stats {
 /* This HTTP header holds the address at which the sender of the request can be reached. */
 #define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
 /* If node A cannot connect to B, but B can connect to A, then A asks B to open an extra connection,
- * on which A sends its messages.  A's request includes a random number, the ticket.  B repeats the
- * ticket in this HTTP header of the new connection, so that A recognizes the connection. */
-#define TICKET_HEADER "Holdfast-Ticket"
+ * on which A sends its messages.  A's request includes a random number, the nonce.  B repeats the
+ * nonce in this HTTP header of the new connection, so that A recognizes the connection. */
+#define NONCE_HEADER "Holdfast-Nonce"
 
 struct event_base;
 struct tls;

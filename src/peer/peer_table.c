@@ -59,7 +59,7 @@ void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id
     for (int i = 0; i < LANES; i++) {
         http_client_cancel(peer->calls[i].greeting);
         peer->calls[i].greeting = NULL;
-        peer->address.call_tickets[i] = 0;
+        peer->address.call_nonces[i] = 0;
         link_reset(&peer->links[i]);
     }
 }

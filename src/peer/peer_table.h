@@ -17,7 +17,7 @@ struct peer_call {
      * call-back takes the peer's address and the connection settings from that link. */
     struct link *link;
     const struct peer_table *peers;
-    uint64_t ticket;
+    uint64_t nonce;
     unsigned key, tls_generation;
 };
 

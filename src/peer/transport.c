@@ -18,7 +18,7 @@
 #include <peer/frame_body.h>
 #include <peer/inbound.h>
 #include <peer/outbound_link.h>
-#include <peer/own_claim.h>
+#include <peer/own_attestation.h>
 #include <peer/path_check.h>
 #include <peer/peer.h>
 #include <peer/peer_table.h>
@@ -175,7 +175,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .tls = config->tls,
     };
     struct endpoint *endpoint = &transport->endpoint;
-    own_claim_init(&endpoint->own);
+    own_attestation_init(&endpoint->own);
     transport->network.ops = &ops;
     endpoint->config = *config;
     endpoint->base = base;

@@ -26,8 +26,8 @@
  * Understandable Consensus Algorithm (Extended Version)".  "The thesis" is Ongaro, "Consensus:
  * Bridging Theory and Practice".  docs/internals/RAFT.md says where each of their rules is
  * implemented. */
-#ifndef HOLDFAST_RAFT_H
-#define HOLDFAST_RAFT_H
+#ifndef RAFT_RAFT_H
+#define RAFT_RAFT_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -39,8 +39,8 @@
 #include <server/cluster_log.h>
 #include <server/directory/damage.h>
 #include <server/directory/directory_advice.h>
+#include <server/directory/directory_handover.h>
 #include <server/directory/protections.h>
-#include <server/directory/release.h>
 #include <server/discovery/discover.h>
 #include <server/discovery/locate_members.h>
 #include <server/discovery/survivor_notice.h>
@@ -54,7 +54,7 @@
 #include <server/supervisor.h>
 #include <server/tls_files.h>
 #include <storage/datadir/data_directory.h>
-#include <storage/datadir/directory_release.h>
+#include <storage/datadir/handover_request.h>
 #include <storage/directory_identity.h>
 #include <storage/lmdb_stores.h>
 #include <storage/log_store.h>
@@ -733,7 +733,7 @@ static void on_upkeep_timer(int fd, short what, void *arg)
     node_status(process->node, &status);
     if (process->options.rejoin)
         server_sweep_old_directories(process, &status);
-    if (release_is_due(process, &status)) {
+    if (directory_handover_is_due(process, &status)) {
         process->after_stop = AFTER_STOP_RELEASE;
         begin_stop(process, process->options.stop_timeout_ms);
     }
@@ -823,7 +823,7 @@ static int run_after_stop_action(const struct process *process, int status)
     case AFTER_STOP_REJOIN:
         return server_after_removal(process);
     case AFTER_STOP_RELEASE:
-        return status == EXIT_STATUS_OK ? release_wait_and_restart(process) : status;
+        return status == EXIT_STATUS_OK ? directory_handover_and_restart(process) : status;
     case AFTER_STOP_EXIT:
         break;
     }
@@ -856,8 +856,8 @@ int server_command(int argc, char **argv)
         server_data_path(&process->options, process->path, sizeof process->path);
         server_prepare_restart(process);
         enum err err = OK;
-        /* A tool may have got the data directory from an earlier process (release.h). */
-        if (directory_release_is_pending(process->path))
+        /* A tool may have got the data directory from an earlier process (directory_handover.h). */
+        if (handover_is_pending(process->path))
             process->after_stop = AFTER_STOP_RELEASE;
         else
             err = server_find_identity(process, &why);

@@ -28,7 +28,8 @@ enum after_stop {
     AFTER_STOP_EXIT,
     /* The node was removed, and has --rejoin (rejoin.h). */
     AFTER_STOP_REJOIN,
-    /* Wait for the tool that has asked for the data directory, and restart (release.h). */
+    /* Wait for the tool that has asked for the data directory, and restart (directory_handover.h).
+     */
     AFTER_STOP_RELEASE,
 };
 

@@ -1,7 +1,7 @@
 /* server.h - the `holdfast server` command.  Also declares the function that computes a new
  * cluster's initial members, because `holdfast restore` needs it too. */
-#ifndef HOLDFAST_SERVER_H
-#define HOLDFAST_SERVER_H
+#ifndef SERVER_SERVER_H
+#define SERVER_SERVER_H
 
 #include <base/error_text.h>
 #include <node/node.h>

@@ -192,7 +192,7 @@ static enum err clear(struct statemachine *sm, uint64_t *work)
     struct kv_item item;
     enum err err =
         mvcc_list(&sm->mvcc, mvcc_end(&sm->mvcc), &query, &page, &(uint64_t){ UINT64_MAX });
-    for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &item);)
+    for (size_t at = 0; err == OK && encoded_items_next(&page.items, &at, &item);)
         err = load_change(sm, &(struct kv_item){ .key = item.key }, work);
     list_result_clear(&page);
     return err;

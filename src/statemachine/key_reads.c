@@ -93,7 +93,7 @@ void statemachine_prefetch(struct statemachine *sm, const struct record *entry, 
         return;
     tables->store->no_wait = true;
     for (const struct kv_op *op = command.ops; *work > 0 && op < command.ops + command.n; op++) {
-        if (op->scope == SCOPE_KEY && key_extra_segments(op->key) == 0 &&
+        if (op->scope == SCOPE_KEY && key_extra_fragments(op->key) == 0 &&
             tables_get(tables, TABLE_KEYS, op->key, &row) == ERR_NOT_FOUND)
             (void)!tables_get(tables, TABLE_DELETED, op->key, &row);
         /* Prefetching a key's pages takes system calls, which cost about as much time as four
@@ -145,7 +145,7 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
 }
 
 enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
-                              struct kv_position *at, struct kv_page *out, uint64_t *work)
+                              struct kv_position *at, struct encoded_items *out, uint64_t *work)
 {
     /* An import from etcd stores a snapshot of all keys at `loaded_revision`.  The snapshot does
      * not say what changed in that revision, so a watch that starts there gets ERR_COMPACTED. */
@@ -177,7 +177,7 @@ enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key
     struct lease lease = { .info.ttl_ms = id != 0 ? LEASE_TTL_UNKNOWN_MS : 0 };
     enum err err = id != 0 ? end_read(sm, leases_read(sm, id, &lease)) : OK;
     *out = (struct key_lease){ .ttl_ms = lease.info.ttl_ms,
-                               .single = lease.info.single,
+                               .is_own = lease.info.is_own,
                                .has_ended = err == ERR_NO_LEASE };
     return err == ERR_NO_LEASE ? OK : err;
 }
@@ -210,7 +210,8 @@ enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *wo
 }
 
 enum err statemachine_list_due_keys(struct statemachine *sm, uint64_t clock_ms,
-                                    struct due_cursor *cursor, struct kv_page *keys, uint64_t *work)
+                                    struct due_cursor *cursor, struct encoded_items *keys,
+                                    uint64_t *work)
 {
     return end_read(sm, leases_list_due_keys(sm, clock_ms, cursor, keys, work));
 }

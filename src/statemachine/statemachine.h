@@ -17,8 +17,8 @@
  *
  * ERR_CORRUPT and ERR_IO mean that the store has failed.  Call all functions on the event loop's
  * thread only. */
-#ifndef HOLDFAST_STATEMACHINE_H
-#define HOLDFAST_STATEMACHINE_H
+#ifndef STATEMACHINE_STATEMACHINE_H
+#define STATEMACHINE_STATEMACHINE_H
 
 #include <base/config/when.h>
 #include <base/err.h>
@@ -143,11 +143,11 @@ struct buffer_usage {
     uint64_t appended_bytes; /* The part of `bytes` that holds new rows of TABLE_REVISIONS. */
     /* The most that the buffer's rows can add to the state's file, in bytes (state_row_charge). */
     uint64_t charge;
-    /* The total number of segments in the buffer's keys, except for rows that are appended to
-     * TABLE_REVISIONS.  LMDB stores a key in segments of up to KEY_SEGMENT_SIZE bytes.  Writing one
-     * segment changes a limited number of pages, so this total bounds the pages that a flush
+    /* The total number of fragments in the buffer's keys, except for rows that are appended to
+     * TABLE_REVISIONS.  LMDB stores a key in fragments of up to KEY_FRAGMENT_SIZE bytes.  Writing
+     * one fragment changes a limited number of pages, so this total bounds the pages that a flush
      * rewrites. */
-    uint64_t segments;
+    uint64_t fragments;
     /* The estimated number of pages that flushing this buffer rewrites, in all tables except
      * TABLE_REVISIONS. */
     uint64_t index_pages;

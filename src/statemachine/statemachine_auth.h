@@ -6,8 +6,8 @@
  * All nodes must authorize a log entry in the same way.  So a token's expiry is checked against the
  * *state's clock*, and not against the node's own clock.  The state's clock is the time
  * stamp of the last applied log entry, or 0 until the first role or token is created. */
-#ifndef HOLDFAST_STATEMACHINE_AUTH_H
-#define HOLDFAST_STATEMACHINE_AUTH_H
+#ifndef STATEMACHINE_STATEMACHINE_AUTH_H
+#define STATEMACHINE_STATEMACHINE_AUTH_H
 
 #include <auth/auth.h>
 #include <auth/permission_checks.h>

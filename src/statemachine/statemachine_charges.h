@@ -7,8 +7,8 @@
  * A delete grows the file too, because the key's history records the delete.  But a full cluster
  * must still accept deletes.  So the charge of a put that creates a key includes the bytes of the
  * key's future delete. */
-#ifndef HOLDFAST_STATEMACHINE_CHARGES_H
-#define HOLDFAST_STATEMACHINE_CHARGES_H
+#ifndef STATEMACHINE_STATEMACHINE_CHARGES_H
+#define STATEMACHINE_STATEMACHINE_CHARGES_H
 
 #include <wire/command/command.h>
 

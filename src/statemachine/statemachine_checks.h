@@ -1,8 +1,8 @@
 /* statemachine_checks.h - checks that the state machine can use a snapshot, a backup or a state
  * file.  Valid checksums do not prove that.  If a node installed a snapshot that the state machine
  * rejects, every later start would fail. */
-#ifndef HOLDFAST_STATEMACHINE_CHECKS_H
-#define HOLDFAST_STATEMACHINE_CHECKS_H
+#ifndef STATEMACHINE_STATEMACHINE_CHECKS_H
+#define STATEMACHINE_STATEMACHINE_CHECKS_H
 
 #include <storage/snapshot/verify.h>
 

@@ -11,8 +11,8 @@
  *
  * A read that began before a compaction can continue until the horizon passes the read's
  * revision. */
-#ifndef HOLDFAST_STATEMACHINE_COMPACTION_H
-#define HOLDFAST_STATEMACHINE_COMPACTION_H
+#ifndef STATEMACHINE_STATEMACHINE_COMPACTION_H
+#define STATEMACHINE_STATEMACHINE_COMPACTION_H
 
 #include <base/err.h>
 

@@ -2,8 +2,8 @@
  * etcd-import`).
  *
  * The import itself arrives as log entries, which src/statemachine/import_steps.c applies. */
-#ifndef HOLDFAST_STATEMACHINE_IMPORT_H
-#define HOLDFAST_STATEMACHINE_IMPORT_H
+#ifndef STATEMACHINE_STATEMACHINE_IMPORT_H
+#define STATEMACHINE_STATEMACHINE_IMPORT_H
 
 #include <stdbool.h>
 #include <stdint.h>

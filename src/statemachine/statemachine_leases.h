@@ -7,14 +7,14 @@
  *     (lease/lease_store.c).  Its keepalives are not logged, so only the leader knows when it
  *     expires.  At that time, the leader proposes a log entry that ends the lease
  *     (src/node/requests/leases/leases.c).
- *   - A *single-key* lease is created by a put with a time to live, for that key alone.  It is kept
+ *   - An *own lease* is created by a put with a time to live, for that key alone.  It is kept
  *     only on disk (lease/own_leases.c).  Its deadline is replicated, and a COMMAND_EXPIRE deletes
  *     the keys whose deadline has come.
  *
  * Replicated times are on the *lease clock*.  That is a counter of milliseconds which the log
  * entries advance, so all nodes agree on it. */
-#ifndef HOLDFAST_STATEMACHINE_LEASES_H
-#define HOLDFAST_STATEMACHINE_LEASES_H
+#ifndef STATEMACHINE_STATEMACHINE_LEASES_H
+#define STATEMACHINE_STATEMACHINE_LEASES_H
 
 #include <auth/auth.h>
 #include <base/err.h>
@@ -72,11 +72,11 @@ struct lease {
     raft_term ending; /* The Raft term in which this node proposed to expire the lease, or 0. */
 };
 /* Returns the lease with this id, or NULL.  Finds only the leases that are kept in memory.  A put
- * with a time to live creates a single-key lease that is not among them.  The pointer is valid
+ * with a time to live creates an own lease that is not among them.  The pointer is valid
  * until the next entry is applied. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
 /* Copies the lease with this id to *out.  Returns ERR_NO_LEASE if there is none, or an error of the
- * store.  Unlike statemachine_lease, this also finds a single-key lease, the kind that is created
+ * store.  Unlike statemachine_lease, this also finds an own lease, the kind that is created
  * by writing a key with a time to live. */
 MUST_CHECK enum err statemachine_read_lease(struct statemachine *sm, uint64_t id,
                                             struct lease *out);
@@ -86,7 +86,7 @@ MUST_CHECK enum err statemachine_read_next_lease(struct statemachine *sm, uint64
 /* Describes how a key that is bound to a lease expires. */
 struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
-    bool single;     /* True if the lease was created for this key alone, by a put with a TTL. */
+    bool is_own;     /* True if the lease was created for this key alone, by a put with a TTL. */
     /* True if the lease no longer exists.  `ttl_ms` is then a default, LEASE_TTL_UNKNOWN_MS. */
     bool has_ended;
     /* True if statemachine_listed_lease had to look up the key's current version, because the lease
@@ -99,7 +99,7 @@ struct key_lease {
  * LEASE_TTL_UNKNOWN_MS.  Fails only with an error of the store. */
 MUST_CHECK enum err statemachine_key_lease(struct statemachine *sm, uint64_t id,
                                            struct key_lease *out);
-/* Returns ERR_OVERDUE if `id` is a single-key lease that has run out by `clock_ms`, a time on the
+/* Returns ERR_OVERDUE if `id` is an own lease that has run out by `clock_ms`, a time on the
  * lease clock.  Returns OK if `clock_ms` is 0. */
 MUST_CHECK enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_t id,
                                                 uint64_t clock_ms);
@@ -129,7 +129,7 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm);
 uint64_t statemachine_election_ms(const struct statemachine *sm);
 /* Returns the shortest `ttl_ms` among the leases whose `renewal` is LEASE_SILENT: they have had no
  * keepalive since their creation, or since a change of leader.  Returns UINT64_MAX if there are
- * none.  Ignores the single-key leases that are created by writing a key with a time to live. */
+ * none.  Ignores the own leases that are created by writing a key with a time to live. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm);
 /* Returns the earliest deadline among the keys that were put with their own time to live, or
  * UINT64_MAX if there are none.  The deadline is a time on the lease clock
@@ -156,8 +156,8 @@ struct due_cursor {
  * backup restarts every time to live, but does not update the stored deadlines that this function
  * reads. */
 MUST_CHECK enum err statemachine_list_due_keys(struct statemachine *sm, uint64_t clock_ms,
-                                               struct due_cursor *cursor, struct kv_page *keys,
-                                               uint64_t *work);
+                                               struct due_cursor *cursor,
+                                               struct encoded_items *keys, uint64_t *work);
 /* Returns true if housekeeping is pending, such as removing unused leases.  That work advances only
  * when a log entry is applied, so the leader should then propose an entry even if no client
  * writes. */

@@ -10,8 +10,8 @@
  * This happens with the final configuration of the change, not with the joint one.
  *
  * src/statemachine/configuration.c and members.c have the implementation. */
-#ifndef HOLDFAST_STATEMACHINE_MEMBERS_H
-#define HOLDFAST_STATEMACHINE_MEMBERS_H
+#ifndef STATEMACHINE_STATEMACHINE_MEMBERS_H
+#define STATEMACHINE_STATEMACHINE_MEMBERS_H
 
 #include <base/blob.h>
 #include <base/slice.h>

@@ -14,8 +14,8 @@
  *     gets (kv_result.view).
  *
  * The rules in statemachine.h about time budgets, errors and threads apply here too. */
-#ifndef HOLDFAST_STATEMACHINE_READS_H
-#define HOLDFAST_STATEMACHINE_READS_H
+#ifndef STATEMACHINE_STATEMACHINE_READS_H
+#define STATEMACHINE_STATEMACHINE_READS_H
 
 #include <base/blob.h>
 #include <base/config/when.h>
@@ -119,7 +119,7 @@ struct list_query list_query_of(const struct kv_op *op);
 /* One page of a list, and the progress of the calls that fill it.  Zero it before the first
  * call. */
 struct list_result {
-    struct kv_page items;
+    struct encoded_items items;
     uint64_t n; /* The number of items, or for a `count_only` query the number of keys. */
     /* A `changed_only` query lists the keys that were put or deleted since a given past revision.
      * `unchanged` counts the other keys that the query has examined.  The count can differ between
@@ -182,7 +182,7 @@ struct changes_query {
  * Returns ERR_COMPACTED if this node may have deleted the changes at *at, or if *at lies in a
  * revision that an import from etcd has copied without its history. */
 MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
-                                         struct kv_position *at, struct kv_page *out,
+                                         struct kv_position *at, struct encoded_items *out,
                                          uint64_t *work);
 
 /* Selects the changes that statemachine_history returns.  It can return any change after the
@@ -210,7 +210,8 @@ struct history_query {
 /* One page of a history, and the progress of the calls that fill it.  Zero it before the first
  * call. */
 struct history_result {
-    struct kv_page changes; /* The changes, newest first.  Read them with kv_page_next_change. */
+    struct encoded_items
+        changes; /* The changes, newest first.  Read them with encoded_items_next_change. */
     /* The wall-clock time of each of the `n` changes, or 0 where it is unknown. */
     uint64_t *times_ms;
     uint32_t n;

@@ -5,8 +5,8 @@
  * new cluster's revision *jumps* above any revision that the old cluster can have reached, and all
  * history before the jump is compacted.  src/statemachine/revision_jump.c explains how the new
  * revision is chosen. */
-#ifndef HOLDFAST_STATEMACHINE_RESTORE_H
-#define HOLDFAST_STATEMACHINE_RESTORE_H
+#ifndef STATEMACHINE_STATEMACHINE_RESTORE_H
+#define STATEMACHINE_STATEMACHINE_RESTORE_H
 
 #include <base/config/when.h>
 #include <base/err.h>

@@ -1,7 +1,7 @@
 /* directory_identity.h - the identity that ties a data directory to one node of one cluster.
  * The directory holds the node's votes, so no other node may ever use it. */
-#ifndef HOLDFAST_DIRECTORY_IDENTITY_H
-#define HOLDFAST_DIRECTORY_IDENTITY_H
+#ifndef STORAGE_DIRECTORY_IDENTITY_H
+#define STORAGE_DIRECTORY_IDENTITY_H
 
 #include <base/limits.h>
 #include <raft/raft.h>

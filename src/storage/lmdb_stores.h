@@ -1,7 +1,7 @@
 /* lmdb_stores.h - opens the log store, the state store and the snapshot store on the LMDB files
  * of a data directory. */
-#ifndef HOLDFAST_LMDB_STORES_H
-#define HOLDFAST_LMDB_STORES_H
+#ifndef STORAGE_LMDB_STORES_H
+#define STORAGE_LMDB_STORES_H
 
 #include <base/err.h>
 #include <base/error_text.h>

@@ -1,7 +1,7 @@
 /* lmdb_version_check.h - refuses an LMDB library, or a data file, whose layout this program does
  * not know. */
-#ifndef HOLDFAST_LMDB_VERSION_CHECK_H
-#define HOLDFAST_LMDB_VERSION_CHECK_H
+#ifndef STORAGE_LMDB_VERSION_CHECK_H
+#define STORAGE_LMDB_VERSION_CHECK_H
 
 #include <base/err.h>
 #include <base/error_text.h>

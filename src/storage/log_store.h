@@ -3,8 +3,8 @@
  * The caller describes each write in a `struct log_job`.  The store writes the jobs in the order of
  * their submission, and hands each job back to the caller only when it is durable.  storage.h has
  * the rules that all stores share. */
-#ifndef HOLDFAST_LOG_STORE_H
-#define HOLDFAST_LOG_STORE_H
+#ifndef STORAGE_LOG_STORE_H
+#define STORAGE_LOG_STORE_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -8,8 +8,8 @@
  * If the mark were too low, the witness could help to elect a leader that lacks acknowledged
  * writes.  A missing row therefore counts as damage, not as a mark of 0.  The row is created
  * together with the data directory. */
-#ifndef HOLDFAST_MARK_ROW_H
-#define HOLDFAST_MARK_ROW_H
+#ifndef STORAGE_MARK_ROW_H
+#define STORAGE_MARK_ROW_H
 
 #include <base/err.h>
 #include <raft/raft.h>

@@ -1,7 +1,7 @@
 /* memory_stores.h - the log, state and snapshot stores on a simulated disk in memory.  They are
  * used by --storage=memory, the tests and the simulator. */
-#ifndef HOLDFAST_MEMORY_STORES_H
-#define HOLDFAST_MEMORY_STORES_H
+#ifndef STORAGE_MEMORY_STORES_H
+#define STORAGE_MEMORY_STORES_H
 
 #include <storage/directory_identity.h>
 #include <storage/log_store.h>

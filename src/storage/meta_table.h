@@ -2,8 +2,8 @@
  * another.  Their rows hold values such as the term or the applied index, as readable text.  This
  * header names the rows that several modules share, and docs/internals/STORAGE_FORMATS.md lists all
  * of them. */
-#ifndef HOLDFAST_META_TABLE_H
-#define HOLDFAST_META_TABLE_H
+#ifndef STORAGE_META_TABLE_H
+#define STORAGE_META_TABLE_H
 
 /* The longest text is the list of a cluster's first members, with seven of the longest addresses.
  */

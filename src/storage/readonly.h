@@ -4,8 +4,8 @@
  * These functions neither lock the directory nor change its data.  LMDB only registers the reader
  * in lock.mdb, as it does for its own tools.  A scan reports each damaged record and continues.
  * Use each handle on one thread only. */
-#ifndef HOLDFAST_READONLY_H
-#define HOLDFAST_READONLY_H
+#ifndef STORAGE_READONLY_H
+#define STORAGE_READONLY_H
 
 #include <base/err.h>
 #include <base/error_text.h>
@@ -99,7 +99,7 @@ struct readonly_stats {
      * database `log`.
      *
      * There may be more keys than rows: keys that are too long for LMDB share one row if their
-     * first 448 bytes (KEY_SEGMENT_SIZE) are equal. */
+     * first 448 bytes (KEY_FRAGMENT_SIZE) are equal. */
     uint64_t entries[STATE_TABLES];
 };
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);

@@ -1,7 +1,7 @@
 /* row_charge.h - bounds the disk space that writing a row to the state can take, so that a node
  * can refuse a write before its disk is full. */
-#ifndef HOLDFAST_ROW_CHARGE_H
-#define HOLDFAST_ROW_CHARGE_H
+#ifndef STORAGE_ROW_CHARGE_H
+#define STORAGE_ROW_CHARGE_H
 
 #include <storage/state_store.h>
 

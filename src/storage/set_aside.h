@@ -3,8 +3,8 @@
  * A leader normally has every committed entry, so its snapshot includes all that a follower has
  * acknowledged.  But if other members have lost data, the follower may have the only copy of some
  * writes.  The snapshot must not destroy that copy. */
-#ifndef HOLDFAST_SET_ASIDE_H
-#define HOLDFAST_SET_ASIDE_H
+#ifndef STORAGE_SET_ASIDE_H
+#define STORAGE_SET_ASIDE_H
 
 #include <raft/raft.h>
 

@@ -14,8 +14,8 @@
  * can finish the installation after a crash.  From the start of that write until the installation
  * is complete, do not submit SNAPSHOT_BEGIN or SNAPSHOT_ABORT.  Either could delete the incoming
  * snapshot. */
-#ifndef HOLDFAST_SNAPSHOT_STORE_H
-#define HOLDFAST_SNAPSHOT_STORE_H
+#ifndef STORAGE_SNAPSHOT_STORE_H
+#define STORAGE_SNAPSHOT_STORE_H
 
 #include <base/blob.h>
 #include <base/err.h>

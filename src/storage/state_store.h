@@ -2,8 +2,8 @@
  *
  * A read sees only the batches that are already durable.  The store verifies the checksum of each
  * row that it returns.  storage.h has the rules that all stores share. */
-#ifndef HOLDFAST_STATE_STORE_H
-#define HOLDFAST_STATE_STORE_H
+#ifndef STORAGE_STATE_STORE_H
+#define STORAGE_STATE_STORE_H
 
 #include <base/err.h>
 #include <base/job_queue.h>
@@ -164,10 +164,10 @@ struct state_store {
     bool exceeds_memory;
     /* The total time that reads have waited for pages that were not in the page cache. */
     uint64_t waited_us;
-    /* Measures the extra work of reading long keys.  A long key is stored in several segments, each
-     * with a checksum to verify (long_keys.h).  Reading a key of N segments adds N - 1 to this
-     * counter. */
-    uint64_t verified_segments;
+    /* Measures the extra work of reading long keys.  A long key is stored in several fragments,
+     * each with a checksum to verify (long_keys.h).  Reading a key of N fragments adds N - 1 to
+     * this counter. */
+    uint64_t verified_fragments;
 
     /* While `no_wait` is true, a get that needs a page from the disk may return ERR_OVERLOADED
      * instead of waiting.  The store then loads the page in the background.

@@ -11,8 +11,8 @@
  *
  * Reading a record that does not match its checksum returns ERR_CORRUPT, and the caller must stop
  * serving. */
-#ifndef HOLDFAST_STORAGE_H
-#define HOLDFAST_STORAGE_H
+#ifndef STORAGE_STORAGE_H
+#define STORAGE_STORAGE_H
 
 #include <base/shortage.h>
 

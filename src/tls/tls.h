@@ -4,8 +4,8 @@
  * is a secret that all nodes share.  It creates TLS bufferevents, and can reload the files without
  * disturbing open connections.  Any thread may use a `struct tls`.  Each connection belongs to the
  * thread of its event base. */
-#ifndef HOLDFAST_TLS_H
-#define HOLDFAST_TLS_H
+#ifndef TLS_TLS_H
+#define TLS_TLS_H
 
 #include <base/error_text.h>
 #include <base/limits.h>

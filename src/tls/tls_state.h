@@ -1,7 +1,7 @@
 /* tls_state.h - defines struct tls, which holds loaded TLS settings.  One such struct serves either
  * one listening port or the connections to other nodes. */
-#ifndef TLS_STATE_H
-#define TLS_STATE_H
+#ifndef TLS_TLS_STATE_H
+#define TLS_TLS_STATE_H
 
 #include <tls/tls.h>
 

@@ -3,8 +3,8 @@
  * Each setting comes from a flag, else from the environment, else from the user's profile, the file
  * ~/.config/holdfast.  The profile describes one cluster.  It is ignored if a flag or the
  * environment names the nodes, so that its token never goes to another cluster. */
-#ifndef HOLDFAST_CONNECT_H
-#define HOLDFAST_CONNECT_H
+#ifndef TOOLS_CONNECT_H
+#define TOOLS_CONNECT_H
 
 #include <base/config/flags.h>
 #include <holdfast/client.h>

@@ -114,22 +114,22 @@ bool offline_find_directory(const char *data_dir, const char *id, char out[OPTIO
 
 /* ---- Catching the crash that a damaged file causes inside LMDB */
 
-static char *guard_line;
+static char *fault_line;
 
 static void on_fault(int number)
 {
-    ssize_t written = write(STDOUT_FILENO, guard_line, strlen(guard_line));
+    ssize_t written = write(STDOUT_FILENO, fault_line, strlen(fault_line));
     (void)number;
     _exit(written < 0 ? COMMAND_USAGE : COMMAND_NOT_FOUND);
 }
 
-void offline_guard(const char *line)
+void offline_catch_faults(const char *line)
 {
     static const int signals[] = { SIGBUS, SIGSEGV, SIGABRT };
     struct sigaction action = { .sa_handler = line == NULL ? SIG_DFL : on_fault };
     fflush(stdout);
-    free(guard_line);
-    guard_line = line != NULL ? memory_strdup(line) : NULL;
+    free(fault_line);
+    fault_line = line != NULL ? memory_strdup(line) : NULL;
     for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
         sigaction(signals[i], &action, NULL);
 }

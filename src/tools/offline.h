@@ -18,6 +18,6 @@ bool offline_find_directory(const char *data_dir, const char *id, char out[OPTIO
  *
  * Use this only to show what is left of a damaged file.  To decide whether a state is intact, use
  * verify.h. */
-void offline_guard(const char *line);
+void offline_catch_faults(const char *line);
 
 #endif

@@ -205,7 +205,7 @@ static enum err read_keys(void *arg, struct statemachine *sm, bool *done)
     uint64_t work = UINT64_MAX;
     size_t at = 0, bytes = 0;
     enum err err = statemachine_list(sm, latest, &keys->query, &page, &work);
-    while (!*done && bytes < TXN_BYTES_MAX && kv_page_next(&page.items, &at, &listed)) {
+    while (!*done && bytes < TXN_BYTES_MAX && encoded_items_next(&page.items, &at, &listed)) {
         struct blob *buffer = NULL;
         struct key_lease lease = { 0 };
         bool is_damaged =

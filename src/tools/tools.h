@@ -1,8 +1,8 @@
 /* tools.h - the entry points of the operator's subcommands, such as `holdfast doctor`.  Each
  * function is called like main, with the subcommand's name in argv[0], and returns the program's
  * exit status. */
-#ifndef HOLDFAST_TOOLS_H
-#define HOLDFAST_TOOLS_H
+#ifndef TOOLS_TOOLS_H
+#define TOOLS_TOOLS_H
 
 int cert_command(int argc, char **argv);
 int doctor_command(int argc, char **argv);

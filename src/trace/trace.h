@@ -4,8 +4,8 @@
  * A tracer sends the spans in batches from a thread of its own, as JSON over HTTP (OTLP/HTTP).
  * Adding a span never blocks.  If the collector is slow or unreachable, spans are dropped and
  * counted. */
-#ifndef HOLDFAST_TRACE_H
-#define HOLDFAST_TRACE_H
+#ifndef TRACE_TRACE_H
+#define TRACE_TRACE_H
 
 #include <stdbool.h>
 #include <stddef.h>

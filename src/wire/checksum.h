@@ -1,7 +1,7 @@
 /* checksum.h - the checksum that protects log records, network frames, rows and backups.  This file
  * also declares the digest by which members compare their data. */
-#ifndef HOLDFAST_CHECKSUM_H
-#define HOLDFAST_CHECKSUM_H
+#ifndef WIRE_CHECKSUM_H
+#define WIRE_CHECKSUM_H
 
 #include <base/slice.h>
 

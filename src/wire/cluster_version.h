@@ -6,8 +6,8 @@
  * the cluster's current version prescribes.  Only `holdfast upgrade finalize` raises the
  * version.  Until then, the log and the state hold nothing that the previous release cannot
  * read, so every node can go back to that release. */
-#ifndef HOLDFAST_CLUSTER_VERSION_H
-#define HOLDFAST_CLUSTER_VERSION_H
+#ifndef WIRE_CLUSTER_VERSION_H
+#define WIRE_CLUSTER_VERSION_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -3,8 +3,8 @@
  *
  * The decoders are safe to call on untrusted bytes: they never read past the end of their input.
  * The slices that they return point into that input. */
-#ifndef HOLDFAST_CONFIGURATION_H
-#define HOLDFAST_CONFIGURATION_H
+#ifndef WIRE_CONFIGURATION_H
+#define WIRE_CONFIGURATION_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -5,8 +5,8 @@
  *
  * A writer asserts that it stays within its buffer, because encoders compute the size
  * beforehand. */
-#ifndef HOLDFAST_WIRE_CURSOR_H
-#define HOLDFAST_WIRE_CURSOR_H
+#ifndef WIRE_CURSOR_H
+#define WIRE_CURSOR_H
 
 #include <base/panic.h>
 #include <base/slice.h>

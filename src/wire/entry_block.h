@@ -6,8 +6,8 @@
  * a reader detects a missing, repeated or foreign block.
  *
  * The decoder is safe on untrusted input.  The slices that it returns point into that input. */
-#ifndef HOLDFAST_ENTRY_BLOCK_H
-#define HOLDFAST_ENTRY_BLOCK_H
+#ifndef WIRE_ENTRY_BLOCK_H
+#define WIRE_ENTRY_BLOCK_H
 
 #include <base/blob.h>
 #include <base/config/when.h>

@@ -10,8 +10,8 @@
  *
  * A node sends frames only in a version that the receiver has announced.  HACKING.md, "Change a
  * format", has the rules. */
-#ifndef HOLDFAST_FORMATS_H
-#define HOLDFAST_FORMATS_H
+#ifndef WIRE_FORMATS_H
+#define WIRE_FORMATS_H
 
 enum {
     LOG_VERSION_OLDEST = 9,

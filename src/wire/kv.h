@@ -8,8 +8,8 @@
  *       view (8, 0)    the state at revision 7
  *       view (8, 1)    that state with the new "a"; only reads inside the transaction see it
  *       view (9, 0)    the state at revision 8 */
-#ifndef HOLDFAST_KV_H
-#define HOLDFAST_KV_H
+#ifndef WIRE_KV_H
+#define WIRE_KV_H
 
 #include <base/slice.h>
 
@@ -60,7 +60,7 @@ static inline bool kv_range_contains(struct slice lower, struct slice upper, str
 
 /* A growing buffer of items or changes, encoded back to back (docs/internals/PROTOCOL.md).  A
  * zeroed struct is an empty page. */
-struct kv_page {
+struct encoded_items {
     unsigned char *bytes;
     size_t size, capacity;
 };
@@ -73,15 +73,15 @@ enum { KV_ITEM_OVERHEAD = 40 };
  * An item may be added without its value, as in a read of keys only.  Leave `item->value` empty and
  * set `item->value_size`, and the page still records how large the value is.  If `item->value` is
  * not empty, `item->value_size` is ignored. */
-void kv_page_add(struct kv_page *page, const struct kv_item *item);
-void kv_page_add_change(struct kv_page *page, const struct kv_change *change);
-void kv_page_append(struct kv_page *page, struct slice encoded);
+void encoded_items_add(struct encoded_items *page, const struct kv_item *item);
+void encoded_items_add_change(struct encoded_items *page, const struct kv_change *change);
+void encoded_items_append(struct encoded_items *page, struct slice encoded);
 /* Preallocates the page's buffer, so that it can hold `size` bytes in total. */
-void kv_page_reserve(struct kv_page *page, size_t size);
+void encoded_items_reserve(struct encoded_items *page, size_t size);
 /* Frees the page's buffer, and leaves the page empty and ready for reuse. */
-void kv_page_clear(struct kv_page *page);
+void encoded_items_clear(struct encoded_items *page);
 
-static inline struct slice kv_page_slice(const struct kv_page *page)
+static inline struct slice encoded_items_slice(const struct encoded_items *page)
 {
     return slice_of(page->bytes, page->size);
 }
@@ -92,7 +92,7 @@ static inline struct slice kv_page_slice(const struct kv_page *page)
 bool kv_items_next(struct slice *items, struct kv_item *out);
 /* These two functions iterate over a page.  `at` is a byte offset that starts at 0, and each call
  * advances it.  `out` points into the page.  They return false at the end. */
-bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out);
-bool kv_page_next_change(const struct kv_page *page, size_t *at, struct kv_change *out);
+bool encoded_items_next(const struct encoded_items *page, size_t *at, struct kv_item *out);
+bool encoded_items_next_change(const struct encoded_items *page, size_t *at, struct kv_change *out);
 
 #endif

@@ -1,7 +1,7 @@
 /* leader_view.h - the status of all members as the leader sees it.  A follower fetches it with a
  * FRAME_INFO, so that any node can describe the whole cluster. */
-#ifndef HOLDFAST_LEADER_VIEW_H
-#define HOLDFAST_LEADER_VIEW_H
+#ifndef WIRE_LEADER_VIEW_H
+#define WIRE_LEADER_VIEW_H
 
 #include <base/limits.h>
 #include <raft/raft.h>

@@ -6,8 +6,8 @@
  *
  * Decoders accept hostile bytes and never read past the end.  The slices that they return point
  * into their input. */
-#ifndef HOLDFAST_LOG_RECORD_H
-#define HOLDFAST_LOG_RECORD_H
+#ifndef WIRE_LOG_RECORD_H
+#define WIRE_LOG_RECORD_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -1,7 +1,7 @@
 /* member_change.h - a request to change the cluster's members, its leader or its version.  A
  * follower forwards such a request to the leader in a FRAME_CHANGE. */
-#ifndef HOLDFAST_MEMBER_CHANGE_H
-#define HOLDFAST_MEMBER_CHANGE_H
+#ifndef WIRE_MEMBER_CHANGE_H
+#define WIRE_MEMBER_CHANGE_H
 
 #include <base/limits.h>
 #include <raft/raft.h>

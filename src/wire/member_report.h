@@ -1,7 +1,7 @@
 /* member_report.h - the status that each member regularly reports to the others in a
  * FRAME_REPORT: its health, its disk space, and the latencies that it has measured. */
-#ifndef HOLDFAST_MEMBER_REPORT_H
-#define HOLDFAST_MEMBER_REPORT_H
+#ifndef WIRE_MEMBER_REPORT_H
+#define WIRE_MEMBER_REPORT_H
 
 #include <base/limits.h>
 #include <raft/raft.h>

@@ -1,7 +1,7 @@
 /* node_identity.h - the ids of members, data directories and clusters, and the rules for valid
  * node names and addresses. */
-#ifndef HOLDFAST_NODE_IDENTITY_H
-#define HOLDFAST_NODE_IDENTITY_H
+#ifndef WIRE_NODE_IDENTITY_H
+#define WIRE_NODE_IDENTITY_H
 
 #include <base/slice.h>
 #include <raft/raft.h>
@@ -13,8 +13,8 @@ enum { INCARNATION_SIZE = 16 };
  *   - To detect that its disk has lost writes (lost_writes.c).  For example, a peer sends back the
  *     node's own signed statement "I have stored the log up to index 90", but the log now ends at
  *     80.
- *   - To detect a second process on a copy of the directory (claim.h).  Only such a process can
- *     sign with the same key. */
+ *   - To detect a second process on a copy of the directory (attestation.h).  Only such a process
+ * can sign with the same key. */
 enum { DIRECTORY_KEY_SIZE = 16 };
 
 /* Truncates `incarnation`, the random id of a data directory, to 64 bits for the Raft core.  The

@@ -6,8 +6,8 @@
  * a missing, repeated or foreign block.  The same rows always produce the same bytes.
  *
  * The functions use no global state, so any thread may call them. */
-#ifndef HOLDFAST_ROW_STREAM_H
-#define HOLDFAST_ROW_STREAM_H
+#ifndef WIRE_ROW_STREAM_H
+#define WIRE_ROW_STREAM_H
 
 #include <base/err.h>
 #include <base/limits.h>

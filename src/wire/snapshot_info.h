@@ -1,7 +1,7 @@
 /* snapshot_info.h - the description of a snapshot, which the sender announces before the
  * transfer.  The snapshot itself is an encoded copy of all rows of the state (row_stream.h). */
-#ifndef HOLDFAST_SNAPSHOT_INFO_H
-#define HOLDFAST_SNAPSHOT_INFO_H
+#ifndef WIRE_SNAPSHOT_INFO_H
+#define WIRE_SNAPSHOT_INFO_H
 
 #include <raft/raft.h>
 

@@ -60,7 +60,7 @@ static void check_keys(void)
     bool found = false;
     rest_server_do(&op);
     FUZZ_MUST(op.err == OK);
-    while (kv_page_next(&op.list.page.items, &at, &item)) {
+    while (encoded_items_next(&op.list.page.items, &at, &item)) {
         if (slice_has_prefix(item.key, slice_text("app/")))
             continue;
         FUZZ_MUST(!found && slice_equal(item.key, slice_text("hidden")) && item.version == 1);

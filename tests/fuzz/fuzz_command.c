@@ -20,7 +20,7 @@
 /* `left`: the number of operations that follow it. */
 static void check_op(const struct kv_op *op, uint32_t left)
 {
-    bool single = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
+    bool is_own = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
     bool claims = op->type == KV_POP && op->to.size > 0,
          puts = op->type == KV_SET || op->type == KV_APPEND || claims;
     FUZZ_MUST(op->type >= KV_SET && op->type <= KV_TOUCH && op->type != KV_IMPORT &&

@@ -10,7 +10,7 @@
 
 #include <base/error_text.h>
 #include <base/log.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 
 #include <event2/event.h>
 #include <signal.h>

@@ -4,7 +4,7 @@
 
 #include <base/encoding/percent.h>
 #include <http/request/chunked_body.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/request/header_list.h>
 #include <http/request/query.h>
 

@@ -95,10 +95,10 @@ static int forge_greeting(const char *path, const char *headers, int status)
     return fd;
 }
 
-static int forge_call(const char *path, uint64_t ticket, int status)
+static int forge_call(const char *path, uint64_t nonce, int status)
 {
     char header[64];
-    snprintf(header, sizeof header, TICKET_HEADER ": %016" PRIx64 "\r\n", ticket);
+    snprintf(header, sizeof header, NONCE_HEADER ": %016" PRIx64 "\r\n", nonce);
     return forge_greeting(path, header, status);
 }
 
@@ -118,31 +118,31 @@ TEST(large_frames_and_replies_travel_on_a_call_back)
     WAIT(hidden.responses, 1);
 }
 
-TEST(a_ticket_is_valid_once_and_for_one_lane)
+TEST(a_nonce_is_valid_once_and_for_one_lane)
 {
-    static const char *const invalid[] = { "", "0", "0000000000000000", "not a ticket at all",
+    static const char *const invalid[] = { "", "0", "0000000000000000", "not a nonce at all",
                                            "00000000000000000000000000000001" };
     char header[96];
     set_peer_address(open_node, &hidden, "127.0.0.1", 1);
     for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++) {
-        snprintf(header, sizeof header, TICKET_HEADER ": %s\r\n", invalid[i]);
+        snprintf(header, sizeof header, NONCE_HEADER ": %s\r\n", invalid[i]);
         close(forge_greeting("/raft/control", header, 403));
     }
-    uint64_t ticket = link_ticket(link_to_hidden(LANE_CONTROL));
-    close(forge_call("/raft/control", ticket ^ 1, 403));
-    close(forge_call("/raft/bulk", ticket, 403));
-    int fd = forge_call("/raft/control", ticket, 101);
-    close(forge_call("/raft/control", ticket, 403));
+    uint64_t nonce = link_nonce(link_to_hidden(LANE_CONTROL));
+    close(forge_call("/raft/control", nonce ^ 1, 403));
+    close(forge_call("/raft/bulk", nonce, 403));
+    int fd = forge_call("/raft/control", nonce, 101);
+    close(forge_call("/raft/control", nonce, 403));
     close(fd);
     WAIT(open_node->unreachable[LANE_CONTROL], 1);
-    ck_assert_uint_ne(link_ticket(link_to_hidden(LANE_CONTROL)), ticket);
-    close(forge_call("/raft/control", ticket, 403));
+    ck_assert_uint_ne(link_nonce(link_to_hidden(LANE_CONTROL)), nonce);
+    close(forge_call("/raft/control", nonce, 403));
 }
 
 TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
 {
     set_peer_address(open_node, &hidden, "127.0.0.1", 1);
-    int fd = forge_call("/raft/bulk", link_ticket(link_to_hidden(LANE_BULK)), 101);
+    int fd = forge_call("/raft/bulk", link_nonce(link_to_hidden(LANE_BULK)), 101);
     send_text(open_node, &hidden, LANE_BULK, false, "may have arrived");
     WAIT(open_node->unreachable[LANE_BULK], 1);
     ck_assert_uint_eq(open_node->unsent, 0);
@@ -204,7 +204,7 @@ LOOP_TEST(hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3)
         ck_assert(tool_send(base, stream, request + i, 1));
         tool_turn(base, 1);
     }
-    int call = accept_greeting(listener, TICKET_HEADER ": 0102030405060708");
+    int call = accept_greeting(listener, NONCE_HEADER ": 0102030405060708");
     uint64_t greeted = stats_of(open_node).bytes_out;
     /* In one piece: the call times out if the test takes many turns on a busy machine. */
     for (size_t i = 0; i < sizeof flood; i++)

@@ -245,14 +245,16 @@ TEST(a_process_with_another_key_is_refused_and_stops_nothing)
     ck_assert_str_eq(member->trail, "O");
 }
 
-/* The test plays a proxy that keeps delivering what the dead process has sent: pings, and its claim
- * against an earlier rival. */
+/* The test plays a proxy that keeps delivering what the dead process has sent: pings, and its
+ * attestation against an earlier rival. */
 TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
 {
-    unsigned char late[2 * LENGTH_PREFIX_SIZE + CLAIM_SIZE] = { [LENGTH_PREFIX_SIZE] = CLAIM_SIZE };
+    unsigned char late[2 * LENGTH_PREFIX_SIZE + ATTESTATION_SIZE] = { [LENGTH_PREFIX_SIZE] =
+                                                                          ATTESTATION_SIZE };
     unsigned char envelope[ENVELOPE_SIZE];
     char response[1024];
-    claim_encode(&(struct claim){ .process = 1, .rival = 2 }, late + 2 * LENGTH_PREFIX_SIZE);
+    attestation_encode(&(struct attestation){ .process = 1, .rival = 2 },
+                       late + 2 * LENGTH_PREFIX_SIZE);
     envelope_encode(&(struct envelope){ .cluster = 7, .from = COPIED_ID, .to = member->id },
                     envelope);
     int old = tool_connect(member->port);
@@ -276,34 +278,37 @@ TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
     close(old);
 }
 
-/* ---- claims */
+/* ---- attestations */
 
-TEST(only_a_fresh_claim_by_another_holder_of_the_key_is_proof)
+TEST(only_a_fresh_attestation_by_another_holder_of_the_key_is_proof)
 {
     enum { OWN = 5 };
-    const struct claim fields = {
+    const struct attestation fields = {
         .process = 7, .started_ms = 1, .term = 2, .commit = 3, .rival = OWN
     };
-    struct claim valid = fields, reflected = fields;
-    claim_sign(&valid, STANDING.key);
-    ck_assert(claim_proves_copy(&valid, STANDING.key, OWN));
-    ck_assert_msg(!claim_proves_copy(&valid, STANDING.key, OWN + 1), "meant for an earlier run");
-    ck_assert(!claim_proves_copy(&valid, (unsigned char[DIRECTORY_KEY_SIZE]){ 0 }, OWN));
+    struct attestation valid = fields, reflected = fields;
+    attestation_sign(&valid, STANDING.key);
+    ck_assert(attestation_proves_copy(&valid, STANDING.key, OWN));
+    ck_assert_msg(!attestation_proves_copy(&valid, STANDING.key, OWN + 1),
+                  "meant for an earlier run");
+    ck_assert(!attestation_proves_copy(&valid, (unsigned char[DIRECTORY_KEY_SIZE]){ 0 }, OWN));
     reflected.process = OWN;
-    claim_sign(&reflected, STANDING.key);
-    ck_assert_msg(!claim_proves_copy(&reflected, STANDING.key, OWN), "its own claim, sent back");
-    for (size_t bit = 0; bit < 8 * CLAIM_SIZE; bit++) {
-        unsigned char bytes[CLAIM_SIZE];
-        claim_encode(&valid, bytes);
+    attestation_sign(&reflected, STANDING.key);
+    ck_assert_msg(!attestation_proves_copy(&reflected, STANDING.key, OWN),
+                  "its own attestation, sent back");
+    for (size_t bit = 0; bit < 8 * ATTESTATION_SIZE; bit++) {
+        unsigned char bytes[ATTESTATION_SIZE];
+        attestation_encode(&valid, bytes);
         bytes[bit / 8] ^= (unsigned char)(1 << bit % 8);
-        struct claim forged = claim_decode(bytes);
-        ck_assert_msg(!claim_proves_copy(&forged, STANDING.key, forged.rival), "bit %zu", bit);
+        struct attestation forged = attestation_decode(bytes);
+        ck_assert_msg(!attestation_proves_copy(&forged, STANDING.key, forged.rival), "bit %zu",
+                      bit);
     }
 }
 
-TEST(of_two_claims_exactly_one_ranks_higher)
+TEST(of_two_attestations_exactly_one_ranks_higher)
 {
-    const struct claim descending[] = {
+    const struct attestation descending[] = {
         { .has_been_active = 1, .term = 1, .commit = 1, .started_ms = 9, .process = 9 },
         { .term = 2, .commit = 1, .started_ms = 9, .process = 9 },
         { .term = 1, .commit = 3, .started_ms = 9, .process = 9 },
@@ -314,5 +319,5 @@ TEST(of_two_claims_exactly_one_ranks_higher)
     enum { N = sizeof descending / sizeof descending[0] };
     for (size_t i = 0; i < N; i++)
         for (size_t k = 0; k < N; k++)
-            ck_assert_int_eq(claim_outranks(&descending[i], &descending[k]), i < k);
+            ck_assert_int_eq(attestation_outranks(&descending[i], &descending[k]), i < k);
 }

@@ -188,12 +188,12 @@ class OneWay(unittest.TestCase):
         with cluster:
             self.assertEqual(wait_for("it listens", lambda: send("GET", "/raft/whois")).status, 503)
             self.assertEqual(send("GET", "/raft/whois", Raft_Addr="127.0.0.1:1").status, 503)
-            ticket = send("GET", "/raft/whois", Raft_Addr=member.raft_addr).json()["ticket"]
-            for headers in ({}, {"Ticket": ticket}, {"Ticket": ticket, "Status": "2" * 100}, {"Status": "200"},
-                            {"Ticket": f"{int(ticket, 16) ^ 1:016x}", "Status": "200"}):
+            nonce = send("GET", "/raft/whois", Raft_Addr=member.raft_addr).json()["nonce"]
+            for headers in ({}, {"Nonce": nonce}, {"Nonce": nonce, "Status": "2" * 100}, {"Status": "200"},
+                            {"Nonce": f"{int(nonce, 16) ^ 1:016x}", "Status": "200"}):
                 self.assertEqual(send("POST", "/raft/answer", b"{}", **headers).status, 503)
             for status, body in ("abc", b"\xff" * 1000), ("-11", b""), ("503", b'{"error":7}'):
-                self.assertEqual(send("POST", "/raft/answer", body, Ticket=ticket, Status=status).status, 200)
+                self.assertEqual(send("POST", "/raft/answer", body, Nonce=nonce, Status=status).status, 200)
             cluster.nodes.append(member.start("--peers="))
             wait_members(cluster, [member.name, joiner.name])
 

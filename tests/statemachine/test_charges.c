@@ -59,11 +59,12 @@ static struct blob *keyed(const char *key, struct blob *command /* takes */)
     return out;
 }
 
-static struct blob *import(enum import_action action, uint64_t revision, struct kv_page *items)
+static struct blob *import(enum import_action action, uint64_t revision,
+                           struct encoded_items *items)
 {
     struct blob *command = command_encode_import(
-        &(struct import_step){ action, 1, 1, revision, kv_page_slice(items) });
-    kv_page_clear(items);
+        &(struct import_step){ action, 1, 1, revision, encoded_items_slice(items) });
+    encoded_items_clear(items);
     return command;
 }
 
@@ -118,7 +119,7 @@ TEST(a_command_needs_exactly_its_charge)
 TEST(a_step_of_an_import_needs_exactly_its_charge)
 {
     static char value[500];
-    struct kv_page items = { 0 };
+    struct encoded_items items = { 0 };
     struct kv_item item = { .key = slice_text("a"),
                             .value = { value, sizeof value },
                             .revision = 2,
@@ -128,11 +129,11 @@ TEST(a_step_of_an_import_needs_exactly_its_charge)
     machine_init(&m);
     leave_room(0);
     expect(import(IMPORT_BEGIN, 5, &items), OK);
-    kv_page_add(&items, &item);
+    encoded_items_add(&items, &item);
     expect_predicted_charge(import(IMPORT_LOAD, 5, &items));
     item.key = slice_text("b");
     item.revision = item.create_revision = 6;
-    kv_page_add(&items, &item);
+    encoded_items_add(&items, &item);
     expect_predicted_charge(import(IMPORT_APPEND, 5, &items));
     for (uint64_t id = 1; id <= 2; id++)
         import_add_lease(&items, &(struct lease_info){ .id = id, .ttl_ms = 60000 });

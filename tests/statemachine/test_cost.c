@@ -49,7 +49,7 @@ static struct cost list_cost(struct machine *m, uint64_t revision, struct list_q
     counted = counting_store_of(m->store);
     ck_assert_int_eq(statemachine_list(m->sm, kv_view_at(revision), &query, &result, &work), OK);
     ck_assert(result.complete);
-    kv_page_next(&result.items, &(size_t){ 0 }, &first);
+    encoded_items_next(&result.items, &(size_t){ 0 }, &first);
     struct cost cost = { counted.calls, UINT64_MAX - work, result.n, first.revision };
     list_result_clear(&result);
     return cost;
@@ -79,7 +79,7 @@ static struct cost history_cost(struct machine *m, struct history_query query, u
     counted = counting_store_of(m->store);
     ck_assert_int_eq(statemachine_history(m->sm, &query, &result, &work), OK);
     ck_assert(result.complete);
-    kv_page_next_change(&result.changes, &(size_t){ 0 }, &first);
+    encoded_items_next_change(&result.changes, &(size_t){ 0 }, &first);
     struct cost cost = { counted.calls, UINT64_MAX - work, result.n, first.item.revision };
     history_result_clear(&result);
     return cost;
@@ -311,7 +311,7 @@ TEST(a_distant_cached_count_does_not_make_a_count_much_slower_than_a_scan)
     machine_fini(&m);
 }
 
-/* The store needs several searches for each segment of such a key. */
+/* The store needs several searches for each fragment of such a key. */
 TEST(a_slice_of_work_passes_few_long_keys)
 {
     enum { KEYS = 100 };
@@ -502,7 +502,7 @@ TEST(waiting_for_the_disk_ends_a_slice)
         statemachine_list(m.sm, latest_view(&m), &(struct list_query){ 0 }, &list, cold_slice()),
         OK);
     struct changes_query query = { .bytes_max = SIZE_MAX, .revision_bytes_max = SIZE_MAX };
-    struct kv_page changes = { 0 };
+    struct encoded_items changes = { 0 };
     EXPECT_EQ(
         statemachine_changes(m.sm, &query, &(struct kv_position){ 600, 0 }, &changes, cold_slice()),
         OK);
@@ -519,7 +519,7 @@ TEST(waiting_for_the_disk_ends_a_slice)
     EXPECT(statemachine_apply_part(m.sm, &entry, cold_slice(), &m.result, &done) == OK && !done);
     cold_slice();
     blob_unref(command);
-    kv_page_clear(&changes);
+    encoded_items_clear(&changes);
     list_result_clear(&count);
     list_result_clear(&list);
     machine_fini(&m);

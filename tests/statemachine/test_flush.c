@@ -174,9 +174,9 @@ static enum err changes_error(struct statemachine *sm)
                                    .bytes_max = SIZE_MAX,
                                    .revision_bytes_max = SIZE_MAX };
     struct kv_position at = { statemachine_horizon(sm) + 1, 0 };
-    struct kv_page page = { 0 };
+    struct encoded_items page = { 0 };
     enum err err = statemachine_changes(sm, &query, &at, &page, &(uint64_t){ UINT64_MAX });
-    kv_page_clear(&page);
+    encoded_items_clear(&page);
     return err;
 }
 

@@ -22,14 +22,14 @@ static const char *changes_from(struct machine *m, uint64_t revision)
                                    .bytes_max = SIZE_MAX,
                                    .revision_bytes_max = SIZE_MAX };
     struct kv_position at = { revision, 0 };
-    struct kv_page page = { 0 };
+    struct encoded_items page = { 0 };
     struct kv_change change;
     enum err err = statemachine_changes(m->sm, &query, &at, &page, &(uint64_t){ UINT64_MAX });
     if (err == ERR_COMPACTED)
         return "compacted";
     ck_assert(err == OK && at.revision == statemachine_revision(m->sm) + 1 && at.sub == 0);
     text[0] = '\0';
-    for (size_t i = 0; kv_page_next_change(&page, &i, &change);) {
+    for (size_t i = 0; encoded_items_next_change(&page, &i, &change);) {
         size_t used = strlen(text);
         snprintf(text + used, TEXT_MAX - used, "%s%.*s:", used > 0 ? " " : "",
                  (int)change.item.key.size, (const char *)change.item.key.data);
@@ -38,7 +38,7 @@ static const char *changes_from(struct machine *m, uint64_t revision)
         if (!change.deleted)
             print_version(&change.item, strcat(text, ">"));
     }
-    kv_page_clear(&page);
+    encoded_items_clear(&page);
     return text;
 }
 
@@ -223,13 +223,13 @@ TEST(a_large_delete_keeps_its_values_and_adds_little_history)
     struct kv_position at = kv_view_at(KEYS + 1);
     int deletes = 0;
     while (kv_position_before(at, latest_view(&m))) {
-        struct kv_page page = { 0 };
+        struct encoded_items page = { 0 };
         struct kv_change change;
         ck_assert_int_eq(statemachine_changes(m.sm, &query, &at, &page, &(uint64_t){ 1 }), OK);
         ck_assert_uint_lt(page.size, WATCH_REVISION_BYTES + SIZE + 200);
-        for (size_t i = 0; kv_page_next_change(&page, &i, &change); deletes++)
+        for (size_t i = 0; encoded_items_next_change(&page, &i, &change); deletes++)
             ck_assert(change.deleted && change.has_previous && change.previous.value.size == SIZE);
-        kv_page_clear(&page);
+        encoded_items_clear(&page);
     }
     ck_assert_int_eq(deletes, KEYS);
     struct list_result before =

@@ -7,25 +7,25 @@
 
 #include <stdio.h>
 
-static struct kv_page items;
+static struct encoded_items items;
 
 /* Version 0: a delete. */
 static void add(const char *key, uint64_t created, uint64_t modified, uint64_t version,
                 uint64_t lease)
 {
-    kv_page_add(&items, &(struct kv_item){ .key = slice_text(key),
-                                           .revision = modified,
-                                           .create_revision = created,
-                                           .version = version,
-                                           .lease = lease });
+    encoded_items_add(&items, &(struct kv_item){ .key = slice_text(key),
+                                                 .revision = modified,
+                                                 .create_revision = created,
+                                                 .version = version,
+                                                 .lease = lease });
 }
 
 static enum err step(struct machine *m, uint64_t session, enum import_action action,
                      uint64_t revision)
 {
     struct blob *command = command_encode_import(
-        &(struct import_step){ action, session, 1, revision, kv_page_slice(&items) });
-    kv_page_clear(&items);
+        &(struct import_step){ action, session, 1, revision, encoded_items_slice(&items) });
+    encoded_items_clear(&items);
     return command != NULL ? machine_apply(m, command)->err : ERR_BAD_REQUEST;
 }
 
@@ -48,7 +48,7 @@ static void expect_history(struct machine *m, const char *expected)
     struct kv_change change;
     char text[200] = "", *end = text;
     ck_assert_int_eq(statemachine_history(m->sm, &query, &result, &(uint64_t){ UINT64_MAX }), OK);
-    for (size_t at = 0, i = 0; kv_page_next_change(&result.changes, &at, &change); i++)
+    for (size_t at = 0, i = 0; encoded_items_next_change(&result.changes, &at, &change); i++)
         end += sprintf(end, "%.1s@%d%s ", (const char *)change.item.key.data,
                        (int)change.item.revision, result.times_ms[i] == 0 ? "?" : "");
     history_result_clear(&result);

@@ -16,7 +16,7 @@ static struct page list(struct machine *m, struct list_query query)
     struct list_result result = list_at(m, latest_view(m), query);
     struct page page = { "", result.n, result.items.size, result.more };
     struct kv_item item;
-    for (size_t at = 0; kv_page_next(&result.items, &at, &item);) {
+    for (size_t at = 0; encoded_items_next(&result.items, &at, &item);) {
         size_t used = strlen(page.text);
         snprintf(page.text + used, sizeof page.text - used, "%s%.*s%s%.*s", used > 0 ? " " : "",
                  (int)item.key.size, (const char *)item.key.data, query.keys_only ? "" : "=",
@@ -283,7 +283,7 @@ TEST(a_large_page_is_copied_little_while_it_grows)
     memset(value, 'v', VALUE_SIZE);
     apply_to_many(&m, op_set("", value), "k", KEYS);
     while (!result.complete) {
-        const struct kv_page before = result.items;
+        const struct encoded_items before = result.items;
         ck_assert_int_eq(
             statemachine_list(m.sm, latest_view(&m), &query, &result, &(uint64_t){ 1 }), OK);
         if (result.items.capacity != before.capacity)

@@ -10,7 +10,7 @@ static void put(struct write_buffer *buffer, enum state_table table, const char 
     slice_copy(buffer_put(buffer, table, slice_text(key), strlen(row), false), slice_text(row));
 }
 
-static struct buffer_node *find(struct write_buffer *buffer, const char *key)
+static struct buffer_entry *find(struct write_buffer *buffer, const char *key)
 {
     return buffer_find(buffer, TABLE_KEYS, slice_text(key));
 }
@@ -21,7 +21,7 @@ TEST(a_put_replaces_the_buffered_row)
     put(&buffer, TABLE_KEYS, "a", "first");
     put(&buffer, TABLE_KEYS, "a", "a longer row");
     put(&buffer, TABLE_MEMBERS, "a", "other table");
-    struct buffer_node *node = find(&buffer, "a");
+    struct buffer_entry *node = find(&buffer, "a");
     ck_assert_ptr_nonnull(node);
     ck_assert(slice_equal(buffer_row(node), slice_text("a longer row")));
     ck_assert(!node->tombstone);
@@ -82,14 +82,14 @@ TEST(seeks_find_neighbours_in_their_own_table)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         for (int backward = 0; backward < 2; backward++) {
             const char *wanted = backward ? cases[i].backward : cases[i].forward;
-            struct buffer_node *node =
+            struct buffer_entry *node =
                 buffer_seek(&buffer, TABLE_KEYS, slice_text(cases[i].key), backward);
             ck_assert_msg((node == NULL) == (wanted == NULL) &&
                               (node == NULL || slice_equal(buffer_key(node), slice_text(wanted))),
                           "seek \"%s\" backward=%d", cases[i].key, backward);
         }
     }
-    struct buffer_node *node = buffer_seek(&buffer, TABLE_KEYS, slice_text("b"), false);
+    struct buffer_entry *node = buffer_seek(&buffer, TABLE_KEYS, slice_text("b"), false);
     ck_assert_ptr_null(buffer_step(node, true));
     node = buffer_step(buffer_step(node, false), false);
     ck_assert(slice_equal(buffer_key(node), slice_text("ff")));
@@ -126,7 +126,7 @@ TEST(keys_are_ordered_bytewise)
         ck_assert_uint_eq(buffer.n, before + !there);
         ck_assert(slice_equal(buffer_key(buffer_find(&buffer, TABLE_KEYS, bytes)), bytes));
     }
-    struct buffer_node *node = buffer_seek(&buffer, TABLE_KEYS, slice_of(NULL, 0), false), *next;
+    struct buffer_entry *node = buffer_seek(&buffer, TABLE_KEYS, slice_of(NULL, 0), false), *next;
     for (; (next = buffer_step(node, false)) != NULL; node = next)
         ck_assert_int_lt(slice_compare(buffer_key(node), buffer_key(next)), 0);
     ck_assert_uint_gt(buffer.n, 1000);

@@ -38,7 +38,7 @@ static uint64_t below(uint64_t n)
 static size_t draw_key_size(void)
 {
     static const size_t edges[] = {
-        16,   16,          16, 200, KEY_SEGMENT_SIZE, 2 * KEY_SEGMENT_SIZE, STATE_WHOLE_ROW_MAX,
+        16,   16,          16, 200, KEY_FRAGMENT_SIZE, 2 * KEY_FRAGMENT_SIZE, STATE_WHOLE_ROW_MAX,
         4096, KEY_SIZE_MAX
     };
     size_t size =
@@ -96,7 +96,7 @@ static void flush_and_check(void)
     wait_state(&t.h, t.h.n_flushed + 1);
     statemachine_flushed(t.sm, job);
 
-    uint64_t rewritten = MIN(STATE_ROW_REWRITE_PAGES * open.segments * t.page, 2 * used);
+    uint64_t rewritten = MIN(STATE_ROW_REWRITE_PAGES * open.fragments * t.page, 2 * used);
     expect_at_most("a flush took", state_file_bytes(&t.h) - file, open.charge + rewritten);
     t.paid_bytes += before.charged - before.durable.charged;
     expect_at_most("in use or prepaid are",
@@ -159,13 +159,13 @@ static void import_keys(void)
 {
     import(IMPORT_BEGIN, slice_of(NULL, 0));
     for (uint32_t i = 0; i < t.keys; i++) {
-        struct kv_page items = { 0 };
+        struct encoded_items items = { 0 };
         struct kv_item item = { .key = key_of(i), .value = next_value(), .version = 1 };
         item.value_size = (uint32_t)item.value.size;
         item.revision = item.create_revision = UINT64_C(2) + i * t.stride;
-        kv_page_add(&items, &item);
-        import(IMPORT_LOAD, kv_page_slice(&items));
-        kv_page_clear(&items);
+        encoded_items_add(&items, &item);
+        import(IMPORT_LOAD, encoded_items_slice(&items));
+        encoded_items_clear(&items);
     }
     import(IMPORT_APPEND, slice_of(NULL, 0));
     import(IMPORT_FINISH, slice_of(NULL, 0));

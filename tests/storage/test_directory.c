@@ -4,7 +4,7 @@
 #include "tests/support/test.h"
 
 #include <base/error_text.h>
-#include <storage/datadir/directory_release.h>
+#include <storage/datadir/handover_request.h>
 #include <storage/value_checksum.h>
 
 #include <dirent.h>
@@ -506,14 +506,14 @@ TEST(only_a_write_lock_requests_the_release_of_a_directory)
     /* The node locks bytes 0 and 1.  This lock covers all later bytes. */
     struct flock lock = { .l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = 2 };
     ck_assert_int_eq(fcntl(reader, F_OFD_SETLK, &lock), 0);
-    ck_assert(!directory_release_is_requested(dir));
-    ck_assert(!directory_release_is_pending(path));
+    ck_assert(!handover_is_requested(dir));
+    ck_assert(!handover_is_pending(path));
     close(reader);
 
-    ck_assert_int_eq(directory_request_release(path, 0, &message), ERR_TIMEOUT);
-    ck_assert(directory_release_is_requested(dir));
+    ck_assert_int_eq(handover_request(path, 0, &message), ERR_TIMEOUT);
+    ck_assert(handover_is_requested(dir));
     data_directory_close(dir);
-    ck_assert(directory_release_is_pending(path));
+    ck_assert(handover_is_pending(path));
 }
 
 /* ---- how it is opened */

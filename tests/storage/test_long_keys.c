@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { S = KEY_SEGMENT_SIZE, BATCH = 60 };
+enum { S = KEY_FRAGMENT_SIZE, BATCH = 60 };
 
 static struct harness lmdb, memory;
 static unsigned seed;
@@ -33,16 +33,16 @@ static size_t below(size_t n)
 }
 
 /* Mostly one byte, so that keys share long prefixes.  Keys end and differ near the boundaries of
- * segments, in bytes around the marker of links. */
+ * fragments, in bytes around the marker of links. */
 static struct slice random_key(unsigned char key[STATE_KEY_MAX])
 {
     static const unsigned char bytes[] = { 0, '*', '+', ',', 0xff };
-    size_t segments = 1 + below(below(3) == 0 ? KEY_SEGMENTS_MAX : 3);
-    size_t size = below(20) == 0 ? 1 + below(3) : segments * S - 1 + below(4);
+    size_t fragments = 1 + below(below(3) == 0 ? KEY_FRAGMENTS_MAX : 3);
+    size_t size = below(20) == 0 ? 1 + below(3) : fragments * S - 1 + below(4);
     size = size < STATE_KEY_MAX ? size : STATE_KEY_MAX - below(2);
     memset(key, bytes[below(3) * 2], size);
     for (size_t n = below(3); n > 0; n--) {
-        size_t at = below(2) == 0 ? size - 1 : below(segments + 1) * S + below(3) - 1;
+        size_t at = below(2) == 0 ? size - 1 : below(fragments + 1) * S + below(3) - 1;
         if (at < size)
             key[at] = bytes[below(sizeof bytes)];
     }

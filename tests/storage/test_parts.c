@@ -27,7 +27,7 @@ static void teardown(void)
 /* Row i gets a value of size + i * step bytes. */
 static void write_rows(size_t n, size_t key_size, size_t size, size_t step)
 {
-    static unsigned char keys[ROWS][3 * KEY_SEGMENT_SIZE];
+    static unsigned char keys[ROWS][3 * KEY_FRAGMENT_SIZE];
     for (size_t i = 0; i < sizeof noise; i++)
         noise[i] = (unsigned char)rand();
     for (size_t i = 0; i < n; i++) {

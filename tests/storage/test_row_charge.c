@@ -44,7 +44,7 @@ struct rows {
 
 enum action { PUT, DELETE };
 
-/* One flush of the rows first, first + stride, ... below `end`.  Their keys share no segment.
+/* One flush of the rows first, first + stride, ... below `end`.  Their keys share no fragment.
  * Returns their charge. */
 static uint64_t change(struct rows rows, enum action action, size_t first, size_t end,
                        size_t stride)
@@ -159,7 +159,7 @@ LOOP_TEST(inserted_rows_stay_within_their_charge, 0, 2)
 LOOP_TEST(descending_rows_stay_within_their_charge, 0, 3)
 {
     open_store(0);
-    struct rows rows = { TABLE_AUTH, KEY_SEGMENT_SIZE, (size_t)_i * 280, 0 };
+    struct rows rows = { TABLE_AUTH, KEY_FRAGMENT_SIZE, (size_t)_i * 280, 0 };
     uint64_t limit = state_file_used_bytes(&h);
     for (size_t i = 100; i-- > 0;)
         limit += change(rows, PUT, i, i + 1, 1);
@@ -167,11 +167,11 @@ LOOP_TEST(descending_rows_stay_within_their_charge, 0, 3)
 }
 
 /* While a reader pins all pages, the file grows by every page that a flush takes. */
-LOOP_TEST(a_flush_takes_its_charge_and_a_few_pages_for_each_segment, 0, 12)
+LOOP_TEST(a_flush_takes_its_charge_and_a_few_pages_for_each_fragment, 0, 12)
 {
     enum { CHANGED = 20 };
     static const struct rows kinds[] = {
-        { TABLE_KEYS, 60, 48, 0 },           { TABLE_DELETED, KEY_SEGMENT_SIZE, POSITION, 0 },
+        { TABLE_KEYS, 60, 48, 0 },           { TABLE_DELETED, KEY_FRAGMENT_SIZE, POSITION, 0 },
         { TABLE_LEASE_KEYS, 2050, 0, 0 },    { TABLE_REVISIONS, POSITION, 3500, 0 },
         { TABLE_IDEMPOTENCY, 200, 3500, 0 }, { TABLE_AUTH, 60, 100000, 0 },
     };
@@ -179,7 +179,7 @@ LOOP_TEST(a_flush_takes_its_charge_and_a_few_pages_for_each_segment, 0, 12)
     open_store(_i % 2);
     MDB_txn *pin = state_file_pin(&h);
     size_t stride = 2 * rows_for(rows, (1 << 20) / page), end = CHANGED * stride;
-    size_t pages = CHANGED * key_segments(slice_of(NULL, rows.key_size)) * STATE_ROW_REWRITE_PAGES;
+    size_t pages = CHANGED * key_fragments(slice_of(NULL, rows.key_size)) * STATE_ROW_REWRITE_PAGES;
     change(rows, PUT, 0, end, 2);
     for (size_t i = 0; i < 16; i++) { /* replaces and inserts until pages split, then deletes */
         uint64_t before = state_file_bytes(&h);

@@ -167,7 +167,7 @@ LOOP_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0,
 
 /* Which finding a single survivor gets. */
 static const struct {
-    bool witness, has_leader, rival_has_leader;
+    bool witness, has_leader, new_cluster_has_leader;
     const char *finding;
 } SURVIVORS[] = {
     { false, false, true, "cluster: alarm split: the earlier cluster's data is on old," },
@@ -205,10 +205,10 @@ LOOP_TEST(each_kind_of_survivor_is_one_problem, 0, sizeof SURVIVORS / sizeof *SU
     cluster.survivors[cluster.n_survivors++] =
         (struct survivor){ .name = "old",
                            .raft_addr = "h:9009",
-                           .rival_addr = "h:9001",
+                           .new_cluster_addr = "h:9001",
                            .witness = SURVIVORS[_i].witness,
                            .has_leader = SURVIVORS[_i].has_leader,
-                           .rival_has_leader = SURVIVORS[_i].rival_has_leader };
+                           .new_cluster_has_leader = SURVIVORS[_i].new_cluster_has_leader };
     expect(1, 0, SURVIVORS[_i].finding);
 }
 

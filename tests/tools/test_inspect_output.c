@@ -339,7 +339,7 @@ TEST(commands_without_keys_are_shown)
                    only_time);
     expect_command(command_encode_lease(&lease), "lease",
                    "lease=000000000000000a ttl_ms=5000 token=000000000000000b",
-                   "\"ttl_ms\":5000,\"single\":false,\"token\":\"000000000000000b\"");
+                   "\"ttl_ms\":5000,\"own\":false,\"token\":\"000000000000000b\"");
     expect_command(command_encode_end_lease(10), "lease", "lease=000000000000000a ends",
                    "\"lease\":\"000000000000000a\",\"ends\":true");
 }

@@ -552,8 +552,8 @@ TEST(results_hold_as_much_as_a_batch_may_return)
     static unsigned char value[PART_SIZE - KV_ITEM_OVERHEAD - 1];
     static struct kv_result results[PROGRAM_OPS_MAX];
     struct command_result result = { .err = OK, .n = PROGRAM_OPS_MAX, .results = results };
-    struct kv_page page = { 0 };
-    kv_page_add(
+    struct encoded_items page = { 0 };
+    encoded_items_add(
         &page, &(struct kv_item){ .key = slice_text("k"), .value = slice_of(value, sizeof value) });
     for (int i = 0; i < PROGRAM_OPS_MAX; i++)
         results[i] = (struct kv_result){ .type = KV_GET,
@@ -566,7 +566,7 @@ TEST(results_hold_as_much_as_a_batch_may_return)
     struct command_result back;
     ck_assert_int_eq(result_decode(blob_slice(blob), results_out, &back), ERR_CORRUPT);
     blob_unref(blob);
-    kv_page_clear(&page);
+    encoded_items_clear(&page);
 }
 
 /* ---- envelopes */

@@ -139,10 +139,12 @@ static inline struct blob *sample_txn_command(void)
 /* The first `n` of two items. */
 static inline struct slice sample_items(int n)
 {
-    static struct kv_page page;
+    static struct encoded_items page;
     if (page.size == 0) {
-        kv_page_add(&page, &(struct kv_item){ slice_text("a"), slice_text("1"), 5, 4, 2, 9, 0 });
-        kv_page_add(&page, &(struct kv_item){ slice_text("b"), slice_text(""), 6, 6, 1, 0, 0 });
+        encoded_items_add(&page,
+                          &(struct kv_item){ slice_text("a"), slice_text("1"), 5, 4, 2, 9, 0 });
+        encoded_items_add(&page,
+                          &(struct kv_item){ slice_text("b"), slice_text(""), 6, 6, 1, 0, 0 });
     }
     return slice_of(page.bytes, n == 2 ? page.size : KV_ITEM_OVERHEAD + 2);
 }

@@ -90,21 +90,21 @@ static bool update_reservation(struct call *call, struct range_read *range)
 
 static void clear_page(struct range_read *range)
 {
-    kv_page_clear(&range->page);
+    encoded_items_clear(&range->page);
     range->items = slice_of(NULL, 0);
     range->n_items = 0;
 }
 
 static void clear_batch(struct range_read *range)
 {
-    kv_page_clear(&range->sorter.items);
+    encoded_items_clear(&range->sorter.items);
     range->batch_at = 0;
 }
 
 static void add_to_page(struct range_read *range, const struct kv_item *item)
 {
-    kv_page_add(&range->page, item);
-    range->items = kv_page_slice(&range->page);
+    encoded_items_add(&range->page, item);
+    range->items = encoded_items_slice(&range->page);
     range->n_items++;
 }
 
@@ -112,8 +112,8 @@ static void set_last(struct range_read *range, struct kv_item item)
 {
     if (!is_by_value(range))
         item.value.size = 0;
-    kv_page_clear(&range->last);
-    kv_page_add(&range->last, &item);
+    encoded_items_clear(&range->last);
+    encoded_items_add(&range->last, &item);
 }
 
 /* Sets the key after which the scan continues, and takes over the caller's reference to `after`. */
@@ -150,7 +150,7 @@ void range_clear(struct range_read *range)
 {
     clear_page(range);
     clear_batch(range);
-    kv_page_clear(&range->last);
+    encoded_items_clear(&range->last);
     set_after(range, NULL);
 }
 
@@ -225,7 +225,7 @@ static bool take_page(struct call *call, struct list_result *out)
         op->list.page = (struct list_result){ 0 };
     } else if (op->err == OK) {
         op->get.item.key = op->get.key;
-        kv_page_add(&out->items, &op->get.item);
+        encoded_items_add(&out->items, &op->get.item);
         out->n = 1;
     }
     op_clear_result(op);
@@ -243,11 +243,11 @@ static void select_items(struct range_read *range, struct list_result *found)
     struct kv_item item;
     if (!has_filter(range->request) && found->n <= needed) {
         range->page = found->items;
-        range->items = kv_page_slice(&range->page);
+        range->items = encoded_items_slice(&range->page);
         range->n_items = found->n;
-        found->items = (struct kv_page){ 0 };
+        found->items = (struct encoded_items){ 0 };
     }
-    for (size_t at = 0; range->n_items < needed && kv_page_next(&found->items, &at, &item);)
+    for (size_t at = 0; range->n_items < needed && encoded_items_next(&found->items, &at, &item);)
         if (is_wanted(range->request, &item))
             add_to_page(range, &item);
 }
@@ -281,7 +281,7 @@ static void on_page_measured(struct call *call)
     if (!take_page(call, &found))
         return;
     range->count += found.n;
-    measure_items(range, kv_page_slice(&found.items));
+    measure_items(range, encoded_items_slice(&found.items));
     if (is_first)
         select_items(range, &found);
     if (found.more && range->n == limit_of(request) && !has_filter(request))
@@ -356,7 +356,8 @@ static void begin_batch(struct call *call, uint64_t limit)
 static bool fill_page(struct range_read *range, struct kv_item *next)
 {
     size_t at = range->batch_at;
-    while (range->page.size < RANGE_PAGE_BYTES && kv_page_next(&range->sorter.items, &at, next)) {
+    while (range->page.size < RANGE_PAGE_BYTES &&
+           encoded_items_next(&range->sorter.items, &at, next)) {
         bool lacks_value = next->value.size != next->value_size;
         if (lacks_value && !range->request->keys_only)
             return true;
@@ -381,7 +382,8 @@ static void measure_batch(struct call *call)
     if (is_cut_by_limit) {
         if (is_first_batch)
             range->bytes = 0;
-        for (size_t at = 0; kv_page_next(&range->sorter.items, &at, &item); range->n_measured++)
+        for (size_t at = 0; encoded_items_next(&range->sorter.items, &at, &item);
+             range->n_measured++)
             range->bytes += key_value_size(&item, !range->request->keys_only);
         if (range->n_measured < range->n) {
             set_last(range, item);
@@ -391,7 +393,7 @@ static void measure_batch(struct call *call)
     }
     if (!is_first_batch)
         clear_batch(range);
-    kv_page_clear(&range->last);
+    encoded_items_clear(&range->last);
     range->n_measured = 0;
     range->measured = true;
     fill_page(range, &item);
@@ -399,11 +401,11 @@ static void measure_batch(struct call *call)
     range->done(call);
 }
 
-static void add_to_batch(struct range_read *range, const struct kv_page *items)
+static void add_to_batch(struct range_read *range, const struct encoded_items *items)
 {
     struct kv_item item, last;
-    bool has_last = kv_page_next(&range->last, &(size_t){ 0 }, &last);
-    for (size_t at = 0; kv_page_next(items, &at, &item);)
+    bool has_last = encoded_items_next(&range->last, &(size_t){ 0 }, &last);
+    for (size_t at = 0; encoded_items_next(items, &at, &item);)
         if (is_wanted(range->request, &item) &&
             (!has_last || sorter_compare(range->request, &item, &last) > 0))
             sorter_add(&range->sorter, &item);
@@ -443,7 +445,7 @@ static void on_page_scanned(struct call *call)
         return;
     if (is_first_scan) {
         range->count += found.n;
-        measure_items(range, kv_page_slice(&found.items));
+        measure_items(range, encoded_items_slice(&found.items));
     }
     add_to_batch(range, &found.items);
     list_result_clear(&found);
@@ -482,7 +484,7 @@ static void on_value_fetched(struct call *call)
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    kv_page_next(&range->sorter.items, &range->batch_at, &item);
+    encoded_items_next(&range->sorter.items, &range->batch_at, &item);
     item.value = call->op.get.item.value;
     add_to_page(range, &item);
     op_clear_result(&call->op);
@@ -565,7 +567,7 @@ void range_fetch(struct call *call, struct range_read *range, void (*done)(struc
         fetch_sorted(call);
         return;
     }
-    bool has_last = kv_page_next(&range->last, &(size_t){ 0 }, &last);
+    bool has_last = encoded_items_next(&range->last, &(size_t){ 0 }, &last);
     set_after(range, has_last ? blob_copy(last.key) : NULL);
     fetch_by_key(call);
 }

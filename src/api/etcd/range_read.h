@@ -65,9 +65,9 @@ struct range_read {
     void (*done)(struct call *call);
     /* The buffer for the items that were last fetched from the node.  It stays empty if the items
      * were passed to range_measure_known, which does not copy them. */
-    struct kv_page page;
+    struct encoded_items page;
     /* Holds the item that was sent last.  The next page continues after that item. */
-    struct kv_page last;
+    struct encoded_items last;
     /* The key after which the current scan continues, or NULL to scan from the start of the
      * range. */
     struct blob *after;

@@ -66,8 +66,8 @@ struct rpc_stream {
     bool input_ended;  /* True once stream_receive has found that no more messages will come. */
     unsigned received; /* The number of messages received in this loop iteration. */
     /* The size of the input that stream_receive has returned, and of the input that had arrived at
-     * the last stream_mark_input. */
-    uint64_t received_bytes, marked_bytes;
+     * the last stream_note_input. */
+    uint64_t received_bytes, noted_bytes;
     bool closing;
     struct rpc_error error;
 };
@@ -253,14 +253,14 @@ static size_t unread_bytes(const struct rpc *rpc)
     return rpc->grpc != NULL ? grpc_unread_bytes(rpc->grpc) : rpc->unread_json.size;
 }
 
-void stream_mark_input(struct call *call)
+void stream_note_input(struct call *call)
 {
-    call->rpc->stream->marked_bytes = call->rpc->stream->received_bytes + unread_bytes(call->rpc);
+    call->rpc->stream->noted_bytes = call->rpc->stream->received_bytes + unread_bytes(call->rpc);
 }
 
-bool stream_is_marked(const struct call *call)
+bool stream_is_in_noted_input(const struct call *call)
 {
-    return call->rpc->stream->received_bytes <= call->rpc->stream->marked_bytes;
+    return call->rpc->stream->received_bytes <= call->rpc->stream->noted_bytes;
 }
 
 void *stream_receive(struct call *call)

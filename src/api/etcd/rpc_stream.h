@@ -44,10 +44,10 @@ void *stream_receive(struct call *call);
 /* Returns true if the client has finished sending, and stream_receive has returned all of its
  * messages. */
 bool stream_input_ended(const struct call *call);
-/* Marks the messages that have arrived so far.  stream_is_marked then returns true if the latest
- * result of stream_receive is one of them. */
-void stream_mark_input(struct call *call);
-bool stream_is_marked(const struct call *call);
+/* Marks the messages that have arrived so far.  stream_is_in_noted_input then returns true if the
+ * latest result of stream_receive is one of them. */
+void stream_note_input(struct call *call);
+bool stream_is_in_noted_input(const struct call *call);
 /* Sends one complete message.  Closes the stream with an error if there is no memory for it. */
 void stream_send(struct call *call, const void *message);
 /* Returns true if the client has too much unread output, if the stream is waiting for memory, or if

@@ -58,34 +58,34 @@ static int compare(const void *a, const void *b, void *sorter)
  * or until their total size has reached `bytes`. */
 static void sort_and_truncate(struct sorter *sorter, size_t bytes)
 {
-    struct kv_page unsorted = sorter->items;
+    struct encoded_items unsorted = sorter->items;
     size_t n = (size_t)sorter->n, at = 0, kept = 0;
     if (n == 0)
         return;
     struct kv_item *items = memory_grow(NULL, n, sizeof *items);
     for (size_t i = 0; i < n; i++)
-        kv_page_next(&unsorted, &at, &items[i]);
+        encoded_items_next(&unsorted, &at, &items[i]);
     qsort_r(items, n, sizeof *items, compare, sorter);
-    sorter->items = (struct kv_page){ 0 };
+    sorter->items = (struct encoded_items){ 0 };
     do {
         sorter->cutoff_at = sorter->items.size;
-        kv_page_add(&sorter->items, &items[kept]);
+        encoded_items_add(&sorter->items, &items[kept]);
         kept++;
     } while (kept < n && kept < sorter->limit && sorter->items.size < bytes);
     sorter->truncated = sorter->truncated || kept < n;
     sorter->n = kept;
     free(items);
-    kv_page_clear(&unsorted);
+    encoded_items_clear(&unsorted);
 }
 
 void sorter_add(struct sorter *sorter, const struct kv_item *item)
 {
     struct kv_item last;
     size_t at = sorter->cutoff_at;
-    if (sorter->truncated && kv_page_next(&sorter->items, &at, &last) &&
+    if (sorter->truncated && encoded_items_next(&sorter->items, &at, &last) &&
         sorter_compare(sorter->request, item, &last) > 0)
         return;
-    kv_page_add(&sorter->items, item);
+    encoded_items_add(&sorter->items, item);
     sorter->n++;
     bool has_too_many_bytes = sorter->items.size > sorter->bytes_max;
     bool has_too_many_items =

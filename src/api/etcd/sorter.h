@@ -20,7 +20,7 @@ struct sorter {
 
     /* The `n` items kept so far.  They are in order only after sorter_finish.  The caller frees
      * `items`. */
-    struct kv_page items;
+    struct encoded_items items;
     uint64_t n;
     /* True once items have been discarded. */
     bool truncated;

@@ -3,8 +3,8 @@
  *
  * To add a metric, make its value part of struct collected, add a row to the table in metrics.c,
  * and describe it in man/holdfast-metrics.7. */
-#ifndef API_METRICS_H
-#define API_METRICS_H
+#ifndef API_MONITORING_METRICS_H
+#define API_MONITORING_METRICS_H
 
 #include <api/call.h>
 #include <api/http_worker.h>

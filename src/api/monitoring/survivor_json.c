@@ -40,8 +40,8 @@ void api_write_survivor(struct json *out, const struct survivor *survivor)
     json_bool(out, "has_leader", survivor->has_leader);
     json_u64(out, "log_last_term", survivor->last.term);
     json_u64(out, "log_last_index", survivor->last.index);
-    json_text(out, "rival_addr", survivor->rival_addr);
-    json_bool(out, "rival_has_leader", survivor->rival_has_leader);
+    json_text(out, "new_cluster_addr", survivor->new_cluster_addr);
+    json_bool(out, "new_cluster_has_leader", survivor->new_cluster_has_leader);
     json_close(out, '}');
 }
 
@@ -57,11 +57,12 @@ static bool read_address(const cJSON *json, const char *name, char out[ADDRESS_M
 bool api_read_survivor(const cJSON *json, struct survivor *out)
 {
     const char *name = tree_text(json, "name"), *data_dir = tree_text(json, "data_dir");
-    *out = (struct survivor){ .witness = tree_is_true(json, "witness"),
-                              .has_leader = tree_is_true(json, "has_leader"),
-                              .last.term = tree_number(json, "log_last_term", 0),
-                              .last.index = tree_number(json, "log_last_index", 0),
-                              .rival_has_leader = tree_is_true(json, "rival_has_leader") };
+    *out =
+        (struct survivor){ .witness = tree_is_true(json, "witness"),
+                           .has_leader = tree_is_true(json, "has_leader"),
+                           .last.term = tree_number(json, "log_last_term", 0),
+                           .last.index = tree_number(json, "log_last_index", 0),
+                           .new_cluster_has_leader = tree_is_true(json, "new_cluster_has_leader") };
     if (name == NULL || !node_name_valid(slice_text(name)))
         return false;
     snprintf(out->name, sizeof out->name, "%s", name);
@@ -74,5 +75,5 @@ bool api_read_survivor(const cJSON *json, struct survivor *out)
     if (data_dir != NULL && is_printable_path(data_dir))
         snprintf(out->data_dir, sizeof out->data_dir, "%s", data_dir);
     return read_address(json, "raft_addr", out->raft_addr) &&
-           read_address(json, "rival_addr", out->rival_addr);
+           read_address(json, "new_cluster_addr", out->new_cluster_addr);
 }

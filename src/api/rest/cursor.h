@@ -2,8 +2,8 @@
  *
  * The cursor holds the last key of the previous page and the revision of the first page.  So any
  * node can continue the list at the same revision, and the server keeps no state between pages. */
-#ifndef API_CURSOR_H
-#define API_CURSOR_H
+#ifndef API_REST_CURSOR_H
+#define API_REST_CURSOR_H
 
 #include <api/problem.h>
 #include <base/encoding/json.h>

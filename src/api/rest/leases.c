@@ -75,7 +75,7 @@ static void reply_lease(struct call *call)
     json_init_object(&out);
     write_lease(&out, &lease->entry);
     json_u64(&out, "left_ms", query->left_ms);
-    kv_write_keys(&out, "keys", "keys_b64", kv_page_slice(&lease->keys.items), false);
+    kv_write_keys(&out, "keys", "keys_b64", encoded_items_slice(&lease->keys.items), false);
     json_bool(&out, "more", lease->keys.more);
     if (lease->keys.more)
         cursor_write(&out, query->digest, 0, blob_slice(lease->keys.last));

@@ -44,13 +44,13 @@ static void on_listed(struct call *call)
     }
     json_init_object(&out);
     json_open(&out, "kvs", '[');
-    for (size_t at = 0, i = 0; kv_page_next(&page->items, &at, &item); i++)
+    for (size_t at = 0, i = 0; encoded_items_next(&page->items, &at, &item); i++)
         if (item.revision != 0)
             kv_write_item(&out, &item, !call->op.list.query.keys_only,
                           item.lease != 0 ? &call->op.list.leases[i] : NULL);
     json_close(&out, ']');
     if (call->op.list.query.delimiter.size > 0)
-        kv_write_keys(&out, "prefixes", "prefixes_b64", kv_page_slice(&page->items), true);
+        kv_write_keys(&out, "prefixes", "prefixes_b64", encoded_items_slice(&page->items), true);
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);
     if (page->more)

@@ -397,12 +397,13 @@ static void reply_state(struct call *call)
     json_init_object(&out);
     json_bytes(&out, "lock", lock->waiter.name);
     json_bool(&out, "held", lock->n_oldest > 0);
-    if (kv_page_next(&lock->waiter.items, &at, &item))
+    if (encoded_items_next(&lock->waiter.items, &at, &item))
         write_holder(&out, &item);
     if (call->parameters.holders > 1) {
         json_open(&out, "other_holders", '[');
         for (uint32_t n = 1;
-             n < call->parameters.holders && kv_page_next(&lock->waiter.items, &at, &item); n++) {
+             n < call->parameters.holders && encoded_items_next(&lock->waiter.items, &at, &item);
+             n++) {
             json_open(&out, NULL, '{');
             write_holder(&out, &item);
             json_close(&out, '}');
@@ -410,7 +411,7 @@ static void reply_state(struct call *call)
         json_close(&out, ']');
     }
     json_open(&out, "waiters", '[');
-    while (kv_page_next(&lock->waiter.items, &at, &item)) {
+    while (encoded_items_next(&lock->waiter.items, &at, &item)) {
         json_open(&out, NULL, '{');
         json_bytes(&out, "value", item.value);
         json_u64(&out, "since_revision", item.create_revision);
@@ -431,7 +432,7 @@ static void read_values(struct call *call)
         return;
     if (call->op.type == OP_GET) {
         call->op.get.item.key = call->op.get.key;
-        kv_page_add(&lock->waiter.items, &call->op.get.item);
+        encoded_items_add(&lock->waiter.items, &call->op.get.item);
     }
     if (lock->n_read == lock->n_oldest || lock->waiter.items.size >= PAGE_BYTES_MAX) {
         reply_state(call);

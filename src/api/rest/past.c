@@ -103,7 +103,7 @@ static void on_history(struct call *call)
         return;
     json_init_object(&out);
     json_open(&out, "changes", '[');
-    for (size_t at = 0, i = 0; kv_page_next_change(&page->changes, &at, &change); i++) {
+    for (size_t at = 0, i = 0; encoded_items_next_change(&page->changes, &at, &change); i++) {
         json_open(&out, NULL, '{');
         json_u64(&out, "revision", change.item.revision);
         reply_write_time(&out, "time", page->times_ms[i]);

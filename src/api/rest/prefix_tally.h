@@ -1,7 +1,7 @@
 /* prefix_tally.h - finds the prefixes with the most bytes and the most keys, for GET /usage.  Add
  * the keys in sorted order, call prefix_tally_end, and then read the two rankings. */
-#ifndef API_PREFIX_TALLY_H
-#define API_PREFIX_TALLY_H
+#ifndef API_REST_PREFIX_TALLY_H
+#define API_REST_PREFIX_TALLY_H
 
 #include <base/blob.h>
 #include <base/limits.h>

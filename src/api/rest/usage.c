@@ -132,7 +132,7 @@ static void on_page(struct call *call)
         kv_fail_read(call);
         return;
     }
-    for (size_t at = 0; kv_page_next(&op->list.page.items, &at, &item);)
+    for (size_t at = 0; encoded_items_next(&op->list.page.items, &at, &item);)
         if (!prefix_tally_add(&usage->tally, item.key, item.value_size)) {
             reply(call, op->read.seen_revision, &item.key);
             return;

@@ -204,7 +204,7 @@ static void send_text(struct call *call, struct blob *text)
 static void on_changes(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct kv_page *changes = &call->op.watch.changes;
+    const struct encoded_items *changes = &call->op.watch.changes;
     uint64_t next_revision = watching->watch.next.revision;
     if (call->op.err != OK || call->worker->stopping) {
         fail(call);
@@ -259,7 +259,7 @@ static void on_listed(struct call *call)
 static void on_poll_part(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct kv_page *changes = &call->op.watch.changes;
+    const struct encoded_items *changes = &call->op.watch.changes;
     bool is_last = watching->watch.next.revision > watching->partial_revision;
     if (call->op.err != OK || call->worker->stopping) {
         fail(call);

@@ -50,10 +50,10 @@ static struct blob *take(struct json *out)
 
 /* ---- Changes */
 
-uint64_t watch_revision_at(const struct kv_page *changes, size_t at)
+uint64_t watch_revision_at(const struct encoded_items *changes, size_t at)
 {
     struct kv_change change;
-    return kv_page_next_change(changes, &at, &change) ? change.item.revision : 0;
+    return encoded_items_next_change(changes, &at, &change) ? change.item.revision : 0;
 }
 
 void watch_write_change(struct json *out, const struct kv_change *change, bool with_value)
@@ -88,11 +88,11 @@ static void write_event(struct json *out, const struct watch_format *format,
 /* Writes one event for each entry of `changes`, starting at the byte offset *at.  Stops at the
  * first entry that does not belong to `revision`, and leaves *at there. */
 static void write_events(struct json *out, const struct watch_format *format,
-                         const struct kv_page *changes, uint64_t revision, size_t *at)
+                         const struct encoded_items *changes, uint64_t revision, size_t *at)
 {
     struct kv_change change;
     for (size_t next = *at;
-         kv_page_next_change(changes, &next, &change) && change.item.revision == revision;
+         encoded_items_next_change(changes, &next, &change) && change.item.revision == revision;
          *at = next)
         write_event(out, format, &change);
 }
@@ -101,7 +101,7 @@ static void write_events(struct json *out, const struct watch_format *format,
  * offset *at in `changes`, and *at is advanced past them.  The caller must close the array
  * "events". */
 static void open_revision(struct json *out, const struct watch_format *format,
-                          const struct kv_page *changes, size_t *at)
+                          const struct encoded_items *changes, size_t *at)
 {
     uint64_t revision = watch_revision_at(changes, *at);
     json_u64(out, "revision", revision);
@@ -128,8 +128,9 @@ static void write_heartbeat(struct json *out, const struct watch_format *format,
     end_line(out, format);
 }
 
-struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
-                                  uint64_t next_revision, uint64_t *partial)
+struct blob *watch_format_changes(const struct watch_format *format,
+                                  const struct encoded_items *changes, uint64_t next_revision,
+                                  uint64_t *partial)
 {
     struct json out;
     json_init(&out);
@@ -154,8 +155,8 @@ struct blob *watch_format_changes(const struct watch_format *format, const struc
     return take(&out);
 }
 
-struct blob *watch_format_initial(const struct watch_format *format, const struct kv_page *page,
-                                  uint64_t revision)
+struct blob *watch_format_initial(const struct watch_format *format,
+                                  const struct encoded_items *page, uint64_t revision)
 {
     struct json out;
     struct kv_item item;
@@ -167,7 +168,7 @@ struct blob *watch_format_initial(const struct watch_format *format, const struc
     json_u64(&out, "revision", revision);
     json_bool(&out, "initial", true);
     json_open(&out, "events", '[');
-    while (kv_page_next(page, &at, &item)) {
+    while (encoded_items_next(page, &at, &item)) {
         json_open(&out, NULL, '{');
         watch_write_change(&out, &(struct kv_change){ .item = item }, !format->keys_only);
         json_u64(&out, "revision", item.revision);
@@ -208,7 +209,7 @@ struct blob *watch_format_end(bool server_sent, struct slice error_json, enum er
 /* ---- The response to a long poll */
 
 bool watch_format_poll(struct json *out, const struct watch_format *format,
-                       const struct kv_page *changes, uint64_t next_revision)
+                       const struct encoded_items *changes, uint64_t next_revision)
 {
     bool is_whole = watch_revision_at(changes, 0) != next_revision;
     uint64_t last = is_whole ? next_revision - 1 : next_revision;
@@ -228,7 +229,8 @@ bool watch_format_poll(struct json *out, const struct watch_format *format,
 }
 
 struct blob *watch_format_poll_part(const struct watch_format *format,
-                                    const struct kv_page *changes, uint64_t revision, bool is_last)
+                                    const struct encoded_items *changes, uint64_t revision,
+                                    bool is_last)
 {
     struct json out;
     size_t at = 0;

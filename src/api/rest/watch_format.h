@@ -30,7 +30,7 @@ struct watch_format {
 
 /* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
  * page. */
-uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
+uint64_t watch_revision_at(const struct encoded_items *changes, size_t at);
 
 /* Formats `changes` as one line per revision.  `next_revision` is the revision at which the watch's
  * next read will start.
@@ -38,12 +38,13 @@ uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
  * A large revision may be split over several calls.  If `changes` ends in the middle of a revision,
  * the last line is marked with "more", and *partial is set to that revision.  Otherwise *partial is
  * set to 0.  Pass the same variable to each call, starting with 0. */
-struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
-                                  uint64_t next_revision, uint64_t *partial);
+struct blob *watch_format_changes(const struct watch_format *format,
+                                  const struct encoded_items *changes, uint64_t next_revision,
+                                  uint64_t *partial);
 /* For a watch with ?initial, returns the line that lists one page of the keys that exist at
  * `revision`.  Returns NULL if the page is empty. */
-struct blob *watch_format_initial(const struct watch_format *format, const struct kv_page *page,
-                                  uint64_t revision);
+struct blob *watch_format_initial(const struct watch_format *format,
+                                  const struct encoded_items *page, uint64_t revision);
 /* Returns a line without changes, which confirms that everything up to `revision` has been sent.
  * With `synced`, the line also says that the listing for ?initial is complete. */
 struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t revision,
@@ -63,12 +64,13 @@ struct blob *watch_format_end(bool server_sent, struct slice error_json, enum er
  * If `changes` holds nothing but that part, writes it and returns false.  The JSON is then
  * unfinished, and watch_format_poll_part supplies the rest of the revision. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
-                       const struct kv_page *changes, uint64_t next_revision);
+                       const struct encoded_items *changes, uint64_t next_revision);
 /* Returns the next piece of a long poll's response that watch_format_poll has left unfinished in
  * the middle of `revision`.  `changes` holds more changes of `revision`.  With `is_last`, the piece
  * also closes the JSON document. */
 struct blob *watch_format_poll_part(const struct watch_format *format,
-                                    const struct kv_page *changes, uint64_t revision, bool is_last);
+                                    const struct encoded_items *changes, uint64_t revision,
+                                    bool is_last);
 /* Writes the JSON members of one change, such as "type", "key" and "value", into an open object.
  * GET /history uses the same members. */
 void watch_write_change(struct json *out, const struct kv_change *change, bool with_value);

@@ -1,8 +1,8 @@
 /* command_line.h - what all subcommands share: the exit statuses, error messages, and reading a
  * whole command line, including --help and the number of arguments.  flags.h parses the flags
  * themselves. */
-#ifndef HOLDFAST_COMMAND_LINE_H
-#define HOLDFAST_COMMAND_LINE_H
+#ifndef BASE_CONFIG_COMMAND_LINE_H
+#define BASE_CONFIG_COMMAND_LINE_H
 
 #include <base/config/flags.h>
 

@@ -3,8 +3,8 @@
  * A subcommand describes its flags in a table of `struct flag`.  Each row names a function that
  * parses the flag's value, and the offset at which the value is stored in the subcommand's
  * struct of options.  The same table supplies the defaults and the text of --help. */
-#ifndef HOLDFAST_FLAGS_H
-#define HOLDFAST_FLAGS_H
+#ifndef BASE_CONFIG_FLAGS_H
+#define BASE_CONFIG_FLAGS_H
 
 #include <base/error_text.h>
 #include <base/slice.h>

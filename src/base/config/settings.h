@@ -1,7 +1,7 @@
 /* settings.h - reads configuration files.  Each line has the form `name = value`, and # begins a
  * comment. */
-#ifndef HOLDFAST_SETTINGS_H
-#define HOLDFAST_SETTINGS_H
+#ifndef BASE_CONFIG_SETTINGS_H
+#define BASE_CONFIG_SETTINGS_H
 
 #include <base/error_text.h>
 

@@ -3,8 +3,8 @@
  * If a value is invalid, each value_* function returns false and writes a message to `why`.  The
  * message says what a valid value looks like.  An accepted value is within the given bounds, so the
  * caller need not check it again. */
-#ifndef HOLDFAST_VALUES_H
-#define HOLDFAST_VALUES_H
+#ifndef BASE_CONFIG_VALUES_H
+#define BASE_CONFIG_VALUES_H
 
 #include <base/error_text.h>
 #include <base/limits.h>

@@ -1,8 +1,8 @@
 /* when.h - parses a point in the store's history, as users write it: a revision ("4711"), a time
  * ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  statemachine_resolve later turns the result
  * into a revision. */
-#ifndef HOLDFAST_WHEN_H
-#define HOLDFAST_WHEN_H
+#ifndef BASE_CONFIG_WHEN_H
+#define BASE_CONFIG_WHEN_H
 
 #include <base/error_text.h>
 #include <base/slice.h>

@@ -2,8 +2,8 @@
  * padding, which we use for values.  BASE64_URL is the URL-safe alphabet without padding, which we
  * use for pagination cursors and tokens.  Decoding is strict, so a sequence of bytes has exactly
  * one valid encoding. */
-#ifndef HOLDFAST_BASE64_H
-#define HOLDFAST_BASE64_H
+#ifndef BASE_ENCODING_BASE64_H
+#define BASE_ENCODING_BASE64_H
 
 #include <base/slice.h>
 

@@ -1,7 +1,7 @@
 /* hex.h - converts between bytes and hexadecimal text.  hex_encode writes only lower case, and
  * hex_decode accepts only lower case, so that an id or a checksum has exactly one spelling. */
-#ifndef HOLDFAST_HEX_H
-#define HOLDFAST_HEX_H
+#ifndef BASE_ENCODING_HEX_H
+#define BASE_ENCODING_HEX_H
 
 #include <base/slice.h>
 

@@ -3,8 +3,8 @@
  * Commas are inserted automatically, but the caller must close each object and array that it opens.
  * Each function that writes a value takes the `name` of the object member, or NULL for an array
  * element or the top-level value.  Names are not escaped, so they must never come from a client. */
-#ifndef HOLDFAST_JSON_H
-#define HOLDFAST_JSON_H
+#ifndef BASE_ENCODING_JSON_H
+#define BASE_ENCODING_JSON_H
 
 #include <base/slice.h>
 

@@ -3,8 +3,8 @@
  * If `object` is NULL or is not a JSON object, the accessors treat each member as missing, so calls
  * can be nested without checks.  All functions are inline, because the client library libholdfast
  * uses them too and does not link src/base. */
-#ifndef HOLDFAST_JSON_TREE_H
-#define HOLDFAST_JSON_TREE_H
+#ifndef BASE_ENCODING_JSON_TREE_H
+#define BASE_ENCODING_JSON_TREE_H
 
 #include <cjson/cJSON.h>
 #include <stdbool.h>

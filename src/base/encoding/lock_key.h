@@ -4,8 +4,8 @@
  * LEASE is the id of the client's lease in hexadecimal.  To find out whose key it is, parse LEASE
  * from the key's name.  Do not rely on the lease that the key is attached to: a put can attach the
  * key to another lease, or to none. */
-#ifndef HOLDFAST_LOCK_KEY_H
-#define HOLDFAST_LOCK_KEY_H
+#ifndef BASE_ENCODING_LOCK_KEY_H
+#define BASE_ENCODING_LOCK_KEY_H
 
 #include <base/slice.h>
 

@@ -1,7 +1,7 @@
 /* percent.h - decodes the %XX escapes in the paths and queries of URLs.  Input and output have
  * explicit sizes, because a decoded key may contain NUL bytes. */
-#ifndef HOLDFAST_PERCENT_H
-#define HOLDFAST_PERCENT_H
+#ifndef BASE_ENCODING_PERCENT_H
+#define BASE_ENCODING_PERCENT_H
 
 #include <base/slice.h>
 

@@ -1,7 +1,7 @@
 /* text.h - formats keys, times, sizes and durations for people to read, and parses the durations,
  * numbers and ids that people write. */
-#ifndef HOLDFAST_TEXT_H
-#define HOLDFAST_TEXT_H
+#ifndef BASE_ENCODING_TEXT_H
+#define BASE_ENCODING_TEXT_H
 
 #include <base/slice.h>
 

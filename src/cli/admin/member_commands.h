@@ -1,6 +1,6 @@
 /* member_commands.h - prints responses that list the cluster's members. */
-#ifndef CLI_MEMBER_COMMANDS_H
-#define CLI_MEMBER_COMMANDS_H
+#ifndef CLI_ADMIN_MEMBER_COMMANDS_H
+#define CLI_ADMIN_MEMBER_COMMANDS_H
 
 #include <cli/session/session.h>
 #include <holdfast/client.h>

@@ -1,6 +1,6 @@
 /* status_commands.h - formats parts of a node's status that other commands print too. */
-#ifndef CLI_STATUS_COMMANDS_H
-#define CLI_STATUS_COMMANDS_H
+#ifndef CLI_ADMIN_STATUS_COMMANDS_H
+#define CLI_ADMIN_STATUS_COMMANDS_H
 
 #include <base/progress_report.h>
 

@@ -3,8 +3,8 @@
  *
  * Any member may continue the log.  But another cluster is accepted only at the endpoints that the
  * operator gave, because the address of a former member may now belong to a test copy. */
-#ifndef CLI_BACKUP_FETCH_H
-#define CLI_BACKUP_FETCH_H
+#ifndef CLI_BACKUP_BACKUP_FETCH_H
+#define CLI_BACKUP_BACKUP_FETCH_H
 
 #include <holdfast/client.h>
 #include <wire/entry_block.h>

@@ -1,7 +1,7 @@
 /* backup_follow.h - continuous backup (`holdfast backup --follow`).  It saves every write to a
  * folder, so that the store can be restored to any point in time. */
-#ifndef CLI_BACKUP_FOLLOW_H
-#define CLI_BACKUP_FOLLOW_H
+#ifndef CLI_BACKUP_BACKUP_FOLLOW_H
+#define CLI_BACKUP_BACKUP_FOLLOW_H
 
 #include <cli/session/session.h>
 

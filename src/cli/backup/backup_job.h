@@ -1,7 +1,7 @@
 /* backup_job.h - the slow work of a continuous backup.  A child process does it, so that entries
  * are saved meanwhile, and so that the work can be stopped at any moment. */
-#ifndef CLI_BACKUP_JOB_H
-#define CLI_BACKUP_JOB_H
+#ifndef CLI_BACKUP_BACKUP_JOB_H
+#define CLI_BACKUP_BACKUP_JOB_H
 
 #include <cli/session/session.h>
 #include <raft/raft.h>

@@ -1,7 +1,7 @@
 /* backup_save.h - saves one full backup, and deletes the old ones that it replaces.  The functions
  * print their errors, and return the exit status unless their comment says otherwise. */
-#ifndef CLI_BACKUP_SAVE_H
-#define CLI_BACKUP_SAVE_H
+#ifndef CLI_BACKUP_BACKUP_SAVE_H
+#define CLI_BACKUP_BACKUP_SAVE_H
 
 #include <backup/backup_file.h>
 #include <cli/session/session.h>

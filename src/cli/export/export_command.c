@@ -121,7 +121,7 @@ static enum err write_stored_key(struct backup_export *export, struct statemachi
     if (lease.has_ended)
         export->unknown_ttls++;
     export_write_item(export->writer, &(struct export_item){ kv->key, kv->value, lease.ttl_ms,
-                                                             lease.single ? 0 : kv->lease });
+                                                             lease.is_own ? 0 : kv->lease });
     return OK;
 }
 
@@ -135,7 +135,7 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
         struct list_result page = { 0 };
         struct kv_item kv;
         err = statemachine_list(sm, kv_view_at(revision), &query, &page, &(uint64_t){ UINT64_MAX });
-        for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &kv);)
+        for (size_t at = 0; err == OK && encoded_items_next(&page.items, &at, &kv);)
             err = write_stored_key(export, sm, &kv);
         more = err == OK && page.more && end_page(export->writer);
         if (more) {

@@ -1,7 +1,7 @@
 /* kv_commands.h - helpers that turn a CLI command's arguments and flags into the keys that it works
  * on. */
-#ifndef CLI_KV_COMMANDS_H
-#define CLI_KV_COMMANDS_H
+#ifndef CLI_KEYS_KV_COMMANDS_H
+#define CLI_KEYS_KV_COMMANDS_H
 
 #include <cli/session/client_flags.h>
 #include <cli/session/session.h>

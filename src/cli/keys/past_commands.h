@@ -1,6 +1,6 @@
 /* past_commands.h - messages about the history of keys, which several commands print. */
-#ifndef CLI_PAST_COMMANDS_H
-#define CLI_PAST_COMMANDS_H
+#ifndef CLI_KEYS_PAST_COMMANDS_H
+#define CLI_KEYS_PAST_COMMANDS_H
 
 #include <cli/session/session.h>
 #include <holdfast/client.h>

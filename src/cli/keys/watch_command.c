@@ -99,10 +99,10 @@ int client_watch(struct session *session, int argc, char **argv)
     else
         watch.prefix = range.prefix;
     watch.match = range.match;
-    struct closed_pipe_guard guard;
-    closed_pipe_guard_begin(&guard);
+    struct closed_pipe_monitor monitor;
+    closed_pipe_monitor_begin(&monitor);
     struct holdfast_result *result = watch_on(session, &watch);
-    closed_pipe_guard_end(&guard);
+    closed_pipe_monitor_end(&monitor);
     if (result->error == HOLDFAST_COMPACTED && !watch.initial)
         return client_fail_with(session, result,
                                 "start from the current keys with --initial, or from a retained "

@@ -2,8 +2,8 @@
  *
  * All commands share one table of flags and one struct of values.  Each flag belongs to groups
  * (enum client_flag), and each command names the groups that it accepts. */
-#ifndef CLI_CLIENT_FLAGS_H
-#define CLI_CLIENT_FLAGS_H
+#ifndef CLI_SESSION_CLIENT_FLAGS_H
+#define CLI_SESSION_CLIENT_FLAGS_H
 
 #include <base/config/flags.h>
 #include <base/config/values.h>

@@ -14,9 +14,9 @@
 
 static void *await_close(void *arg)
 {
-    const struct closed_pipe_guard *guard = arg;
+    const struct closed_pipe_monitor *monitor = arg;
     /* poll reports POLLERR and POLLHUP even if no event is requested. */
-    struct pollfd fds[] = { { .fd = STDOUT_FILENO }, { .fd = guard->stop_fd, .events = POLLIN } };
+    struct pollfd fds[] = { { .fd = STDOUT_FILENO }, { .fd = monitor->stop_fd, .events = POLLIN } };
     while (poll(fds, 2, -1) < 0 && errno == EINTR)
         ;
     if (fds[0].revents & (POLLERR | POLLHUP))
@@ -24,27 +24,28 @@ static void *await_close(void *arg)
     return NULL;
 }
 
-void closed_pipe_guard_begin(struct closed_pipe_guard *guard)
+void closed_pipe_monitor_begin(struct closed_pipe_monitor *monitor)
 {
     struct stat output;
-    guard->stop_fd = -1;
+    monitor->stop_fd = -1;
     if (fstat(STDOUT_FILENO, &output) != 0 ||
         !(S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode)))
         return;
     /* A failure to create the eventfd or the thread is ignored.  The command then notices a closed
      * pipe only later, when its next write to standard output fails. */
-    guard->stop_fd = eventfd(0, EFD_CLOEXEC);
-    if (guard->stop_fd >= 0 && !thread_start(&guard->thread, "closed-pipe", await_close, guard)) {
-        close(guard->stop_fd);
-        guard->stop_fd = -1;
+    monitor->stop_fd = eventfd(0, EFD_CLOEXEC);
+    if (monitor->stop_fd >= 0 &&
+        !thread_start(&monitor->thread, "closed-pipe", await_close, monitor)) {
+        close(monitor->stop_fd);
+        monitor->stop_fd = -1;
     }
 }
 
-void closed_pipe_guard_end(struct closed_pipe_guard *guard)
+void closed_pipe_monitor_end(struct closed_pipe_monitor *monitor)
 {
-    if (guard->stop_fd < 0)
+    if (monitor->stop_fd < 0)
         return;
-    eventfd_write(guard->stop_fd, 1);
-    pthread_join(guard->thread, NULL);
-    close(guard->stop_fd);
+    eventfd_write(monitor->stop_fd, 1);
+    pthread_join(monitor->thread, NULL);
+    close(monitor->stop_fd);
 }

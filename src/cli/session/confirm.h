@@ -1,6 +1,6 @@
 /* confirm.h - shows what a destructive command would do, and asks whether to go ahead. */
-#ifndef CLI_CONFIRM_H
-#define CLI_CONFIRM_H
+#ifndef CLI_SESSION_CONFIRM_H
+#define CLI_SESSION_CONFIRM_H
 
 #include <cli/session/client_flags.h>
 #include <cli/session/session.h>

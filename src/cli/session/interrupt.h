@@ -2,8 +2,8 @@
  *
  * A command catches them if it must clean up first, for example to release a lock or to delete a
  * partial file.  Under nohup(1), SIGHUP stays ignored. */
-#ifndef CLI_INTERRUPT_H
-#define CLI_INTERRUPT_H
+#ifndef CLI_SESSION_INTERRUPT_H
+#define CLI_SESSION_INTERRUPT_H
 
 #include <signal.h>
 

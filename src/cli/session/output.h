@@ -1,6 +1,6 @@
 /* output.h - prints the results and errors of library calls. */
-#ifndef CLI_OUTPUT_H
-#define CLI_OUTPUT_H
+#ifndef CLI_SESSION_OUTPUT_H
+#define CLI_SESSION_OUTPUT_H
 
 #include <base/config/command_line.h>
 #include <cli/session/client_flags.h>

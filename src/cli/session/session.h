@@ -1,6 +1,6 @@
 /* session.h - a connection to a cluster, in which one command or a whole shell runs. */
-#ifndef CLI_SESSION_H
-#define CLI_SESSION_H
+#ifndef CLI_SESSION_SESSION_H
+#define CLI_SESSION_SESSION_H
 
 #include <cli/session/client_flags.h>
 #include <holdfast/client.h>

@@ -1,6 +1,6 @@
 /* split_words.h - splits a line of the interactive shell or of a batch into words. */
-#ifndef CLI_SPLIT_WORDS_H
-#define CLI_SPLIT_WORDS_H
+#ifndef CLI_SESSION_SPLIT_WORDS_H
+#define CLI_SESSION_SPLIT_WORDS_H
 
 #include <base/error_text.h>
 

@@ -1,6 +1,6 @@
 /* h2.h - switches a connection to HTTP/2, and serves it from then on. */
-#ifndef HTTP_GRPC_H2_H
-#define HTTP_GRPC_H2_H
+#ifndef HTTP_HTTP2_H2_H
+#define HTTP_HTTP2_H2_H
 
 #include <base/slice.h>
 #include <http/server_state.h>

@@ -2,15 +2,15 @@
  * requests on the same connection as gRPC calls.
  *
  * To validate the request's headers, this file rewrites them as HTTP/1.1 text and passes the text
- * to guard.c.  So both versions of HTTP follow the same rules.  The handler gets the request when
- * its body is complete. */
+ * to head_check.c.  So both versions of HTTP follow the same rules.  The handler gets the request
+ * when its body is complete. */
 #include <http/http2/h2_http.h>
 
 #include <base/encoding/text.h>
 #include <base/panic.h>
 #include <http/http.h>
 #include <http/http2/h2_stream.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/request/header_list.h>
 #include <http/request/request.h>
 

@@ -1,7 +1,7 @@
 /* h2_http.h - answers an ordinary HTTP request, as opposed to a gRPC call, on an HTTP/2 stream.
  * None of these functions calls the stream's callbacks synchronously. */
-#ifndef HTTP_GRPC_H2_HTTP_H
-#define HTTP_GRPC_H2_HTTP_H
+#ifndef HTTP_HTTP2_H2_HTTP_H
+#define HTTP_HTTP2_H2_HTTP_H
 
 #include <base/blob.h>
 #include <base/slice.h>

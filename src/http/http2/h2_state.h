@@ -1,7 +1,7 @@
 /* h2_state.h - the structs for an HTTP/2 connection and its streams.  The files in this folder
  * share them. */
-#ifndef HTTP_GRPC_H2_STATE_H
-#define HTTP_GRPC_H2_STATE_H
+#ifndef HTTP_HTTP2_H2_STATE_H
+#define HTTP_HTTP2_H2_STATE_H
 
 #include <base/slice.h>
 #include <http/grpc.h>

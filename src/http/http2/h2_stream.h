@@ -1,6 +1,6 @@
 /* h2_stream.h - the operations on an HTTP/2 stream that gRPC calls and ordinary requests share. */
-#ifndef HTTP_GRPC_H2_STREAM_H
-#define HTTP_GRPC_H2_STREAM_H
+#ifndef HTTP_HTTP2_H2_STREAM_H
+#define HTTP_HTTP2_H2_STREAM_H
 
 #include <base/slice.h>
 #include <http/http2/h2_state.h>

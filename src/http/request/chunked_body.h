@@ -2,7 +2,7 @@
 #ifndef HTTP_REQUEST_CHUNKED_BODY_H
 #define HTTP_REQUEST_CHUNKED_BODY_H
 
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 
 enum chunk_state {
     CHUNK_SIZE, /* The scanner expects the hex digits of a chunk's size, or the CR after them. */

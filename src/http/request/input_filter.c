@@ -17,7 +17,7 @@
 #include <http/http.h>
 #include <http/http2/h2.h>
 #include <http/request/chunked_body.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/response/response.h>
 
 #include <sys/param.h>

@@ -3,7 +3,7 @@
 #define HTTP_REQUEST_REQUEST_H
 
 #include <http/http.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/server_state.h>
 
 /* Creates a request and decodes its `target`, the path and query.  `target` is borrowed and must

@@ -23,7 +23,7 @@ void reply_drop(struct http_request *request)
     free(request);
 }
 
-struct connection *reply_claim(struct http_request *request)
+struct connection *reply_take_connection(struct http_request *request)
 {
     ASSERT(!request->answered);
     request->answered = true;
@@ -156,7 +156,7 @@ void reply_send(struct http_request *request, const struct response *response, s
         h2_http_reply(request->stream, response, body);
         return;
     }
-    struct connection *connection = reply_claim(request);
+    struct connection *connection = reply_take_connection(request);
     if (connection == NULL)
         return;
     struct evbuffer *out = evhttp_request_get_output_buffer(request->ev);

@@ -12,7 +12,7 @@
 void reply_send(struct http_request *request, const struct response *response, struct slice body);
 /* Marks an HTTP/1 request as answered, and returns its connection.  If the connection has ended,
  * frees the request and returns NULL. */
-struct connection *reply_claim(struct http_request *request);
+struct connection *reply_take_connection(struct http_request *request);
 /* Sends the status line and headers of a response whose body follows in parts.  If the socket does
  * not take all bytes at once, the event loop writes the rest and then calls `on_written`.  If the
  * socket does, `on_written` may or may not be called. */

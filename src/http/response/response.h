@@ -6,7 +6,7 @@
 #include <base/encoding/text.h>
 #include <base/slice.h>
 #include <http/http.h>
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 #include <http/server_state.h>
 
 /* The status and headers of a response, for HTTP/1 and HTTP/2.  The sender adds Date and

@@ -104,7 +104,7 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
         h2_http_send_head(stream->h2, &response);
         return stream;
     }
-    reply_claim(request);
+    reply_take_connection(request);
     /* Reallocate the request to a smaller size that ends just before the field `query`.  The parsed
      * query is no longer needed, and thousands of streams may stay open for a long time. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));

@@ -52,7 +52,7 @@ struct http_tunnel *http_reply_tunnel(struct http_request *request,
                                       const struct http_header *headers, size_t n_headers,
                                       struct slice first, const struct http_tunnel_events *events)
 {
-    struct connection *connection = reply_claim(request);
+    struct connection *connection = reply_take_connection(request);
     if (connection == NULL)
         return NULL;
     struct response response;

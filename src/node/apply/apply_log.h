@@ -3,8 +3,8 @@
  * Applying an entry changes only the *write buffer*, which is in memory.  A *flush* later writes
  * many such changes to the state machine's LMDB file in one transaction (docs/internals/MVCC.md,
  * "The write buffer"). */
-#ifndef NODE_REPLICATION_APPLY_LOG_H
-#define NODE_REPLICATION_APPLY_LOG_H
+#ifndef NODE_APPLY_APPLY_LOG_H
+#define NODE_APPLY_APPLY_LOG_H
 
 #include <base/arithmetic.h>
 #include <node/shared/node_private.h>

@@ -4,8 +4,8 @@
  * The buffer has an *open* part, which takes new changes, and a *sealed* part, which a flush is
  * writing to the file.  The limit covers both parts, and the pages that LMDB holds in memory during
  * the flush. */
-#ifndef NODE_REPLICATION_FLUSH_POLICY_H
-#define NODE_REPLICATION_FLUSH_POLICY_H
+#ifndef NODE_APPLY_FLUSH_POLICY_H
+#define NODE_APPLY_FLUSH_POLICY_H
 
 #include <node/shared/node_private.h>
 

@@ -16,7 +16,7 @@
 #include <base/log.h>
 #include <node/apply/flush_policy.h>
 #include <node/health/blocked_links.h>
-#include <node/health/health_probes.h>
+#include <node/health/health_reports.h>
 #include <node/health/member_health.h>
 #include <node/health/probation.h>
 #include <node/replication/raft_core.h>
@@ -170,7 +170,7 @@ static struct rank rank_of(const struct node *node, const struct raft_progress *
     bool has_failed = l->last.term == node->term && l->last.to == member->id;
     bool lacks_majority = !reaches_majority(node, member->id);
     uint64_t priority = peers_find(node, member->id)->report.priority;
-    uint64_t distance = probes_majority_us(node, member->id) / DISTANCE_STEP_US;
+    uint64_t distance = reports_majority_us(node, member->id) / DISTANCE_STEP_US;
     /* In a `struct rank`, lower values are better.  But a higher priority, a longer log and a later
      * contact make a better successor, so those three are subtracted from UINT64_MAX. */
     return (struct rank){ { has_failed, health_of(node, member->id), lacks_majority,
@@ -268,7 +268,7 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     log_write(is_planned ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "handing over leadership",
               "reason=%s to=%016" PRIx64, REASONS[yield.reason].name, to);
     if (yield.id != 0)
-        probes_notify_chosen_leader(node, to);
+        reports_notify_chosen_leader(node, to);
     probation_require_space(node, yield.free_bytes);
     if (yield.reason == YIELD_DEGRADED)
         node->stats.degraded_handovers++;

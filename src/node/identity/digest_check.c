@@ -59,9 +59,9 @@ struct digests {
     bool is_agreed_firsthand;
     /* If the leader sends a digest that differs from this node's, this node asks the other members
      * for theirs, in case the leader is wrong.  `verification_request` is the id of that request,
-     * or 0 if there is none.  `claimed` is the digest that the leader sent. */
+     * or 0 if there is none.  `leaders` is the digest that the leader sent. */
     uint64_t verification_request;
-    struct digest_sample claimed;
+    struct digest_sample leaders;
 
     /* The current round of comparing digests (checksums of the members' states).  In each round,
      * the leader asks all members for their digests at one log index, `index`.  `round` is the id
@@ -167,17 +167,17 @@ static void count_confirmations(struct node *node)
     if (agree <= voters / 2)
         return;
     d->verification_request = 0;
-    set_divergence(node, DIVERGENCE_CONFIRMED, d->claimed.index);
+    set_divergence(node, DIVERGENCE_CONFIRMED, d->leaders.index);
 }
 
-static void verify_claim(struct node *node)
+static void verify_leaders_digest(struct node *node)
 {
     struct digests *d = node->digests;
     struct frame frame = { .type = FRAME_DIGEST, .request = ++node->next_request };
     frame.digest.term = node->term;
     frame.digest.index = d->agreed.index;
     d->verification_request = frame.request;
-    d->claimed = d->agreed;
+    d->leaders = d->agreed;
     set_divergence(node, DIVERGENCE_UNDECIDED, d->agreed.index);
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
@@ -200,7 +200,7 @@ static void compare_with_agreed(struct node *node)
         if (node->digests->is_agreed_firsthand)
             set_divergence(node, DIVERGENCE_CONFIRMED, agreed->index);
         else if (statemachine_divergence(node->sm) != DIVERGENCE_CONFIRMED)
-            verify_claim(node);
+            verify_leaders_digest(node);
         return;
     }
     node->stats.digests_agreed++;
@@ -374,7 +374,7 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     struct peer *peer = peers_find(node, from);
     if (d->verification_request != 0 && frame->request == d->verification_request) {
         peer->digest.confirms = frame->digest_reply.status == DIGEST_KNOWN &&
-                                frame->digest_reply.digest == d->claimed.digest;
+                                frame->digest_reply.digest == d->leaders.digest;
         count_confirmations(node);
         return;
     }

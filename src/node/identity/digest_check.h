@@ -2,8 +2,8 @@
  *
  * The *digest* is a hash of the whole state, which is updated with each applied entry. The leader
  * regularly compares the members' digests at one log index (docs/internals/DIGESTS.md). */
-#ifndef NODE_HEALTH_DIGEST_CHECK_H
-#define NODE_HEALTH_DIGEST_CHECK_H
+#ifndef NODE_IDENTITY_DIGEST_CHECK_H
+#define NODE_IDENTITY_DIGEST_CHECK_H
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>

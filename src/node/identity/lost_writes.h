@@ -4,8 +4,8 @@
  * With each acknowledgement, a follower sends a *receipt*: the term and the acknowledged index,
  * with a signature.  The leader keeps the latest receipt, and later sends it back to the follower.
  * If the follower's log then ends before that index, the follower has lost entries. */
-#ifndef NODE_MEMBERSHIP_LOST_WRITES_H
-#define NODE_MEMBERSHIP_LOST_WRITES_H
+#ifndef NODE_IDENTITY_LOST_WRITES_H
+#define NODE_IDENTITY_LOST_WRITES_H
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>

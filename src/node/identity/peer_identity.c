@@ -14,7 +14,7 @@
 #include <base/error_text.h>
 #include <base/log.h>
 #include <node/identity/refusals.h>
-#include <node/identity/split_guard.h>
+#include <node/identity/split.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>

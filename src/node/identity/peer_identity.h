@@ -1,7 +1,7 @@
 /* peer_identity.h - checks the cluster, the member id and the data directory of each message's
  * sender. */
-#ifndef NODE_MEMBERSHIP_PEER_IDENTITY_H
-#define NODE_MEMBERSHIP_PEER_IDENTITY_H
+#ifndef NODE_IDENTITY_PEER_IDENTITY_H
+#define NODE_IDENTITY_PEER_IDENTITY_H
 
 #include <node/shared/node_private.h>
 #include <peer/peer.h>

@@ -17,8 +17,8 @@
  *
  * A disputed node contacts the refusing peer every second.  It serves again once the refusals end,
  * for example because the operator has shut down B. */
-#ifndef NODE_MEMBERSHIP_REFUSALS_H
-#define NODE_MEMBERSHIP_REFUSALS_H
+#ifndef NODE_IDENTITY_REFUSALS_H
+#define NODE_IDENTITY_REFUSALS_H
 
 #include <node/shared/node_private.h>
 #include <peer/refusal.h>

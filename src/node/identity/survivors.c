@@ -64,7 +64,7 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
 
 /* `occupant` is the node that answers at the address of one of our voters.  Returns true if it
  * belongs to a second cluster that should be reported to the operator. */
-static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
+static bool belongs_to_new_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
@@ -79,8 +79,8 @@ static bool belongs_to_rival_cluster(const struct node *node, const struct occup
     if (!occupant->has_leader)
         return false;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
-    bool is_handled_by_split_guard = has_other_id && is_restored_or_recovered;
-    return !is_handled_by_split_guard;
+    bool is_handled_as_split = has_other_id && is_restored_or_recovered;
+    return !is_handled_as_split;
 }
 
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
@@ -88,15 +88,15 @@ bool node_is_displaced(const struct node *node, const struct occupant *occupant,
 {
     const struct identity *identity = &node->config.identity;
     if (configs_bootstrapping(node) || !is_current_address_of_voter(node, occupant->raft_addr) ||
-        !belongs_to_rival_cluster(node, occupant))
+        !belongs_to_new_cluster(node, occupant))
         return false;
     *out = (struct survivor){ .last = raft_last_position(node->raft),
                               .witness = node_is_witness(node),
                               .has_leader = node->leader != 0,
-                              .rival_has_leader = occupant->has_leader };
+                              .new_cluster_has_leader = occupant->has_leader };
     snprintf(out->name, sizeof out->name, "%s", identity->name);
     snprintf(out->raft_addr, sizeof out->raft_addr, "%s", identity->raft_addr);
-    snprintf(out->rival_addr, sizeof out->rival_addr, "%s", occupant->raft_addr);
+    snprintf(out->new_cluster_addr, sizeof out->new_cluster_addr, "%s", occupant->raft_addr);
     return true;
 }
 
@@ -112,7 +112,7 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
     if (is_this_node(node, survivor))
         log_error("another cluster serves at a voter's address, without this node's data; keep "
                   "this node's data directory",
-                  "raft_addr=%s see=\"holdfast doctor\"", survivor->rival_addr);
+                  "raft_addr=%s see=\"holdfast doctor\"", survivor->new_cluster_addr);
     else
         log_error("a member of an earlier cluster counts this node's address as a voter; this "
                   "cluster may lack the earlier one's data",
@@ -136,7 +136,7 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
     if (i == all->n)
         all->n++;
     all->reports[i] = (struct survivor_report){ *survivor, node_now(node) };
-    if (survivor->rival_has_leader && !all->has_logged_alarm) {
+    if (survivor->new_cluster_has_leader && !all->has_logged_alarm) {
         all->has_logged_alarm = true;
         log_alarm(node, survivor);
     }
@@ -156,7 +156,7 @@ static bool is_obsolete(const struct node *node, const struct survivor_report *r
 {
     const struct survivor *survivor = &report->survivor;
     const char *other_cluster_addr =
-        is_this_node(node, survivor) ? survivor->rival_addr : survivor->raft_addr;
+        is_this_node(node, survivor) ? survivor->new_cluster_addr : survivor->raft_addr;
     if (node_now(node) >= report->noted_ms + REFUSAL_VALID_MS)
         return true;
     /* The report says that a second cluster runs at `other_cluster_addr`.  That is no longer true
@@ -187,7 +187,7 @@ void survivors_run(struct node *node)
 bool survivors_alarm_is_due(const struct node *node)
 {
     for (uint32_t i = 0; node->survivors != NULL && i < node->survivors->n; i++)
-        if (node->survivors->reports[i].survivor.rival_has_leader)
+        if (node->survivors->reports[i].survivor.new_cluster_has_leader)
             return true;
     return false;
 }

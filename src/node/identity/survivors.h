@@ -16,8 +16,8 @@
  *
  * The reports only inform the operator.  They never affect a vote, stop a node or change data.
  * src/server/discovery/survivor_notice.c sends and receives them. */
-#ifndef NODE_MEMBERSHIP_SURVIVORS_H
-#define NODE_MEMBERSHIP_SURVIVORS_H
+#ifndef NODE_IDENTITY_SURVIVORS_H
+#define NODE_IDENTITY_SURVIVORS_H
 
 #include <node/node.h>
 #include <node/shared/node_private.h>

@@ -6,8 +6,8 @@
  *
  * A restarted node has forgotten its promises.  So the node stores on disk how long a promise can
  * last at most, and does not vote for that long after a restart. */
-#ifndef NODE_REPLICATION_LEADER_PROMISE_H
-#define NODE_REPLICATION_LEADER_PROMISE_H
+#ifndef NODE_LOG_LEADER_PROMISE_H
+#define NODE_LOG_LEADER_PROMISE_H
 
 #include <node/shared/node_private.h>
 #include <storage/log_store.h>

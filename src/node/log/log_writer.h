@@ -7,8 +7,8 @@
  *    index     1 ... 90 | 91 ... 97 | 98 99
  *    on disk   yes      | yes       | being written     node->durable = 97
  *    in tail   no       | yes       | yes               log_writer_memory_first = 91 */
-#ifndef NODE_REPLICATION_LOG_WRITER_H
-#define NODE_REPLICATION_LOG_WRITER_H
+#ifndef NODE_LOG_LOG_WRITER_H
+#define NODE_LOG_LOG_WRITER_H
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>

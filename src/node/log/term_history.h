@@ -13,8 +13,8 @@
  *
  * The terms match up to index 3, so the logs agree up to there (Log Matching, §5.3 of the Raft
  * paper).  The snapshot lacks this node's entries at indexes 4 and 5. */
-#ifndef NODE_REPLICATION_TERM_HISTORY_H
-#define NODE_REPLICATION_TERM_HISTORY_H
+#ifndef NODE_LOG_TERM_HISTORY_H
+#define NODE_LOG_TERM_HISTORY_H
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>

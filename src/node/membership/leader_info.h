@@ -1,8 +1,8 @@
 /* leader_info.h - answers requests for the leader's description of the cluster (OP_INFO). The
  * leader answers at once. A follower asks the leader, and fails the request with ERR_NO_LEADER if
  * no answer arrives. */
-#ifndef NODE_REQUESTS_LEADER_INFO_H
-#define NODE_REQUESTS_LEADER_INFO_H
+#ifndef NODE_MEMBERSHIP_LEADER_INFO_H
+#define NODE_MEMBERSHIP_LEADER_INFO_H
 
 #include <node/op.h>
 #include <node/shared/node_private.h>

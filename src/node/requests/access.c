@@ -105,7 +105,7 @@ static enum err authorize_lease(const struct auth_rights *rights, const struct o
                                 char *missing)
 {
     struct kv_item item;
-    for (size_t at = 0; kv_page_next(&op->lease.keys.items, &at, &item);) {
+    for (size_t at = 0; encoded_items_next(&op->lease.keys.items, &at, &item);) {
         if (auth_allows_key(rights, ACCESS_READ, item.key))
             continue;
         snprintf(missing, MISSING_PERMISSION_MAX + 1, "read on all keys of the lease");

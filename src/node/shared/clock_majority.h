@@ -2,8 +2,8 @@
  *
  * A clock is given as its *offset*: its time minus this node's monotonic clock.  So a measurement
  * stays true while time passes, and when this node's wall clock is set.  The functions are pure. */
-#ifndef NODE_REPLICATION_CLOCK_MAJORITY_H
-#define NODE_REPLICATION_CLOCK_MAJORITY_H
+#ifndef NODE_SHARED_CLOCK_MAJORITY_H
+#define NODE_SHARED_CLOCK_MAJORITY_H
 
 #include <raft/raft.h>
 

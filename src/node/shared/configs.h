@@ -9,8 +9,8 @@
  *       at[2]  index 42  A B D                     <- configs_current returns this one
  *
  * Applying entry 41 drops at[0].  Truncating the log from entry 42 on drops at[2]. */
-#ifndef NODE_MEMBERSHIP_CONFIGS_H
-#define NODE_MEMBERSHIP_CONFIGS_H
+#ifndef NODE_SHARED_CONFIGS_H
+#define NODE_SHARED_CONFIGS_H
 
 #include <base/blob.h>
 #include <base/err.h>

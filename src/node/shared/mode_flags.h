@@ -4,8 +4,8 @@
  * one module that its comment names.  Do not combine flags by hand: modes.h answers whether the
  * node may apply, flush, vote or lead, and health/serving.h whether it may serve clients.
  * docs/internals/MODES.md has a table of all modes. */
-#ifndef NODE_MODE_FLAGS_H
-#define NODE_MODE_FLAGS_H
+#ifndef NODE_SHARED_MODE_FLAGS_H
+#define NODE_SHARED_MODE_FLAGS_H
 
 #include <stdbool.h>
 
@@ -58,11 +58,11 @@ struct mode_flags {
 
     /* True if this node has been in contact with a newer cluster that was recovered or restored
      * from the data of this node's cluster.  The node then stays out of elections, so that it does
-     * not revive its own, outdated cluster.  Set by identity/split_guard.c. */
+     * not revive its own, outdated cluster.  Set by identity/split.c. */
     bool abstains;
     /* A stronger form of `abstains`: this node has concluded that the newer cluster has replaced
      * its own.  Besides staying out of elections, the node serves no clients, and sends its peers
-     * only status reports.  Set by identity/split_guard.c. */
+     * only status reports.  Set by identity/split.c. */
     bool fenced;
     /* True if this node has founded a single-node cluster, but another cluster lists this node as
      * its member.  For example, the node has lost its disk, restarted with its old flags, and so

@@ -11,8 +11,8 @@
  *
  * docs/internals/MODES.md has a table of all decisions.  The functions are inline because most of
  * them run in every iteration of the event loop. */
-#ifndef NODE_MODES_H
-#define NODE_MODES_H
+#ifndef NODE_SHARED_MODES_H
+#define NODE_SHARED_MODES_H
 
 #include <node/shared/configs.h>
 #include <node/shared/node_private.h>

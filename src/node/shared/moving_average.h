@@ -1,6 +1,6 @@
 /* moving_average.h - an exponentially weighted moving average, for measured latencies. */
-#ifndef NODE_MOVING_AVERAGE_H
-#define NODE_MOVING_AVERAGE_H
+#ifndef NODE_SHARED_MOVING_AVERAGE_H
+#define NODE_SHARED_MOVING_AVERAGE_H
 
 #include <stdint.h>
 

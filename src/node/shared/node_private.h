@@ -16,8 +16,8 @@
  * As exceptions, any module may read the configurations and the free disk space, and may ask
  * modes.h what the node is allowed to do.  Only the event loop's thread uses struct node, apart
  * from its atomic fields.  Times are on the monotonic clock. */
-#ifndef NODE_NODE_PRIVATE_H
-#define NODE_NODE_PRIVATE_H
+#ifndef NODE_SHARED_NODE_PRIVATE_H
+#define NODE_SHARED_NODE_PRIVATE_H
 
 #include <base/arithmetic.h>
 #include <base/err.h>
@@ -154,7 +154,7 @@ struct node {
 
     /* A mask with one bit for each enum degradation: disk, network and clock.  A bit is set if, at
      * the last check, this node was much worse in that respect than a majority of the members.  Set
-     * by health_probes.c. */
+     * by health_reports.c. */
     uint8_t symptoms;
     /* The bits of `symptoms` that have stayed set for at least --degraded-after.  A bit is cleared
      * here only after its symptom has been absent for several checks in a row. */
@@ -220,7 +220,7 @@ struct node {
     struct term_history *term_history;
     struct applying *applying;
     struct digests *digests;
-    struct probes *probes;
+    struct reports *reports;
     struct latency *latency;
     struct leadership *leadership;
     struct repair *repair;

@@ -6,8 +6,8 @@
  *
  * A non-member may have been removed from the cluster, or may be in a configuration that has not
  * reached this node yet.  peers_expire drops a non-member after 60 seconds without contact. */
-#ifndef NODE_PEERS_H
-#define NODE_PEERS_H
+#ifndef NODE_SHARED_PEERS_H
+#define NODE_SHARED_PEERS_H
 
 #include <base/limits.h>
 #include <node/shared/clock_majority.h>
@@ -123,7 +123,7 @@ struct peer {
     raft_term chosen_leader_term;
 
     /* This node's measurements of the peer, such as the round-trip time.  They come from the peer's
-     * replies to this node's status reports (health_probes.c). */
+     * replies to this node's status reports (health_reports.c). */
     struct {
         uint64_t sent_us; /* When the last report was sent. */
         /* When this node sent the latest status report that the peer has answered. */
@@ -189,7 +189,7 @@ void peers_expire(struct node *node, uint64_t now_ms);
 
 /* Returns true if the frame must not be sent or accepted, because this node is fenced.  A node is
  * fenced when a recovered or restored cluster appears to have replaced the node's own cluster
- * (identity/split_guard.h).  Only status reports then pass. */
+ * (identity/split.h).  Only status reports then pass. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame);
 /* Encodes the frame, and queues it for the peer `to`.  `lane` selects the control or the bulk
  * connection.  An `urgent` frame is never delayed for batching.  If a newer cluster has replaced

@@ -7,8 +7,8 @@
  *
  * A witness votes without consulting the roster.  It needs the roster only to name the other
  * members, and to refuse nodes that were wiped or removed. */
-#ifndef NODE_MEMBERSHIP_ROSTER_H
-#define NODE_MEMBERSHIP_ROSTER_H
+#ifndef NODE_SHARED_ROSTER_H
+#define NODE_SHARED_ROSTER_H
 
 #include <base/blob.h>
 #include <base/slice.h>

@@ -2,8 +2,8 @@
  *
  * The values derive from the Raft core's timeouts, which grow with the measured latency of the
  * cluster's disks and links (health/latency.h). */
-#ifndef NODE_TIMEOUTS_H
-#define NODE_TIMEOUTS_H
+#ifndef NODE_SHARED_TIMEOUTS_H
+#define NODE_SHARED_TIMEOUTS_H
 
 #include <base/arithmetic.h>
 #include <node/shared/node_private.h>

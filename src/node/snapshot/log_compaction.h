@@ -1,6 +1,6 @@
 /* log_compaction.h - drops old log entries whose effects are already in the state's file. */
-#ifndef NODE_REPLICATION_LOG_COMPACTION_H
-#define NODE_REPLICATION_LOG_COMPACTION_H
+#ifndef NODE_SNAPSHOT_LOG_COMPACTION_H
+#define NODE_SNAPSHOT_LOG_COMPACTION_H
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>

@@ -24,7 +24,7 @@
 #include <base/slice.h>
 #include <dial/http_client.h>
 #include <node/node.h>
-#include <server/bootstrap/question.h>
+#include <server/bootstrap/ask_member.h>
 #include <server/options/options.h>
 #include <server/process.h>
 #include <server/supervisor.h>
@@ -273,14 +273,14 @@ static enum joining ask_members(struct process *process, struct question *questi
         json_init(body);
         write_request(body, process, process->join_cluster[i]);
         question->join = json_slice(body);
-        question_ask(question, key, join->at[i], &response);
+        ask_member_send(question, key, join->at[i], &response);
         enum joining result =
             judge_response(process, join->at[i], &response, &error, &no_such_member_count, why);
         blob_unref(response.body);
         if (result != JOINING_RETRY)
             return result;
         log_waiting(&error, join->at[i], &logged_ms);
-        question_pause(question, RETRY_MS);
+        ask_member_pause(question, RETRY_MS);
         const struct join_attempt attempt = { join->n, tries, no_such_member_count,
                                               clock_monotonic_ms() - began_ms };
         if (process->must_discover && join_must_discover_again(&attempt))
@@ -310,9 +310,9 @@ bool server_join(struct process *process, struct error_text *why)
     json_init(&body);
     log_info("asking to join a cluster", "members=%u", process->options.join.n);
     struct question question;
-    question_init(&question, process, &process->options.join, slice_text(""));
+    ask_member_init(&question, process, &process->options.join, slice_text(""));
     enum joining result = ask_members(process, &question, &body, why);
-    question_fini(&question);
+    ask_member_fini(&question);
     json_fini(&body);
     process->must_join = result == JOINING_GIVEN_UP;
     if (result == JOINING_DONE)
@@ -344,12 +344,12 @@ void server_ask_cluster_id(struct process *process)
     struct identity *identity = &process->config.identity;
     uint64_t cluster = 0, log_ms = 0;
     struct question question;
-    question_init(&question, process, peers, slice_text(""));
+    ask_member_init(&question, process, peers, slice_text(""));
     for (unsigned tries = 0;; tries++) {
         const char *address = peers->at[tries % peers->n];
         struct http_client_response response;
         struct join_error error;
-        question_ask(&question, tries / peers->n, address, &response);
+        ask_member_send(&question, tries / peers->n, address, &response);
         cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
         /* read_cluster adopts the peer's cluster id.  Do that only if the peer is still
          * bootstrapping, and has the same list of initial members as this node.  Any other peer may
@@ -373,7 +373,7 @@ void server_ask_cluster_id(struct process *process)
          * peers. */
         if (tries + 1 >= peers->n)
             systemd_ready();
-        question_pause(&question, RETRY_MS / peers->n);
+        ask_member_pause(&question, RETRY_MS / peers->n);
     }
-    question_fini(&question);
+    ask_member_fini(&question);
 }

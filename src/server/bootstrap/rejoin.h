@@ -1,6 +1,6 @@
 /* rejoin.h - what a node with --rejoin does once it is removed from its cluster. */
-#ifndef SERVER_REJOIN_H
-#define SERVER_REJOIN_H
+#ifndef SERVER_BOOTSTRAP_REJOIN_H
+#define SERVER_BOOTSTRAP_REJOIN_H
 
 #include <base/err.h>
 #include <base/error_text.h>

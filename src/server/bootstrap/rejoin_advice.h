@@ -1,7 +1,7 @@
 /* rejoin_advice.h - advises the operator when this node cannot enter a cluster by itself.  Each
  * piece of advice is a log message with a shell command to run. */
-#ifndef SERVER_REJOIN_ADVICE_H
-#define SERVER_REJOIN_ADVICE_H
+#ifndef SERVER_BOOTSTRAP_REJOIN_ADVICE_H
+#define SERVER_BOOTSTRAP_REJOIN_ADVICE_H
 
 #include <peer/refusal.h>
 

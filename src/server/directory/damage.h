@@ -1,7 +1,7 @@
 /* damage.h - handles damaged data files by restarting the process, which then checks the files in
  * full.  damage.c explains why a restart is needed. */
-#ifndef SERVER_DAMAGE_H
-#define SERVER_DAMAGE_H
+#ifndef SERVER_DIRECTORY_DAMAGE_H
+#define SERVER_DIRECTORY_DAMAGE_H
 
 #include <storage/datadir/data_directory.h>
 

@@ -1,8 +1,8 @@
 /* directory_advice.h - builds shell commands for an operator whose node cannot use its data
  * directory.  The server and the tools put these commands into their messages.  No command
  * deletes data. */
-#ifndef HOLDFAST_DIRECTORY_ADVICE_H
-#define HOLDFAST_DIRECTORY_ADVICE_H
+#ifndef SERVER_DIRECTORY_DIRECTORY_ADVICE_H
+#define SERVER_DIRECTORY_DIRECTORY_ADVICE_H
 
 #include <base/limits.h>
 #include <server/options/options.h>

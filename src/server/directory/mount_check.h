@@ -1,7 +1,7 @@
 /* mount_check.h - checks whether the disk of the data directory is mounted, and whether the
  * directory can be moved aside by renaming it. */
-#ifndef SERVER_MOUNT_CHECK_H
-#define SERVER_MOUNT_CHECK_H
+#ifndef SERVER_DIRECTORY_MOUNT_CHECK_H
+#define SERVER_DIRECTORY_MOUNT_CHECK_H
 
 #include <base/error_text.h>
 

@@ -1,7 +1,7 @@
 /* protections.h - keeps a restored or recovered node from serving data without the
  * authentication that its former cluster required. */
-#ifndef HOLDFAST_PROTECTIONS_H
-#define HOLDFAST_PROTECTIONS_H
+#ifndef SERVER_DIRECTORY_PROTECTIONS_H
+#define SERVER_DIRECTORY_PROTECTIONS_H
 
 #include <base/error_text.h>
 #include <server/options/options.h>

@@ -21,17 +21,17 @@
 #include <dial/http_client.h>
 #include <dial/name_lookup.h>
 #include <http/http.h>
+#include <server/bootstrap/ask_member.h>
 #include <server/bootstrap/first_start.h>
-#include <server/bootstrap/question.h>
 #include <server/directory/directory_advice.h>
-#include <server/directory/release.h>
+#include <server/directory/directory_handover.h>
 #include <server/discovery/discover_dns.h>
 #include <server/discovery/discover_rules.h>
 #include <server/loop.h>
 #include <server/options/options.h>
 #include <server/process.h>
 #include <server/supervisor.h>
-#include <storage/datadir/directory_release.h>
+#include <storage/datadir/handover_request.h>
 #include <storage/storage.h>
 #include <wire/node_identity.h>
 
@@ -100,7 +100,7 @@ static void on_request(void *arg, struct http_request *request)
     struct json json;
     if (http_request_method(request) != HTTP_GET ||
         !slice_equal(http_request_path(request), slice_text("/raft/whois"))) {
-        question_refuse(request);
+        ask_member_refuse(request);
         return;
     }
     json_init_object(&json);
@@ -112,7 +112,7 @@ static void on_request(void *arg, struct http_request *request)
     for (uint32_t i = 0; i < discovery->ready.n; i++)
         json_text(&json, NULL, discovery->ready.at[i]);
     json_close(&json, ']');
-    question_reply(request, &json);
+    ask_member_reply(request, &json);
 }
 
 /* ---- asking the other nodes */
@@ -188,7 +188,7 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
 {
     struct round *round = &discoverer->round;
     struct http_client_request request =
-        question_request(discoverer->tls, 0, contact, slice_text(""));
+        ask_member_request(discoverer->tls, 0, contact, slice_text(""));
     /* This request goes to an IP address from DNS, which the remote node's certificate probably
      * does not name.  So accept any host name for now.  on_reply later checks the certificate
      * against the raft address that the remote node gives in its answer. */
@@ -269,7 +269,7 @@ static bool is_restore_requested(const struct process *process)
 }
 
 /* Answers `holdfast restore --running` if it has asked, and ends the discovery if this node agrees.
- * release.h explains the order of the steps. */
+ * directory_handover.h explains the order of the steps. */
 static void answer_restore(struct discoverer *discoverer)
 {
     struct process *process = discoverer->process;
@@ -278,7 +278,8 @@ static void answer_restore(struct discoverer *discoverer)
     if (!is_restore_requested(process))
         return;
     if (process->options.witness) {
-        release_answer_restore(process, "a witness stores no data; restore another node");
+        directory_handover_answer_restore(process,
+                                          "a witness stores no data; restore another node");
         return;
     }
     discovery->is_restoring = true;
@@ -288,7 +289,8 @@ static void answer_restore(struct discoverer *discoverer)
         discovery_allows_restore(discovery, round, (uint32_t)process->options.expect, &why);
     if (discoverer->ending)
         return;
-    discovery->is_restoring = release_answer_restore(process, is_allowed ? NULL : why.text);
+    discovery->is_restoring =
+        directory_handover_answer_restore(process, is_allowed ? NULL : why.text);
     if (discovery->is_restoring) {
         process->after_stop = AFTER_STOP_RELEASE;
         discoverer->ending = true;
@@ -395,8 +397,8 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
         enum discovery_verdict verdict = ask_and_decide(discoverer, &why);
         /* A node that asks in vain to join never pauses below, but must answer too. */
         if (verdict == DISCOVERY_JOIN && is_restore_requested(discoverer->process))
-            release_answer_restore(discoverer->process,
-                                   "another node has data, and this node joins it");
+            directory_handover_answer_restore(discoverer->process,
+                                              "another node has data, and this node joins it");
         if (verdict != DISCOVERY_WAIT || discoverer->ending)
             return verdict;
         /* Notify systemd that this node is ready, although it is still waiting for the other
@@ -446,8 +448,8 @@ static struct discoverer *discoverer_open(struct process *process, struct error_
         event_add(discoverer->sigterm, NULL) != 0 || event_add(discoverer->sigint, NULL) != 0)
         panic(EXIT_STATUS_IO, "cannot set up signal handlers");
     struct error_text message;
-    if (question_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
-                        &discoverer->discovery, &discoverer->server, &message) == OK)
+    if (ask_member_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
+                          &discoverer->discovery, &discoverer->server, &message) == OK)
         return discoverer;
     error_text_set(why, "--raft-listen: %s", message.text);
     discoverer_close(discoverer);

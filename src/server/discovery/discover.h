@@ -14,8 +14,8 @@
  *     round 1  B and C have no cluster either    wait for a second DNS lookup
  *     round 2  DNS returns the same addresses    offer {A, B, C}, and wait
  *     round 3  B and C offer {A, B, C} too       bootstrap */
-#ifndef SERVER_BOOTSTRAP_DISCOVER_H
-#define SERVER_BOOTSTRAP_DISCOVER_H
+#ifndef SERVER_DISCOVERY_DISCOVER_H
+#define SERVER_DISCOVERY_DISCOVER_H
 
 #include <base/error_text.h>
 
@@ -28,7 +28,7 @@ struct process;
  *   - The nodes agree to bootstrap a new cluster.  The function fills in process->config.
  *   - A cluster already exists.  It sets process->must_join and process->options.join.
  *   - SIGTERM or SIGINT arrives.  It sets process->stopped_early.
- *   - The node agrees to a restore (../release.h).  It also sets process->after_stop.
+ *   - The node agrees to a restore (../directory_handover.h).  It also sets process->after_stop.
  *
  * If the --bootstrap-marker exists, the function locks the empty data directory, so that `holdfast
  * restore --running` finds the node.  The caller closes process->directory.

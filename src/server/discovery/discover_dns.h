@@ -1,6 +1,6 @@
 /* discover_dns.h - looks up the DNS name in --discover without blocking the event loop. */
-#ifndef SERVER_BOOTSTRAP_DISCOVER_DNS_H
-#define SERVER_BOOTSTRAP_DISCOVER_DNS_H
+#ifndef SERVER_DISCOVERY_DISCOVER_DNS_H
+#define SERVER_DISCOVERY_DISCOVER_DNS_H
 
 #include <base/config/values.h>
 #include <base/error_text.h>

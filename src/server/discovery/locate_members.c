@@ -15,7 +15,7 @@
  *     such a member is now the leader and cannot connect to this node.
  *   - A polled address may belong to a new node that a firewall keeps from connecting to any
  *     member.  Its answer then contains its request to join, which we forward to the cluster
- *     (question.h).
+ *     (ask_member.h).
  *   - An answer may show that another cluster has formed at a voter's address
  *     (survivor_notice.h). */
 #include <server/discovery/locate_members.h>
@@ -32,7 +32,7 @@
 #include <node/node.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
-#include <server/bootstrap/question.h>
+#include <server/bootstrap/ask_member.h>
 #include <server/discovery/discover_dns.h>
 #include <server/discovery/survivor_notice.h>
 #include <server/loop.h>
@@ -81,9 +81,9 @@ struct locator {
          * index of the key to try, modulo the number of keys. */
         unsigned key;
         /* A random number from the reply to our GET /raft/whois, if the node at `contact` is new
-         * and has asked us to forward a request to the cluster (question.h).  We must include the
+         * and has asked us to forward a request to the cluster (ask_member.h).  We must include the
          * number when we send the cluster's response back to that node. */
-        uint64_t ticket;
+        uint64_t nonce;
     } requests[REQUESTS_MAX];
 };
 
@@ -167,11 +167,11 @@ static void on_relayed_response(void *arg, const struct http_client_response *re
     request->client = NULL;
     if (response->failure != HTTP_CLIENT_OK)
         return;
-    struct http_client_request answer = question_request(
+    struct http_client_request answer = ask_member_request(
         process->peer_tls, request->key, request->contact, blob_slice(response->body));
     snprintf(headers, sizeof headers,
-             TICKET_HEADER ": %016" PRIx64 "\r\n" QUESTION_STATUS_HEADER ": %d\r\n",
-             request->ticket, response->status);
+             NONCE_HEADER ": %016" PRIx64 "\r\n" QUESTION_STATUS_HEADER ": %d\r\n", request->nonce,
+             response->status);
     answer.path = "/raft/answer";
     answer.headers = headers;
     request->client = http_client_start(process->loop.base, &answer, on_answer_sent, request);
@@ -188,7 +188,7 @@ static void send_question(struct locate_request *slot, const char *address, stru
 {
     struct process *process = slot->locator->process;
     struct http_client_request request =
-        question_request(process->peer_tls, slot->key, address, join);
+        ask_member_request(process->peer_tls, slot->key, address, join);
     char headers[ADDRESS_MAX + 128];
     snprintf(headers, sizeof headers, "%s" RAFT_ADDR_HEADER ": %s\r\n", request.headers,
              node_identity(process->node)->raft_addr);
@@ -199,7 +199,7 @@ static void send_question(struct locate_request *slot, const char *address, stru
 
 /* Forwards a new node's request to our own cluster.  The new node cannot connect to us, for example
  * because of a firewall.  So we have opened `connection` to the new node, and have fetched the
- * request from there (question.h).
+ * request from there (ask_member.h).
  *
  * `join_body` is the body of a request to join, or "" if the new node only wants the cluster's
  * id. */
@@ -219,27 +219,27 @@ static void relay_request(struct locate_request *slot, struct bufferevent *conne
 
 /* ---- another cluster at a voter's address */
 
-/* Returns true if a *rival*, a newly formed cluster, has taken over the address of one of our
+/* Returns true if a new cluster has taken over the address of one of our
  * voters.  `whois` is the identity that the node at that address has reported.
  *
- * Also notifies a rival that our cluster's data still exists, so that the rival can alert the
- * operator. */
-static bool notify_if_rival(struct locate_request *request, struct bufferevent *connection,
-                            const cJSON *whois)
+ * Also notifies a new cluster that our cluster's data still exists, so that the new cluster can
+ * alert the operator. */
+static bool notify_if_new_cluster(struct locate_request *request, struct bufferevent *connection,
+                                  const cJSON *whois)
 {
     struct process *process = request->locator->process;
     struct json notice;
     json_init(&notice);
-    bool is_rival = certificate_matches_host(connection, request->contact) &&
-                    survivor_notice_prepare(process, request->contact, whois, &notice);
-    if (is_rival) {
-        struct http_client_request post = question_request(process->peer_tls, request->key,
-                                                           request->contact, json_slice(&notice));
+    bool is_new_cluster = certificate_matches_host(connection, request->contact) &&
+                          survivor_notice_prepare(process, request->contact, whois, &notice);
+    if (is_new_cluster) {
+        struct http_client_request post = ask_member_request(process->peer_tls, request->key,
+                                                             request->contact, json_slice(&notice));
         post.path = SURVIVOR_NOTICE_PATH;
         request->client = http_client_start(process->loop.base, &post, on_answer_sent, request);
     }
     json_fini(&notice);
-    return is_rival;
+    return is_new_cluster;
 }
 
 /* ---- sending GET /raft/whois, and handling the answers */
@@ -272,14 +272,14 @@ static void on_reply(void *arg, const struct http_client_response *response)
         return;
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
     const char *join = tree_text(json, "join");
-    if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
+    if (join != NULL && answer_id(json, "nonce", &request->nonce)) {
         relay_request(request, response->connection, join);
     } else {
-        bool is_rival = notify_if_rival(request, response->connection, json);
-        /* Take no addresses from a node that belongs to another cluster (a rival).  Comparing
+        bool is_new_cluster = notify_if_new_cluster(request, response->connection, json);
+        /* Take no addresses from a node that belongs to another cluster.  Comparing
          * cluster ids would not be enough: the id is computed from the command line, so nodes that
          * lose their disks and restart can form a new cluster with our id. */
-        if (!is_rival)
+        if (!is_new_cluster)
             learn_addresses(request, response->connection, json);
     }
     cJSON_Delete(json);

@@ -1,7 +1,7 @@
 /* locate_members.h - searches for members that have gone silent, in case they have moved to
  * other addresses.  Use it only on the event loop's thread. */
-#ifndef SERVER_BOOTSTRAP_LOCATE_MEMBERS_H
-#define SERVER_BOOTSTRAP_LOCATE_MEMBERS_H
+#ifndef SERVER_DISCOVERY_LOCATE_MEMBERS_H
+#define SERVER_DISCOVERY_LOCATE_MEMBERS_H
 
 struct locator;
 struct process;

@@ -9,7 +9,7 @@
 #include <base/encoding/json_tree.h>
 #include <base/error_text.h>
 #include <base/slice.h>
-#include <server/bootstrap/question.h>
+#include <server/bootstrap/ask_member.h>
 #include <server/options/options.h>
 
 #include <cjson/cJSON.h>

@@ -5,8 +5,8 @@
  *
  * When D finds the new cluster at A's address, D describes itself to A with POST /raft/survivor.
  * Both nodes can then alert the operator (src/node/identity/survivors.h). */
-#ifndef SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
-#define SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
+#ifndef SERVER_DISCOVERY_SURVIVOR_NOTICE_H
+#define SERVER_DISCOVERY_SURVIVOR_NOTICE_H
 
 #include <base/encoding/json.h>
 #include <http/http.h>

@@ -2,8 +2,8 @@
  *
  * Holdfast never applies such a setting.  It recognizes the common ones, and says which of its own
  * options to use instead. */
-#ifndef HOLDFAST_ETCD_SETTINGS_H
-#define HOLDFAST_ETCD_SETTINGS_H
+#ifndef SERVER_OPTIONS_ETCD_SETTINGS_H
+#define SERVER_OPTIONS_ETCD_SETTINGS_H
 
 #include <stdbool.h>
 

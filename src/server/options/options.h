@@ -7,8 +7,8 @@
  *     the configuration file       election-timeout = 150-300ms
  *
  * A flag overrides the environment, which overrides the file, which overrides the default. */
-#ifndef HOLDFAST_OPTIONS_H
-#define HOLDFAST_OPTIONS_H
+#ifndef SERVER_OPTIONS_OPTIONS_H
+#define SERVER_OPTIONS_OPTIONS_H
 
 #include <base/config/command_line.h>
 #include <base/config/flags.h>

@@ -144,7 +144,7 @@ static struct slice encode(const struct lease *lease, unsigned char out[LEASE_RO
     little_endian_put(out + 24, lease->n_keys, 8);
     little_endian_put(out + 32, lease->renewal, 8);
     little_endian_put(out + 40, lease->silent_since_ms, 8);
-    out[48] = lease->info.single;
+    out[48] = lease->info.is_own;
     return slice_of(out, LEASE_ROW_SIZE);
 }
 
@@ -157,7 +157,7 @@ static bool decode(struct slice key, struct slice row, struct lease *out)
                                      .ttl_ms = little_endian_get(bytes, 8),
                                      .owner = little_endian_get(bytes + 8, 8),
                                      .granted = little_endian_get(bytes + 16, 8),
-                                     .single = bytes[48] },
+                                     .is_own = bytes[48] },
                            .n_keys = little_endian_get(bytes + 24, 8),
                            .renewal = little_endian_get(bytes + 32, 8),
                            .silent_since_ms = little_endian_get(bytes + 40, 8) };
@@ -186,7 +186,7 @@ static struct stored_lease *find(const struct statemachine *sm, uint64_t id)
 /* A placeholder is the lease that an import makes up for a key whose real lease is unknown. */
 static bool is_empty_placeholder(const struct stored_lease *stored)
 {
-    bool is_placeholder = stored->lease.info.single;
+    bool is_placeholder = stored->lease.info.is_own;
     return is_placeholder && stored->lease.n_keys == 0;
 }
 
@@ -268,10 +268,10 @@ static void replace(struct statemachine *sm, const struct lease_info *info)
 
 /* Creates or overwrites the lease `id` as a placeholder, a lease with a guessed time to live.  A
  * key that is imported from etcd needs a placeholder if its real lease is
- * unknown.  Setting `single` causes the lease to be removed once it has no keys. */
+ * unknown.  Setting `is_own` causes the lease to be removed once it has no keys. */
 static void set_placeholder(struct statemachine *sm, uint64_t id)
 {
-    const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true };
+    const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .is_own = true };
     replace(sm, &info);
 }
 
@@ -284,7 +284,7 @@ static void save_binding(struct statemachine *sm, uint64_t id, struct slice key,
                    change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
 }
 
-/* Like save_binding, for a single-key lease (struct own_lease).
+/* Like save_binding, for an own lease (struct own_lease).
  *
  * Call this before writing the lease itself to TABLE_LEASES.  That write sets `last_written_id` to
  * `id`, and the page estimate below needs the previous value. */
@@ -330,7 +330,7 @@ enum err leases_store_error(const struct statemachine *sm)
     return sm->leases->store_error;
 }
 
-/* Reads the single-key lease `id` (struct own_lease).  Returns false if there is no such lease.  A
+/* Reads the own lease `id` (struct own_lease).  Returns false if there is no such lease.  A
  * failed read also returns false, and is recorded for leases_store_error. */
 static bool find_own_lease(struct statemachine *sm, uint64_t id, struct own_lease *out)
 {
@@ -404,9 +404,9 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
     return OK;
 }
 
-/* ---- orphans: single-key leases that are still stored although their key has expired */
+/* ---- orphans: own leases that are still stored although their key has expired */
 
-/* The result of looking up which key a single-key lease belongs to. */
+/* The result of looking up which key an own lease belongs to. */
 struct bound_key {
     struct slice name; /* Points into `buf`. */
     /* True if the key no longer exists, or now has a different lease. */
@@ -415,7 +415,7 @@ struct bound_key {
     unsigned char buf[KEY_SIZE_MAX + 1];
 };
 
-/* Finds the key of the lease `id`, which must be a single-key lease (struct own_lease).  Returns
+/* Finds the key of the lease `id`, which must be an own lease (struct own_lease).  Returns
  * ERR_CORRUPT if TABLE_LEASE_KEYS has no row for the lease. */
 static enum err find_bound_key(struct statemachine *sm, uint64_t id, struct bound_key *out,
                                uint64_t *work)
@@ -431,7 +431,7 @@ static enum err find_bound_key(struct statemachine *sm, uint64_t id, struct boun
     return out->is_gone && sm->leases->own.totals.n_orphaned == 0 ? ERR_CORRUPT : OK;
 }
 
-/* Returns ERR_NO_LEASE if `lease`, a single-key lease, is an orphan: its key has expired and was
+/* Returns ERR_NO_LEASE if `lease`, an own lease, is an orphan: its key has expired and was
  * deleted, but the lease has not been removed yet.  Otherwise returns OK or an error of the
  * store. */
 static enum err refuse_orphan(struct statemachine *sm, const struct own_lease *lease)
@@ -475,7 +475,7 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
 {
     const struct stored_lease *stored = find(sm, op->lease);
     struct own_lease own;
-    bool is_granted = stored != NULL && !stored->lease.info.single;
+    bool is_granted = stored != NULL && !stored->lease.info.is_own;
     if (op->ttl_ms == 0 && !is_granted)
         return op->lease == current ? OK : ERR_NO_LEASE;
     if (op->ttl_ms == 0)
@@ -599,7 +599,7 @@ static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_m
             return OK;
         }
         if (!walk->is_tombstone) {
-            kv_page_add(&result->items, &item);
+            encoded_items_add(&result->items, &item);
             result->n++;
         }
         enum err err = walk_next(walk);
@@ -640,7 +640,7 @@ void leases_grant(struct statemachine *sm, const struct command *command,
     struct lease_info info = command->lease;
     const struct stored_lease *stored = find(sm, info.id);
     info.owner = command->as;
-    info.single = false;
+    info.is_own = false;
     info.granted = result->index;
     if (stored == NULL && find_own_lease(sm, info.id, &(struct own_lease){ 0 }))
         result->err = ERR_BAD_REQUEST;
@@ -799,7 +799,7 @@ enum err leases_convert_placeholders(struct statemachine *sm, uint64_t *work, bo
         struct lease_info info = lease->info;
         sm->leases->conversion_cursor = info.id;
         work_spend(work, WORK_RECORD);
-        if (info.single && lease->n_keys == 1) {
+        if (info.is_own && lease->n_keys == 1) {
             leases_drop(sm, info.id);
             own_leases_create(&sm->leases->own, info.id, info.ttl_ms, sm->leases->clock_ms);
         }
@@ -832,7 +832,7 @@ void leases_reset_imported(struct statemachine *sm)
 {
     struct stored_lease *stored, *next;
     RB_FOREACH_SAFE (stored, leases_by_id, &sm->leases->all, next)
-        if (!stored->lease.info.single)
+        if (!stored->lease.info.is_own)
             set_placeholder(sm, stored->lease.info.id);
 }
 
@@ -999,7 +999,7 @@ enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work)
 /* ---- queries for the node */
 
 enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms, struct due_cursor *cursor,
-                              struct kv_page *keys, uint64_t *work)
+                              struct encoded_items *keys, uint64_t *work)
 {
     enum { LEASES_PER_STEP = 32 };
     unsigned char buf[KEY_SIZE_MAX + 1];
@@ -1013,7 +1013,7 @@ enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms, struct
             struct kv_item item = { .key = slice_of(buf, 0) };
             err = seek_key(sm, ids[i], &item.key, buf, work);
             if (err == OK && item.key.size > 0)
-                kv_page_add(keys, &item);
+                encoded_items_add(keys, &item);
             mvcc_spend(&sm->mvcc, work, WORK_LOOKUP + key_extra_work(item.key));
         }
     } while (err == OK && !cursor->has_ended && *work > 0);
@@ -1037,7 +1037,7 @@ bool leases_is_lock_key(const struct statemachine *sm, struct slice key)
 
 static struct lease describe_own_lease(const struct statemachine *sm, const struct own_lease *own)
 {
-    return (struct lease){ .info = { .id = own->id, .ttl_ms = own->ttl_ms, .single = true },
+    return (struct lease){ .info = { .id = own->id, .ttl_ms = own->ttl_ms, .is_own = true },
                            .n_keys = !own->is_unused,
                            .renewal = LEASE_SILENT,
                            .silent_since_ms = own_leases_start_ms(&sm->leases->own, own) };
@@ -1125,12 +1125,12 @@ static enum err load_clock(struct statemachine *sm)
     return OK;
 }
 
-/* Loads the leases into memory, except for the single-key leases (own_leases.h), which may number
+/* Loads the leases into memory, except for the own leases (own_leases.h), which may number
  * millions and stay on disk. */
 static enum err load_granted(struct statemachine *sm)
 {
     unsigned char lower[LEASE_ID_SIZE];
-    /* The row keys of all single-key leases begin with the id 0, so start at the id 1. */
+    /* The row keys of all own leases begin with the id 0, so start at the id 1. */
     const struct walk_range range = { .lower = row_key(1, NO_ROW, lower) };
     struct walk walk;
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASES, &range);
@@ -1181,11 +1181,11 @@ enum err leases_verify(struct statemachine *sm, uint64_t *leftovers_checksum)
     enum err err = own_leases_verify(all);
     *leftovers_checksum = 0;
     while (err == OK && all->totals.n_orphaned > 0) {
-        size_t mark = tables_copy_count(&sm->mvcc.tables);
+        size_t n_copies = tables_copy_count(&sm->mvcc.tables);
         err = own_leases_next(all, own.id, &own);
         if (err == OK && !own.is_unused)
             err = add_leftover_checksum(sm, own.id, leftovers_checksum);
-        tables_free_copies_since(&sm->mvcc.tables, mark);
+        tables_free_copies_since(&sm->mvcc.tables, n_copies);
     }
     return err == ERR_NOT_FOUND ? OK : err;
 }

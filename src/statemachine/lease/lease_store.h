@@ -34,7 +34,7 @@ MUST_CHECK enum err leases_read(struct statemachine *sm, uint64_t id, struct lea
 MUST_CHECK enum err leases_read_next(struct statemachine *sm, uint64_t id, struct lease *out);
 MUST_CHECK enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work);
 MUST_CHECK enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms,
-                                         struct due_cursor *cursor, struct kv_page *keys,
+                                         struct due_cursor *cursor, struct encoded_items *keys,
                                          uint64_t *work);
 /* Returns the first read error (ERR_CORRUPT or ERR_IO) that was recorded by a function that cannot
  * return it, such as leases_move.  Returns OK if there was none.  The error is never cleared. */

@@ -62,11 +62,11 @@ MUST_CHECK enum err own_leases_load(struct own_leases *all, struct mvcc *mvcc);
 /* Checks that the leases, their deadlines and the totals agree.  Returns ERR_CORRUPT if not. */
 MUST_CHECK enum err own_leases_verify(struct own_leases *all);
 
-/* Reads the single-key lease `id`.  Returns ERR_NOT_FOUND if it is not stored. */
+/* Reads the own lease `id`.  Returns ERR_NOT_FOUND if it is not stored. */
 MUST_CHECK enum err own_leases_get(struct own_leases *all, uint64_t id, struct own_lease *out);
 /* Reads the lease with the smallest id above `id`.  Returns ERR_NOT_FOUND if there is none. */
 MUST_CHECK enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out);
-/* Returns true if no single-key lease is stored, not even one that has lost its key and is waiting
+/* Returns true if no own lease is stored, not even one that has lost its key and is waiting
  * for own_leases_remove_unused or own_leases_remove_orphan. */
 bool own_leases_is_empty(const struct own_leases *all);
 /* Returns true if `id` is close to the id of the lease that was written last.  The rows of the two

@@ -16,8 +16,8 @@
 /* Appends the change `row` to `out`.  If the query asks for the version that the change replaced,
  * also reads that version, and adds its size to *examined. */
 static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
-                           const struct change_row *row, struct kv_page *out, uint64_t *examined,
-                           uint64_t *work)
+                           const struct change_row *row, struct encoded_items *out,
+                           uint64_t *examined, uint64_t *work)
 {
     struct version version = version_of(row);
     uint64_t revision = row->at.revision;
@@ -37,12 +37,12 @@ static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
         version = version_of(&previous);
         change.previous = version_item(row->key, &version, !query->keys_only);
     }
-    kv_page_add_change(out, &change);
+    encoded_items_add_change(out, &change);
     return OK;
 }
 
 static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct changes_query *query,
-                            struct kv_position *at, struct kv_page *out, uint64_t *work)
+                            struct kv_position *at, struct encoded_items *out, uint64_t *work)
 {
     /* `revision` is the revision of the previous row, and `examined` counts the bytes read so far
      * in that revision. */
@@ -98,7 +98,7 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
 }
 
 enum err mvcc_changes(struct mvcc *mvcc, const struct changes_query *query, struct kv_position *at,
-                      struct kv_page *out, uint64_t *work)
+                      struct encoded_items *out, uint64_t *work)
 {
     unsigned char lower[POSITION_SIZE], upper[POSITION_SIZE];
     const struct walk_range range = { .lower = position_encode(*at, lower),

@@ -13,6 +13,6 @@
  * past the changes that were examined.  Returns ERR_COMPACTED if compaction on this node may
  * already have deleted the changes at the starting position. */
 MUST_CHECK enum err mvcc_changes(struct mvcc *mvcc, const struct changes_query *query,
-                                 struct kv_position *at, struct kv_page *out, uint64_t *work);
+                                 struct kv_position *at, struct encoded_items *out, uint64_t *work);
 
 #endif

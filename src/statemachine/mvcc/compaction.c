@@ -213,9 +213,9 @@ enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_m
      * search ends after one step. */
     for (uint64_t middle = low; low < high; middle = low + (high - low) / 2) {
         bool compactable;
-        size_t mark = tables_copy_count(&mvcc->tables);
+        size_t n_copies = tables_copy_count(&mvcc->tables);
         enum err err = check_compactable(mvcc, middle, bytes, time_ms, &compactable);
-        tables_free_copies_since(&mvcc->tables, mark);
+        tables_free_copies_since(&mvcc->tables, n_copies);
         if (err != OK)
             return err;
         if (compactable) {

@@ -33,7 +33,7 @@ struct reading {
 
 void history_result_clear(struct history_result *result)
 {
-    kv_page_clear(&result->changes);
+    encoded_items_clear(&result->changes);
     free(result->times_ms);
     *result = (struct history_result){ 0 };
 }
@@ -56,7 +56,7 @@ static void add_change(struct reading *reading, const struct change_row *row)
     }
     if (result->times_ms == NULL)
         result->times_ms = memory_new_array(query->limit, sizeof *result->times_ms);
-    kv_page_add_change(&result->changes, &change);
+    encoded_items_add_change(&result->changes, &change);
     work_spend(reading->work, size / WORK_READ_BYTES);
     result->times_ms[result->n] = row->time_ms;
     result->n++;

@@ -64,7 +64,7 @@ struct list_query list_query_of(const struct kv_op *op)
 
 void list_result_clear(struct list_result *result)
 {
-    kv_page_clear(&result->items);
+    encoded_items_clear(&result->items);
     blob_unref(result->last);
     blob_unref(result->bound);
     count_progress_free(result->count_progress);
@@ -90,7 +90,7 @@ void list_result_set_last(struct list_result *result, struct slice key)
 void list_result_end_with_more(struct list_result *result)
 {
     struct kv_item item = { 0 };
-    for (size_t at = 0; kv_page_next(&result->items, &at, &item);)
+    for (size_t at = 0; encoded_items_next(&result->items, &at, &item);)
         ;
     /* Make the next page start after the last key that was returned, which is the same on every
      * node.  The last key that was scanned could be a deleted key that only some nodes still
@@ -150,7 +150,7 @@ static void grow_page(const struct listing *listing, size_t item_size)
     /* The estimate may be far too high, because the range may have few keys left.  To limit the
      * wasted memory, reserve at most GROWTH_MAX times the buffer's current size. */
     enum { LARGE_PAGE_BYTES = 16 * 1024, GROWTH_MAX = 16 };
-    struct kv_page *page = &listing->result->items;
+    struct encoded_items *page = &listing->result->items;
     uint64_t needed = page->size + item_size, limit = listing->query->limit;
     if (needed <= page->capacity || page->size < LARGE_PAGE_BYTES)
         return;
@@ -158,10 +158,10 @@ static void grow_page(const struct listing *listing, size_t item_size)
     uint64_t average_item = needed / (listing->result->n + 1) + 1;
     if (limit > 0)
         expected = MIN(expected, limit * average_item);
-    /* kv_page_add enlarges the buffer by half whenever it is full.  Reserving in advance pays off
-     * only if it replaces several of those reallocations. */
+    /* encoded_items_add enlarges the buffer by half whenever it is full.  Reserving in advance pays
+     * off only if it replaces several of those reallocations. */
     if (expected > 2 * page->capacity)
-        kv_page_reserve(page, expected);
+        encoded_items_reserve(page, expected);
 }
 
 static bool is_full(const struct listing *listing, size_t item_size)
@@ -199,16 +199,16 @@ static enum err add_to_page(struct listing *listing, struct slice key, struct ve
     }
     if (with_value && query->value_max > 0 && version->row.value_size > query->value_max)
         return ERR_TOO_LARGE;
-    size_t mark = tables_copy_count(&listing->mvcc->tables);
+    size_t n_copies = tables_copy_count(&listing->mvcc->tables);
     uint64_t waited_us = listing->mvcc->tables.store->waited_us;
     enum err err = with_value ? mvcc_read_value(listing->mvcc, key, version, listing->work) : OK;
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, with_value);
     grow_page(listing, size);
-    kv_page_add(&listing->result->items, &item);
+    encoded_items_add(&listing->result->items, &item);
     work_spend(listing->work, item.value.size / WORK_READ_BYTES);
-    tables_free_copies_since(&listing->mvcc->tables, mark);
+    tables_free_copies_since(&listing->mvcc->tables, n_copies);
     listing->result->n++;
     bool has_waited_for_disk = listing->mvcc->tables.store->waited_us > waited_us;
     return has_waited_for_disk ? prefetch_values(listing, key) : OK;
@@ -241,14 +241,14 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     enum list_choice choice = LIST_ADD;
     if (query->filter == NULL)
         return add_entry(listing, key, version);
-    size_t mark = tables_copy_count(&listing->mvcc->tables);
+    size_t n_copies = tables_copy_count(&listing->mvcc->tables);
     /* The filter gets the full key, such as "a/1", even if the result will show only its folder
      * "a/". */
     enum err err = query->filter(query->arg, key, version, &choice);
     if (err == OK && choice == LIST_ADD)
         return add_entry(listing, key, version);
     /* Free the copy of a large value that the filter may have read. */
-    tables_free_copies_since(&listing->mvcc->tables, mark);
+    tables_free_copies_since(&listing->mvcc->tables, n_copies);
     listing->result->complete = choice == LIST_STOP;
     return err;
 }

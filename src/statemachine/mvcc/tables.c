@@ -35,7 +35,7 @@ void tables_end_read(struct tables *tables)
 enum err tables_get(struct tables *tables, enum state_table table, struct slice key,
                     struct slice *row)
 {
-    const struct buffer_node *node = buffer_find(&tables->open, table, key);
+    const struct buffer_entry *node = buffer_find(&tables->open, table, key);
     if (node == NULL)
         node = buffer_find(&tables->sealed, table, key);
     if (node != NULL) {
@@ -122,7 +122,7 @@ static bool is_beyond(const struct walk_range *range, struct slice key)
     return range->upper.size > 0 && slice_compare(key, range->upper) >= 0;
 }
 
-static void set_buffer_position(struct walk *walk, int i, struct buffer_node *node)
+static void set_buffer_position(struct walk *walk, int i, struct buffer_entry *node)
 {
     walk->nodes[i] = node != NULL && !is_beyond(&walk->range, buffer_key(node)) ? node : NULL;
 }
@@ -145,7 +145,7 @@ static void choose_current(struct walk *walk)
     walk->row = walk->store_row;
     walk->is_tombstone = false;
     for (int i = BUFFERS - 1; i >= 0; i--) {
-        const struct buffer_node *node = walk->nodes[i];
+        const struct buffer_entry *node = walk->nodes[i];
         if (node == NULL)
             continue;
         int order = walk->sources == 0 ? 0 : slice_compare(buffer_key(node), walk->key);
@@ -260,10 +260,10 @@ enum err tables_for_each(struct tables *tables, enum state_table table, row_fn *
     struct walk walk;
     enum err err = walk_open(&walk, tables, table, &(struct walk_range){ 0 });
     while (err == OK && !walk.ended) {
-        size_t mark = tables_copy_count(tables);
+        size_t n_copies = tables_copy_count(tables);
         if (!walk.is_tombstone)
             err = fn(arg, walk.key, walk.row);
-        tables_free_copies_since(tables, mark);
+        tables_free_copies_since(tables, n_copies);
         if (err == OK)
             err = walk_next(&walk);
     }

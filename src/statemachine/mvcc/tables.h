@@ -57,12 +57,12 @@ static inline size_t tables_copy_count(const struct tables *tables)
     return tables->store->copies;
 }
 
-/* Frees the heap copies of large rows that were read since tables_copy_count returned `mark`.  The
- * current rows of open iterators (struct walk) stay valid. */
-static inline void tables_free_copies_since(struct tables *tables, size_t mark)
+/* Frees the heap copies of large rows that were read since tables_copy_count returned `n_copies`.
+ * The current rows of open iterators (struct walk) stay valid. */
+static inline void tables_free_copies_since(struct tables *tables, size_t n_copies)
 {
-    if (tables->store->copies > mark)
-        tables->store->ops->release(tables->store, mark);
+    if (tables->store->copies > n_copies)
+        tables->store->ops->release(tables->store, n_copies);
 }
 
 /* Clears `tables->gaps`, the cache of key ranges that are known to be empty, and frees its
@@ -113,7 +113,7 @@ struct walk {
     const struct state_store_ops *ops;
     /* The walk's position in each of the two write buffers: first the open one, then the sealed one
      * that is being flushed.  An element is NULL if its buffer has no further key in the range. */
-    struct buffer_node *nodes[2];
+    struct buffer_entry *nodes[2];
     struct state_cursor *cursor;
     /* True if the store's cursor is on a row within the range.  `store_key` and `store_row` then
      * hold that row. */

@@ -40,12 +40,12 @@ enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time
         return revision == oldest.revision ? OK : ERR_COMPACTED;
     if (revision > mvcc_readable_revision(mvcc))
         return ERR_OUT_OF_RANGE;
-    size_t mark = tables_copy_count(&mvcc->tables);
+    size_t n_copies = tables_copy_count(&mvcc->tables);
     enum err err = mvcc_read_change(mvcc, (struct kv_position){ revision, 0 }, NO_ROW, &change,
                                     &(uint64_t){ 0 });
     if (err == OK)
         *time_ms = change.time_ms;
-    tables_free_copies_since(&mvcc->tables, mark);
+    tables_free_copies_since(&mvcc->tables, n_copies);
     return err;
 }
 

@@ -98,7 +98,7 @@ enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct
     struct walk walk;
     if (!tables->store->exceeds_memory)
         return OK;
-    size_t mark = tables_copy_count(tables);
+    size_t n_copies = tables_copy_count(tables);
     range.after = after;
     enum err err = walk_open(&walk, tables, TABLE_KEYS, &range);
     tables->store->no_wait = true;
@@ -113,7 +113,7 @@ enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct
     }
     tables->store->no_wait = false;
     walk_close(&walk);
-    tables_free_copies_since(tables, mark);
+    tables_free_copies_since(tables, n_copies);
     return err;
 }
 
@@ -150,7 +150,7 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
 static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                             struct change_link *link, uint64_t *work)
 {
-    size_t mark = tables_copy_count(&mvcc->tables);
+    size_t n_copies = tables_copy_count(&mvcc->tables);
     for (int steps = 0; !kv_position_before(link->at, view); steps++) {
         struct change_row change;
         enum err err = OK;
@@ -161,7 +161,7 @@ static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct s
         if (err != OK)
             return err;
         *link = (struct change_link){ change.previous, change.replaces };
-        tables_free_copies_since(&mvcc->tables, mark);
+        tables_free_copies_since(&mvcc->tables, n_copies);
     }
     return OK;
 }

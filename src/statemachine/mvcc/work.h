@@ -21,21 +21,21 @@ enum {
     WORK_PERMISSION = 8,   /* The cost of finding a key in a client's permissions. */
     WORK_READ_BYTES = 256, /* One unit of work verifies and copies this many bytes. */
     WORK_MATCH_STEPS = 16, /* The cost of this many steps of pattern_matches is 1. */
-    /* The store splits a key into segments of KEY_SEGMENT_SIZE bytes.  This is the extra cost of
-     * each segment after the first. */
-    WORK_SEGMENT = 4 * WORK_LOOKUP,
+    /* The store splits a key into fragments of KEY_FRAGMENT_SIZE bytes.  This is the extra cost of
+     * each fragment after the first. */
+    WORK_FRAGMENT = 4 * WORK_LOOKUP,
 };
 
-static inline uint64_t key_extra_segments(struct slice key)
+static inline uint64_t key_extra_fragments(struct slice key)
 {
-    return key.size > KEY_SEGMENT_SIZE ? (key.size - 1) / KEY_SEGMENT_SIZE : 0;
+    return key.size > KEY_FRAGMENT_SIZE ? (key.size - 1) / KEY_FRAGMENT_SIZE : 0;
 }
 
 /* Returns the extra processor time that finding or skipping `key` takes, compared with a short key.
  * The unit is about 50 ns. */
 static inline uint64_t key_extra_work(struct slice key)
 {
-    return WORK_SEGMENT * key_extra_segments(key);
+    return WORK_FRAGMENT * key_extra_fragments(key);
 }
 
 static inline void work_spend(uint64_t *work, uint64_t amount)
@@ -48,7 +48,7 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
 static inline uint64_t store_work(const struct state_store *store)
 {
     uint64_t disk_wait = WORK_PER_US * store->waited_us;
-    uint64_t key_checksums = WORK_LOOKUP * store->verified_segments;
+    uint64_t key_checksums = WORK_LOOKUP * store->verified_fragments;
     return disk_wait + key_checksums;
 }
 

@@ -32,7 +32,7 @@ enum {
 
 /* Compares the keys of two tree nodes.  Each node caches the first bytes of its key in `head`,
  * padded with zeros.  The heads usually decide the order. */
-static inline int node_compare(const struct buffer_node *a, const struct buffer_node *b)
+static inline int node_compare(const struct buffer_entry *a, const struct buffer_entry *b)
 {
     for (int i = 0; i < BUFFER_HEAD_WORDS; i++)
         if (a->head[i] != b->head[i])
@@ -44,7 +44,7 @@ static inline int node_compare(const struct buffer_node *a, const struct buffer_
     return (a->key_size > b->key_size) - (a->key_size < b->key_size);
 }
 
-RB_GENERATE_PRIVATE(buffer_tree, buffer_node, link, node_compare)
+RB_GENERATE_PRIVATE(buffer_tree, buffer_entry, link, node_compare)
 
 static uint64_t head_word(struct slice key, size_t from)
 {
@@ -57,9 +57,9 @@ static uint64_t head_word(struct slice key, size_t from)
     return word;
 }
 
-static struct buffer_node probe_of(struct slice key)
+static struct buffer_entry probe_of(struct slice key)
 {
-    struct buffer_node probe = { .key = key.data, .key_size = (uint16_t)key.size };
+    struct buffer_entry probe = { .key = key.data, .key_size = (uint16_t)key.size };
     for (size_t i = 0; i < BUFFER_HEAD_WORDS; i++)
         probe.head[i] = head_word(key, i * sizeof probe.head[0]);
     return probe;
@@ -67,7 +67,7 @@ static struct buffer_node probe_of(struct slice key)
 
 /* ---- searching */
 
-static bool is_after_last(const struct buffer_table *table, const struct buffer_node *probe)
+static bool is_after_last(const struct buffer_table *table, const struct buffer_entry *probe)
 {
     return table->last == NULL || node_compare(table->last, probe) < 0;
 }
@@ -75,7 +75,7 @@ static bool is_after_last(const struct buffer_table *table, const struct buffer_
 /* The result of a search in a tree.  If `order` is 0, `node` has the key.  Otherwise the key would
  * be inserted as the left (order < 0) or right (order > 0) child of `node`. */
 struct place {
-    struct buffer_node *node; /* `node` is NULL only if the tree is empty. */
+    struct buffer_entry *node; /* `node` is NULL only if the tree is empty. */
     int order;
 };
 
@@ -83,19 +83,19 @@ struct place {
  * the previous search ended.  Returns false if the key lies further away.  This often saves a
  * search from the root, because a write usually follows a read of the same key, and scans go in
  * ascending order. */
-static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *probe,
+static bool locate_nearby(struct buffer_entry *finger, const struct buffer_entry *probe,
                           struct place *out)
 {
     *out = (struct place){ finger, node_compare(probe, finger) };
     if (out->order == 0)
         return true;
     bool backward = out->order < 0;
-    struct buffer_node *next = buffer_step(finger, backward);
+    struct buffer_entry *next = buffer_step(finger, backward);
     int next_order = next != NULL ? node_compare(probe, next) : -out->order;
     bool is_beyond_next = backward ? next_order < 0 : next_order > 0;
     if (is_beyond_next)
         return false;
-    const struct buffer_node *child_toward_next =
+    const struct buffer_entry *child_toward_next =
         backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link);
     bool is_at_next = next_order == 0;
     /* `finger` and `next` are adjacent in key order.  Going forward, a new key between them becomes
@@ -106,13 +106,13 @@ static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *
     return true;
 }
 
-static struct place locate(struct buffer_table *table, const struct buffer_node *probe)
+static struct place locate(struct buffer_table *table, const struct buffer_entry *probe)
 {
     struct place place = { table->last, 1 };
     if (is_after_last(table, probe))
         return place;
     if (table->finger == NULL || !locate_nearby(table->finger, probe, &place)) {
-        struct buffer_node *node = RB_ROOT(&table->tree);
+        struct buffer_entry *node = RB_ROOT(&table->tree);
         do {
             place = (struct place){ node, node_compare(probe, node) };
             node = place.order < 0 ? RB_LEFT(node, link) : RB_RIGHT(node, link);
@@ -122,33 +122,33 @@ static struct place locate(struct buffer_table *table, const struct buffer_node 
     return place;
 }
 
-static struct buffer_node *node_at(struct place place)
+static struct buffer_entry *node_at(struct place place)
 {
     return place.order == 0 ? place.node : NULL;
 }
 
-struct buffer_node *buffer_find(struct write_buffer *buffer, enum state_table table,
-                                struct slice key)
+struct buffer_entry *buffer_find(struct write_buffer *buffer, enum state_table table,
+                                 struct slice key)
 {
     if (buffer->tables[table].last == NULL)
         return NULL;
-    struct buffer_node probe = probe_of(key);
+    struct buffer_entry probe = probe_of(key);
     return node_at(locate(&buffer->tables[table], &probe));
 }
 
-struct buffer_node *buffer_step(struct buffer_node *node, bool backward)
+struct buffer_entry *buffer_step(struct buffer_entry *node, bool backward)
 {
     return backward ? RB_PREV(buffer_tree, NULL, node) : RB_NEXT(buffer_tree, NULL, node);
 }
 
-struct buffer_node *buffer_seek(struct write_buffer *buffer, enum state_table table,
-                                struct slice key, bool backward)
+struct buffer_entry *buffer_seek(struct write_buffer *buffer, enum state_table table,
+                                 struct slice key, bool backward)
 {
     struct buffer_table *rows = &buffer->tables[table];
-    struct buffer_node probe = probe_of(key);
+    struct buffer_entry probe = probe_of(key);
     if (is_after_last(rows, &probe) || (backward && key.size == 0))
         return backward ? rows->last : NULL;
-    struct buffer_node *node = RB_NFIND(buffer_tree, &rows->tree, &probe);
+    struct buffer_entry *node = RB_NFIND(buffer_tree, &rows->tree, &probe);
     return backward && node_compare(node, &probe) != 0 ? buffer_step(node, true) : node;
 }
 
@@ -156,7 +156,7 @@ struct buffer_node *buffer_seek(struct write_buffer *buffer, enum state_table ta
 
 /* Adds `node` to the buffer's totals if `sign` is 1, or subtracts it if `sign` is -1. */
 static void account(struct write_buffer *buffer, enum state_table table,
-                    const struct buffer_node *node, int sign)
+                    const struct buffer_entry *node, int sign)
 {
     uint64_t bytes = sizeof *node + NODE_OVERHEAD + node->key_size + node->row_size;
     buffer->n += (size_t)sign;
@@ -166,9 +166,9 @@ static void account(struct write_buffer *buffer, enum state_table table,
     else
         buffer->index_page_shares += (uint64_t)sign * node->page_share;
     bool is_appended = node->page_share == 0;
-    uint64_t segments = 1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE;
+    uint64_t fragments = 1u + (node->key_size - 1u) / KEY_FRAGMENT_SIZE;
     if (!is_appended)
-        buffer->segments += (uint64_t)sign * segments;
+        buffer->fragments += (uint64_t)sign * fragments;
     /* `buffer->charge` is the most bytes that the buffered rows can add to the file.  For
      * TABLE_REVISIONS, state_row_charge assumes that rows go at the end of the B-tree.  But an
      * import from etcd inserts rows in the middle, which may split pages.  For such rows, use the
@@ -184,9 +184,9 @@ static void account(struct write_buffer *buffer, enum state_table table,
 /* Returns true if the buffer has another row of TABLE_REVISIONS that probably lies in the same LMDB
  * page as `node`.  The keys of that table begin with the revision, so head[0], the key's first 8
  * bytes, is the revision. */
-static bool has_neighbour(struct buffer_node *node)
+static bool has_neighbour(struct buffer_entry *node)
 {
-    const struct buffer_node *before = buffer_step(node, true), *after = buffer_step(node, false);
+    const struct buffer_entry *before = buffer_step(node, true), *after = buffer_step(node, false);
     return (before != NULL && node->head[0] - before->head[0] <= NEIGHBOUR_REVISIONS) ||
            (after != NULL && after->head[0] - node->head[0] <= NEIGHBOUR_REVISIONS);
 }
@@ -194,7 +194,7 @@ static bool has_neighbour(struct buffer_node *node)
 /* Estimates how much of an LMDB page must be rewritten to store the buffered row `node` on disk.
  * The unit is 1/SHARES_PER_PAGE of a page. */
 static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table table,
-                             struct buffer_node *node)
+                             struct buffer_entry *node)
 {
     if (table != TABLE_REVISIONS)
         return buffer->writes_adjacent_keys ? 1 : SHARES_PER_PAGE;
@@ -218,7 +218,7 @@ struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
     return (struct buffer_usage){ .bytes = buffer->bytes,
                                   .appended_bytes = buffer->appended_bytes,
                                   .charge = buffer->charge,
-                                  .segments = buffer->segments,
+                                  .fragments = buffer->fragments,
                                   .freed_bytes = buffer->freed_bytes,
                                   .index_pages = buffer->index_page_shares / SHARES_PER_PAGE,
                                   .swept_pages = buffer->revisions_page_shares / SHARES_PER_PAGE };
@@ -237,7 +237,7 @@ uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct 
 
 /* ---- changing */
 
-static void insert(struct buffer_table *table, struct buffer_node *node, struct place place)
+static void insert(struct buffer_table *table, struct buffer_entry *node, struct place place)
 {
     ASSERT(place.order != 0);
     RB_SET(node, place.node, link);
@@ -255,7 +255,7 @@ static void insert(struct buffer_table *table, struct buffer_node *node, struct 
 }
 
 static void remove_node(struct write_buffer *buffer, enum state_table table,
-                        struct buffer_node *node)
+                        struct buffer_entry *node)
 {
     struct buffer_table *rows = &buffer->tables[table];
     rows->finger = buffer_step(node, true);
@@ -269,10 +269,10 @@ static void remove_node(struct write_buffer *buffer, enum state_table table,
 /* Allocates a node with the key, the flags and the row size of `wanted`, and inserts it at `place`.
  * An existing node with the same key is replaced and freed.  The caller fills in the new node's
  * row. */
-static struct buffer_node *add_node(struct write_buffer *buffer, enum state_table table,
-                                    const struct buffer_node *wanted, struct place place)
+static struct buffer_entry *add_node(struct write_buffer *buffer, enum state_table table,
+                                     const struct buffer_entry *wanted, struct place place)
 {
-    struct buffer_node *node =
+    struct buffer_entry *node =
         memory_grow(NULL, 1, sizeof *node + wanted->key_size + wanted->row_size);
     *node = *wanted;
     node->key = memcpy(node->bytes, wanted->key, wanted->key_size);
@@ -289,9 +289,9 @@ static struct buffer_node *add_node(struct write_buffer *buffer, enum state_tabl
 unsigned char *buffer_put(struct write_buffer *buffer, enum state_table table, struct slice key,
                           size_t row_size, bool is_new)
 {
-    struct buffer_node probe = probe_of(key);
+    struct buffer_entry probe = probe_of(key);
     struct place place = locate(&buffer->tables[table], &probe);
-    struct buffer_node *node = node_at(place);
+    struct buffer_entry *node = node_at(place);
     ASSERT(key.size > 0 && key.size <= UINT16_MAX && row_size <= UINT32_MAX);
     if (node == NULL || node->tombstone || node->row_size != row_size) {
         probe.row_size = (uint32_t)row_size;
@@ -303,9 +303,9 @@ unsigned char *buffer_put(struct write_buffer *buffer, enum state_table table, s
 
 void buffer_delete(struct write_buffer *buffer, enum state_table table, struct slice key)
 {
-    struct buffer_node probe = probe_of(key);
+    struct buffer_entry probe = probe_of(key);
     struct place place = locate(&buffer->tables[table], &probe);
-    struct buffer_node *node = node_at(place);
+    struct buffer_entry *node = node_at(place);
     probe.tombstone = true;
     if (node != NULL && node->is_new)
         remove_node(buffer, table, node);
@@ -317,7 +317,7 @@ void buffer_delete(struct write_buffer *buffer, enum state_table table, struct s
 
 void buffer_changes(struct write_buffer *buffer, struct state_change *out)
 {
-    struct buffer_node *node;
+    struct buffer_entry *node;
     for (enum state_table table = 0; table < STATE_TABLES; table++) {
         RB_FOREACH (node, buffer_tree, &buffer->tables[table].tree) {
             struct slice row = node->tombstone ? slice_of(NULL, 0) : buffer_row(node);
@@ -327,7 +327,7 @@ void buffer_changes(struct write_buffer *buffer, struct state_change *out)
     }
 }
 
-static void free_tree(struct buffer_node *root)
+static void free_tree(struct buffer_entry *root)
 {
     if (root == NULL)
         return;

@@ -20,8 +20,8 @@
 /* The number of 64-bit words in `head`, where each tree node caches the start of its key. */
 enum { BUFFER_HEAD_WORDS = 2 };
 
-struct buffer_node {
-    RB_ENTRY(buffer_node) link;
+struct buffer_entry {
+    RB_ENTRY(buffer_entry) link;
     /* The first bytes of the key, as big-endian numbers padded with zeros.  Comparing these numbers
      * decides most comparisons of keys. */
     uint64_t head[BUFFER_HEAD_WORDS];
@@ -42,13 +42,13 @@ struct buffer_node {
 };
 
 struct buffer_table {
-    RB_HEAD(buffer_tree, buffer_node) tree;
+    RB_HEAD(buffer_tree, buffer_entry) tree;
     /* The node with the greatest key.  Keys that arrive in ascending order are inserted after it
      * without a search. */
-    struct buffer_node *last;
+    struct buffer_entry *last;
     /* The node at which the latest search ended.  The next search first looks here and at the
      * adjacent node, because consecutive searches are often for close keys. */
-    struct buffer_node *finger;
+    struct buffer_entry *finger;
 };
 
 /* A zeroed struct write_buffer is a valid empty buffer. */
@@ -59,11 +59,11 @@ struct write_buffer {
      *   bytes           the memory that the buffer uses
      *   appended_bytes  the part of `bytes` that holds new rows of the history (TABLE_REVISIONS)
      *   charge          the most bytes that a flush can add to the state's file
-     *   segments        the number of key segments that a flush writes or deletes, except those
+     *   fragments        the number of key fragments that a flush writes or deletes, except those
      *                   appended to the history.  LMDB limits the size of keys, so a key is stored
-     *                   as one segment for each KEY_SEGMENT_SIZE bytes.
+     *                   as one fragment for each KEY_FRAGMENT_SIZE bytes.
      *   freed_bytes     the approximate size of the obsolete key versions that a flush deletes */
-    uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
+    uint64_t bytes, appended_bytes, charge, fragments, freed_bytes;
     /* An estimate of how many LMDB pages of TABLE_REVISIONS a flush rewrites, in sixteenths of a
      * page. */
     uint64_t revisions_page_shares;
@@ -87,10 +87,10 @@ struct buffer_usage buffer_usage_of(const struct write_buffer *buffer);
 
 /* Returns the node for `key`, which may be a tombstone, or NULL if the buffer does not have the
  * key. */
-struct buffer_node *buffer_find(struct write_buffer *buffer, enum state_table table,
-                                struct slice key);
+struct buffer_entry *buffer_find(struct write_buffer *buffer, enum state_table table,
+                                 struct slice key);
 /* Adds or replaces the row of `key`, and returns `row_size` bytes of memory that the caller must
- * fill with the row.  It is safe for `key` to point into the buffer_node that is being replaced.
+ * fill with the row.  It is safe for `key` to point into the buffer_entry that is being replaced.
  *
  * Pass `is_new` only if neither the store nor an older buffer has a live row for the key.  Deleting
  * the key then needs no tombstone. */
@@ -101,23 +101,23 @@ void buffer_delete(struct write_buffer *buffer, enum state_table table, struct s
 /* Returns the first node whose key is at least `key`, or if `backward` is set, the last node whose
  * key is at most `key`.  Returns NULL if there is none.  An empty `key` selects the table's first
  * node, or its last node if `backward` is set. */
-struct buffer_node *buffer_seek(struct write_buffer *buffer, enum state_table table,
-                                struct slice key, bool backward);
+struct buffer_entry *buffer_seek(struct write_buffer *buffer, enum state_table table,
+                                 struct slice key, bool backward);
 /* Returns the next node in the order of keys, or the previous one if `backward` is set.  Returns
  * NULL at the end of the table. */
-struct buffer_node *buffer_step(struct buffer_node *node, bool backward);
+struct buffer_entry *buffer_step(struct buffer_entry *node, bool backward);
 
 /* Fills `out` with one change for each row and tombstone in the buffer, sorted by table and key,
  * for writing to the state store.  `out` must have space for `buffer->n` elements.  The changes
  * point into the buffer. */
 void buffer_changes(struct write_buffer *buffer, struct state_change *out);
 
-static inline struct slice buffer_key(const struct buffer_node *node)
+static inline struct slice buffer_key(const struct buffer_entry *node)
 {
     return slice_of(node->key, node->key_size);
 }
 
-static inline struct slice buffer_row(const struct buffer_node *node)
+static inline struct slice buffer_row(const struct buffer_entry *node)
 {
     return slice_of(node->bytes + node->key_size, node->row_size);
 }

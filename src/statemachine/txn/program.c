@@ -37,7 +37,7 @@ void program_run_free(struct program_run *run)
     if (run == NULL)
         return;
     list_result_clear(&run->page);
-    kv_page_clear(&run->values);
+    encoded_items_clear(&run->values);
     free(run->outcome.results);
     free(run);
 }
@@ -105,7 +105,7 @@ static void begin(struct program_run *run, uint64_t revision, const struct comma
         results = memory_grow(results, run->capacity, sizeof *results);
     }
     if (run->values.capacity > VALUES_KEPT_MAX)
-        kv_page_clear(&run->values);
+        encoded_items_clear(&run->values);
     run->revision = run->oldest = revision;
     run->has_run_guards = false;
     run->read_max = read_max_of(run->cost, command);

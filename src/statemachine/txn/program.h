@@ -91,7 +91,7 @@ struct program_run {
     struct command_result outcome;
     uint32_t capacity; /* The number of elements that are allocated for outcome.results. */
     /* The data that the operations return, concatenated in the order of the operations. */
-    struct kv_page values;
+    struct encoded_items values;
 };
 
 /* Begins or continues executing a transaction (COMMAND_PROGRAM), or the deletion of a lease's keys

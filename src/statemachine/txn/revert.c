@@ -191,7 +191,8 @@ static enum err revert_range(const struct step *step)
         err = mvcc_list(&step->sm->mvcc, kv_view_at(run->oldest), &query, &run->page, step->work);
     }
     struct write_buffer *open = &step->sm->mvcc.tables.open;
-    while (err == OK && *step->work > 0 && kv_page_next(&run->page.items, &run->page_at, &item)) {
+    while (err == OK && *step->work > 0 &&
+           encoded_items_next(&run->page.items, &run->page_at, &item)) {
         uint32_t changes = run->changes;
         err = revert_key(step, item.key);
         bool most_keys_changed = run->page.unchanged <= run->page.n;

@@ -333,7 +333,7 @@ static enum err add(const struct step *step, struct version *before)
         return fail_out_of_range(step, before);
     if (err != OK)
         return err;
-    kv_page_append(&step->run->values, slice_text(text));
+    encoded_items_append(&step->run->values, slice_text(text));
     err = count_result_bytes(step, size);
     if (err != OK)
         return err;
@@ -389,7 +389,7 @@ static enum err delete_page(const struct step *step, bool of_lease)
     struct version before;
     enum err err = OK;
     mvcc->tables.open.writes_adjacent_keys = !of_lease;
-    for (size_t at = 0; err == OK && kv_page_next(&step->run->page.items, &at, &item);) {
+    for (size_t at = 0; err == OK && encoded_items_next(&step->run->page.items, &at, &item);) {
         err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
         if (err == OK)
             delete_key(step, item.key, &before);
@@ -537,7 +537,7 @@ static enum err get(const struct step *step, struct slice key, struct version *v
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, true);
-    kv_page_add(&step->run->values, &item);
+    encoded_items_add(&step->run->values, &item);
     return count_result_bytes(step, size);
 }
 
@@ -621,7 +621,7 @@ static enum err get_range(const struct step *step)
     if (exceeds_result_limit(run->cost, size + run->page.items.size))
         return ERR_TOO_LARGE;
     step->result->more = run->page.more;
-    kv_page_append(&run->values, kv_page_slice(&run->page.items));
+    encoded_items_append(&run->values, encoded_items_slice(&run->page.items));
     return count_result_bytes(step, size);
 }
 
@@ -634,7 +634,7 @@ static enum err on_first_key(const void *arg, struct slice key, struct version *
     const struct step *step = arg;
     enum err err = on_listed_key(step, key, version, choice);
     if (*choice == LIST_ADD) {
-        kv_page_add(&step->run->page.items, &(struct kv_item){ .key = key });
+        encoded_items_add(&step->run->page.items, &(struct kv_item){ .key = key });
         *choice = LIST_STOP;
     }
     return err;
@@ -644,7 +644,7 @@ static enum err on_first_key(const void *arg, struct slice key, struct version *
 static struct slice first_key_of_page(const struct program_run *run)
 {
     struct kv_item item = { 0 };
-    kv_page_next(&run->page.items, &(size_t){ 0 }, &item);
+    encoded_items_next(&run->page.items, &(size_t){ 0 }, &item);
     return item.key;
 }
 
@@ -670,11 +670,11 @@ static enum err report_created_key(const struct step *step, struct slice key)
     struct program_run *run = step->run;
     *step->result = (struct kv_result){ .type = step->op->type };
     size_t before = run->values.size;
-    kv_page_add(&run->values, &(struct kv_item){ .key = key,
-                                                 .revision = run->revision + 1,
-                                                 .create_revision = run->revision + 1,
-                                                 .version = 1,
-                                                 .lease = step->op->lease });
+    encoded_items_add(&run->values, &(struct kv_item){ .key = key,
+                                                       .revision = run->revision + 1,
+                                                       .create_revision = run->revision + 1,
+                                                       .version = 1,
+                                                       .lease = step->op->lease });
     return count_result_bytes(step, before);
 }
 
@@ -838,7 +838,7 @@ static enum err on_unclaimed_key(const struct step *step, struct slice key,
     if (step->op->dry_run)
         run->available_jobs++;
     else
-        kv_page_add(&run->page.items, &(struct kv_item){ .key = key });
+        encoded_items_add(&run->page.items, &(struct kv_item){ .key = key });
     if (!step->op->dry_run || run->available_jobs >= step->op->number)
         *choice = LIST_STOP;
     return step->op->dry_run ? OK : refuse_overdue(step, version);
@@ -1102,7 +1102,7 @@ enum err operation_plan(const struct step *step)
         return list_filtered(step, list_query_of(op), on_key_to_delete);
     /* The command is a COMMAND_END_LEASE, which deletes all keys of the lease. */
     const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
-    /* statemachine_lease does not find single-key leases (own_leases.h), so count 1 for NULL. */
+    /* statemachine_lease does not find own leases (own_leases.h), so count 1 for NULL. */
     uint64_t n_keys = lease != NULL ? lease->n_keys : 1;
     enum err err = count_read(step, (1 + WORK_ITEM) * n_keys);
     return err == OK ? count_deletes(step, n_keys) : err;

@@ -50,8 +50,8 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
 }
 
 /* Generates the data directory's secret key.  If two processes run on copies of one directory, they
- * detect that by exchanging messages signed with this key (claim.h).  The key is written when the
- * directory is created, so that even a copy made before the node's first start contains it. */
+ * detect that by exchanging messages signed with this key (attestation.h).  The key is written when
+ * the directory is created, so that even a copy made before the node's first start contains it. */
 static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
 {
     unsigned char key[DIRECTORY_KEY_SIZE];

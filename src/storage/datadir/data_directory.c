@@ -14,7 +14,7 @@
 #include <storage/datadir/create.h>
 #include <storage/datadir/directory_access.h>
 #include <storage/datadir/directory_lock.h>
-#include <storage/datadir/directory_release.h>
+#include <storage/datadir/handover_request.h>
 #include <storage/datadir/identity_check.h>
 #include <storage/datadir/markers.h>
 #include <storage/datadir/startup_check.h>

@@ -3,8 +3,8 @@
  * A directory is created atomically, either empty or from a backup: after a crash, it holds a
  * complete node or none.  To read a directory without locking it, use directory_scan.h and
  * readonly.h. */
-#ifndef HOLDFAST_DATA_DIRECTORY_H
-#define HOLDFAST_DATA_DIRECTORY_H
+#ifndef STORAGE_DATADIR_DATA_DIRECTORY_H
+#define STORAGE_DATADIR_DATA_DIRECTORY_H
 
 #include <base/err.h>
 #include <base/error_text.h>

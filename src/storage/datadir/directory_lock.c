@@ -6,7 +6,7 @@
 #include <base/error_text.h>
 #include <storage/crash_point.h>
 #include <storage/datadir/data_directory.h>
-#include <storage/datadir/directory_release.h>
+#include <storage/datadir/handover_request.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 
@@ -24,7 +24,7 @@ enum {
      * answer is also right in another pid namespace. */
     BYTE_HOLDER,
     /* A tool with --running locks this byte to ask the running node to close and unlock the
-     * directory (directory_release.h). */
+     * directory (handover_request.h). */
     BYTE_RELEASE,
 };
 enum { RELEASE_POLL_MS = 50 };
@@ -101,7 +101,7 @@ static enum err lock_request(int fd, const char *path, struct error_text *why)
                         "another command has already asked the node to release %.300s", path);
 }
 
-enum err directory_request_release(const char *path, unsigned wait_ms, struct error_text *why)
+enum err handover_request(const char *path, unsigned wait_ms, struct error_text *why)
 {
     long pid;
     int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
@@ -118,7 +118,7 @@ enum err directory_request_release(const char *path, unsigned wait_ms, struct er
     return OK;
 }
 
-static bool has_release_request(int fd)
+static bool has_handover_request(int fd)
 {
     struct flock lock = lock_on(BYTE_RELEASE);
     /* Only a write lock counts as a request, because any user who can read the file could take a
@@ -127,17 +127,17 @@ static bool has_release_request(int fd)
     return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
 }
 
-bool directory_release_is_requested(const struct data_directory *directory)
+bool handover_is_requested(const struct data_directory *directory)
 {
     /* Reuse the open descriptor.  This process holds a traditional POSIX lock on BYTE_HOLDER, and
      * would lose that lock by opening and closing the file again. */
-    return has_release_request(directory->lock_fd);
+    return has_handover_request(directory->lock_fd);
 }
 
-bool directory_release_is_pending(const char *path)
+bool handover_is_pending(const char *path)
 {
     int fd = files_open(path, "LOCK", O_RDONLY);
-    bool is_pending = fd >= 0 && has_release_request(fd);
+    bool is_pending = fd >= 0 && has_handover_request(fd);
     if (fd >= 0)
         close(fd);
     return is_pending;
@@ -214,7 +214,7 @@ enum err directory_request_restore(const char *path, unsigned wait_ms, struct re
 
 bool directory_restore_is_requested(const struct data_directory *directory)
 {
-    return has_release_request(directory->lock_fd) && begins_with(directory->lock_fd, ASKED);
+    return has_handover_request(directory->lock_fd) && begins_with(directory->lock_fd, ASKED);
 }
 
 bool directory_answer_restore(const struct data_directory *directory,

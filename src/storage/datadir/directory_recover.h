@@ -1,7 +1,7 @@
 /* directory_recover.h - `holdfast recover`: turns the data directory of one stopped node into a
  * new cluster, after the old cluster has lost its majority for good. */
-#ifndef HOLDFAST_DIRECTORY_RECOVER_H
-#define HOLDFAST_DIRECTORY_RECOVER_H
+#ifndef STORAGE_DATADIR_DIRECTORY_RECOVER_H
+#define STORAGE_DATADIR_DIRECTORY_RECOVER_H
 
 #include <base/err.h>
 #include <base/error_text.h>

@@ -1,6 +1,6 @@
 /* directory_remove.h - deletes or empties directories whose contents are no longer needed. */
-#ifndef HOLDFAST_DIRECTORY_REMOVE_H
-#define HOLDFAST_DIRECTORY_REMOVE_H
+#ifndef STORAGE_DATADIR_DIRECTORY_REMOVE_H
+#define STORAGE_DATADIR_DIRECTORY_REMOVE_H
 
 #include <base/err.h>
 #include <base/error_text.h>

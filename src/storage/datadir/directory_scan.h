@@ -1,8 +1,8 @@
 /* directory_scan.h - reports what a data directory contains, whether or not its node is running.
  * It neither locks nor changes anything, and does not open the files with LMDB, so it is safe on
  * damaged files. */
-#ifndef HOLDFAST_DIRECTORY_SCAN_H
-#define HOLDFAST_DIRECTORY_SCAN_H
+#ifndef STORAGE_DATADIR_DIRECTORY_SCAN_H
+#define STORAGE_DATADIR_DIRECTORY_SCAN_H
 
 #include <base/err.h>
 #include <base/error_text.h>

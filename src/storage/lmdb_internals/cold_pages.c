@@ -39,7 +39,7 @@ uint64_t cold_page_at(const struct cold_search *search, const void *address)
 static uint64_t child_at(const struct page *branch, size_t page_size, uint32_t i, struct slice *key)
 {
     const unsigned char *content;
-    struct node node;
+    struct page_entry node;
     size_t left;
     if (PAGE_HEADER_SIZE + 2 * i >= branch->lower ||
         !node_at(page_size, branch, i, &node, &content, &left))

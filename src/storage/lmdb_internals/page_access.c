@@ -35,7 +35,7 @@ uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct s
     uint32_t n = node_count(page);
     for (uint32_t rest = 0; rest < n; rest++) {
         const unsigned char *content;
-        struct node node;
+        struct page_entry node;
         if (!node_at(page_size, page, n - 1 - rest, &node, &content, &left) ||
             node.key_size > key_max)
             break;

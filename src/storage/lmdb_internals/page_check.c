@@ -72,7 +72,7 @@ static bool read_at(struct check *check, uint64_t page, size_t offset, void *out
 
 /* Marks the page as referenced.  Returns false if its number is out of range, or if it was
  * referenced before. */
-static bool claim_page(struct check *check, uint64_t page)
+static bool visit_page(struct check *check, uint64_t page)
 {
     if (page < LMDB_META_PAGES || page > check->meta.last_page)
         return false;
@@ -111,7 +111,7 @@ static bool nodes_fit(const struct check *check, const struct page *page, uint32
     size_t sum = 0;
     memset(used, 0, check->page_size / 2);
     for (uint32_t i = 0; i < n; i++) {
-        struct node node;
+        struct page_entry node;
         const unsigned char *content;
         size_t left;
         if (!node_at(check->page_size, page, i, &node, &content, &left))
@@ -180,7 +180,7 @@ static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
         return NULL;
     walk->found.overflows += head.n;
     for (uint64_t i = 0; i < head.n; i++)
-        if (!claim_page(check, first + i))
+        if (!visit_page(check, first + i))
             return NULL;
     void *value = memory_new(size + 1);
     if (read_at(check, first, PAGE_HEADER_SIZE, value, size))
@@ -204,14 +204,14 @@ static bool check_free(struct check *check, struct slice list)
     bool good =
         capacity > 0 && list.size % sizeof(uint64_t) == 0 && number_at(list.data, 0) < capacity;
     for (uint64_t i = 1; good && i <= number_at(list.data, 0); i++)
-        good = claim_page(check, number_at(list.data, i)) &&
+        good = visit_page(check, number_at(list.data, i)) &&
                (i == 1 || number_at(list.data, i) < number_at(list.data, i - 1));
     return good;
 }
 
 static bool check_tree(struct check *check, const struct tree *tree, bool is_free, bool is_names);
 
-static bool check_row(struct walk *walk, const struct node *node, struct slice key)
+static bool check_row(struct walk *walk, const struct page_entry *node, struct slice key)
 {
     const struct page_visitor *visitor = walk->check->visitor;
     struct slice value = slice_of((const char *)key.data + key.size, value_size(node));
@@ -253,7 +253,7 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth);
 static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, uint32_t depth)
 {
     for (uint32_t i = 0; i < n; i++) {
-        struct node node;
+        struct page_entry node;
         const unsigned char *key;
         size_t left;
         bool leaf = page->flags == PAGE_LEAF;
@@ -285,7 +285,7 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
     const struct page_visitor *visitor = check->visitor;
     check->cancelled =
         is_cancelled() || (visitor->proceed != NULL && !visitor->proceed(visitor->arg));
-    if (check->cancelled || depth > walk->recorded.depth || !claim_page(check, number))
+    if (check->cancelled || depth > walk->recorded.depth || !visit_page(check, number))
         return false;
     struct page *page = memory_new(sizeof *page);
     bool leaf = depth == walk->recorded.depth;
@@ -379,11 +379,11 @@ static bool check_metas(struct check *check)
  * lack such pages, because LMDB never writes a page that one transaction has both allocated and
  * freed.
  *
- * Checking the free list has already claimed each free page, so claim_page must fail for them. */
+ * Checking the free list has already visited each free page, so visit_page must fail for them. */
 static bool missing_pages_are_free(struct check *check)
 {
     for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)
-        if (claim_page(check, page))
+        if (visit_page(check, page))
             return false;
     return true;
 }
@@ -411,7 +411,7 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
            check_tree(&check, &check.meta.free, true, false) && missing_pages_are_free(&check);
     for (uint64_t page = 0; good && visitor->unlisted != NULL && page <= check.meta.last_page;
          page++)
-        if (claim_page(&check, page))
+        if (visit_page(&check, page))
             visitor->unlisted(visitor->arg, page);
     free(check.seen);
     if (good)

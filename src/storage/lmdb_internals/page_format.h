@@ -76,15 +76,15 @@ struct meta {
 /* The header of an LMDB node, which is one entry of a page.  In a leaf page, `low` and `high` are
  * the two halves of the value's size.  In a branch page, `low`, `high` and `flags` are the three
  * 16-bit pieces of the child's page number. */
-struct node {
+struct page_entry {
     uint16_t low, high, flags, key_size;
 };
 
 /* Copies the header of node number `i` to *out.  Sets *content to the node's key, and *left to the
  * number of bytes from there to the end of the page.  Returns false if the node or its key does not
  * lie inside the page. */
-static inline bool node_at(size_t page_size, const struct page *page, uint32_t i, struct node *out,
-                           const unsigned char **content, size_t *left)
+static inline bool node_at(size_t page_size, const struct page *page, uint32_t i,
+                           struct page_entry *out, const unsigned char **content, size_t *left)
 {
     uint16_t at;
     memcpy(&at, page->rest + i * sizeof at, sizeof at);
@@ -103,20 +103,20 @@ static inline uint32_t node_count(const struct page *page)
     return (page->lower - (uint32_t)PAGE_HEADER_SIZE) / (uint32_t)sizeof(uint16_t);
 }
 
-static inline uint32_t value_size(const struct node *node)
+static inline uint32_t value_size(const struct page_entry *node)
 {
     return node->low | (uint32_t)node->high << 16;
 }
 
 /* A branch node stores its child's page number in the fields where a leaf node has the value's size
  * and the flags. */
-static inline uint64_t child_page(const struct node *node)
+static inline uint64_t child_page(const struct page_entry *node)
 {
     return value_size(node) | (uint64_t)node->flags << 32;
 }
 
 /* Returns the bytes that a node takes in its page.  LMDB pads each node to an even size. */
-static inline size_t node_size(const struct page *page, const struct node *node)
+static inline size_t node_size(const struct page *page, const struct page_entry *node)
 {
     size_t size = NODE_HEADER_SIZE + (size_t)node->key_size;
     if (page->flags == PAGE_LEAF)

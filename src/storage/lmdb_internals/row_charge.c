@@ -118,17 +118,17 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
 {
     size_t stored_value_size = value_size + value_overhead(table);
     size_t record_size = LEAF_HEADER_SIZE + key_size + stored_value_size;
-    if (key_size <= KEY_SEGMENT_SIZE) {
+    if (key_size <= KEY_FRAGMENT_SIZE) {
         bool is_appended = table == TABLE_REVISIONS;
         return lmdb_row_charge(is_appended, key_size, stored_value_size, record_size);
     }
 
-    /* A long key is split into segments, with one LMDB row for each (long_keys.h).  Every row but
+    /* A long key is split into fragments, with one LMDB row for each (long_keys.h).  Every row but
      * the last holds only a link to the next row.  The last row holds the full key and the
      * value. */
-    size_t links = (key_size - 1) / KEY_SEGMENT_SIZE;
+    size_t links = (key_size - 1) / KEY_FRAGMENT_SIZE;
     uint64_t link_bytes =
-        links * insert_charge(KEY_PREFIX_ID_SIZE + KEY_SEGMENT_SIZE + 1, KEY_PREFIX_ID_SIZE);
-    size_t last_key_size = KEY_PREFIX_ID_SIZE + key_size - links * KEY_SEGMENT_SIZE;
+        links * insert_charge(KEY_PREFIX_ID_SIZE + KEY_FRAGMENT_SIZE + 1, KEY_PREFIX_ID_SIZE);
+    size_t last_key_size = KEY_PREFIX_ID_SIZE + key_size - links * KEY_FRAGMENT_SIZE;
     return link_bytes + lmdb_row_charge(false, last_key_size, record_size, record_size);
 }

@@ -1,6 +1,6 @@
 /* snapshot_file.h - verifies a backup file, and reads it in place as a state store. */
-#ifndef HOLDFAST_SNAPSHOT_FILE_H
-#define HOLDFAST_SNAPSHOT_FILE_H
+#ifndef STORAGE_SNAPSHOT_SNAPSHOT_FILE_H
+#define STORAGE_SNAPSHOT_SNAPSHOT_FILE_H
 
 #include <base/err.h>
 #include <storage/state_store.h>

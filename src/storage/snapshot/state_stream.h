@@ -1,7 +1,7 @@
 /* state_stream.h - encodes a state as a stream of rows, and decodes such a stream.  Snapshots and
  * backups use this format.  Both directions verify the rows. */
-#ifndef HOLDFAST_STATE_STREAM_H
-#define HOLDFAST_STATE_STREAM_H
+#ifndef STORAGE_SNAPSHOT_STATE_STREAM_H
+#define STORAGE_SNAPSHOT_STATE_STREAM_H
 
 #include <base/err.h>
 #include <storage/snapshot/verify.h>

@@ -3,8 +3,8 @@
  * The verifier checks the structure of every page, the checksum of every row, the format, the
  * number of keys, and the digest (a checksum of the whole state).  Through `struct state_checks`,
  * it also checks that the state machine can read the contents.  It may run on any thread. */
-#ifndef HOLDFAST_VERIFY_H
-#define HOLDFAST_VERIFY_H
+#ifndef STORAGE_SNAPSHOT_VERIFY_H
+#define STORAGE_SNAPSHOT_VERIFY_H
 
 #include <base/err.h>
 #include <base/error_text.h>

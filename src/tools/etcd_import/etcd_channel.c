@@ -37,7 +37,7 @@ struct channel {
     int32_t stream; /* The id of the call's HTTP/2 stream, or 0 if the call has ended. */
     /* `out` holds the request, of which `sent` bytes were passed to nghttp2.  `in` holds the
      * received bytes, of which `taken` were returned to the caller. */
-    struct kv_page out, in;
+    struct encoded_items out, in;
     size_t sent, taken;
     struct channel_error status;
 };
@@ -156,7 +156,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
                    size_t size, void *arg)
 {
     (void)session, (void)flags, (void)stream;
-    kv_page_append(&((struct channel *)arg)->in, slice_of(data, size));
+    encoded_items_append(&((struct channel *)arg)->in, slice_of(data, size));
     return 0;
 }
 
@@ -199,14 +199,14 @@ static void start_session(struct channel *channel)
  * errno or in OpenSSL's error queue. */
 static bool send_frames(struct channel *channel)
 {
-    struct kv_page all = { 0 };
+    struct encoded_items all = { 0 };
     const uint8_t *frame;
     bool sent = true;
     for (;;) {
         ssize_t size = nghttp2_session_mem_send(channel->session, &frame);
         if (size <= 0)
             break;
-        kv_page_append(&all, slice_of(frame, (size_t)size));
+        encoded_items_append(&all, slice_of(frame, (size_t)size));
     }
     for (size_t at = 0; sent && at < all.size;) {
         errno = 0;
@@ -216,7 +216,7 @@ static bool send_frames(struct channel *channel)
         at += n > 0 ? (size_t)n : 0;
         sent = n > 0 || errno == EINTR;
     }
-    kv_page_clear(&all);
+    encoded_items_clear(&all);
     return sent;
 }
 
@@ -281,8 +281,8 @@ bool channel_call(struct channel *channel, const char *method, struct slice requ
     channel->in.size = channel->out.size = channel->sent = channel->taken = 0;
     channel->status = (struct channel_error){ .code = NO_STATUS };
     big_endian_put(prefix + 1, request.size, 4);
-    kv_page_append(&channel->out, slice_of(prefix, sizeof prefix));
-    kv_page_append(&channel->out, request);
+    encoded_items_append(&channel->out, slice_of(prefix, sizeof prefix));
+    encoded_items_append(&channel->out, request);
     size_t n_headers = sizeof headers / sizeof *headers;
     if (config->token == NULL)
         n_headers--; /* Leave out the last header, "token". */
@@ -306,7 +306,7 @@ static bool report_end(struct channel *channel, struct channel_error *error)
 bool channel_receive(struct channel *channel, size_t size_max, struct slice *message,
                      struct channel_error *error)
 {
-    struct kv_page *in = &channel->in;
+    struct encoded_items *in = &channel->in;
     for (;;) {
         size_t left = in->size - channel->taken;
         size_t size = left >= PREFIX_SIZE ? big_endian_get(in->bytes + channel->taken + 1, 4) : 0;
@@ -353,7 +353,7 @@ void channel_free(struct channel *channel)
     if (channel == NULL)
         return;
     disconnect(channel);
-    kv_page_clear(&channel->in);
-    kv_page_clear(&channel->out);
+    encoded_items_clear(&channel->in);
+    encoded_items_clear(&channel->out);
     free(channel);
 }

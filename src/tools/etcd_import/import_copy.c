@@ -42,7 +42,7 @@ enum {
 };
 
 struct batch {
-    struct kv_page items;
+    struct encoded_items items;
     uint32_t n;
 };
 
@@ -85,7 +85,8 @@ static bool batch_has_space(const struct batch *batch, uint32_t n, size_t bytes)
 static int send_batch(struct copy *copy, enum import_action action)
 {
     uint64_t revision = action == IMPORT_LOAD ? copy->load_revision : copy->target->revision;
-    int status = target_step(copy->target, action, revision, kv_page_slice(&copy->batch.items));
+    int status =
+        target_step(copy->target, action, revision, encoded_items_slice(&copy->batch.items));
     copy->batch.items.size = copy->batch.n = 0;
     return status;
 }
@@ -95,7 +96,7 @@ static int load(struct copy *copy, const struct kv_item *change)
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
     int status =
         batch_has_space(&copy->batch, 1, size) ? COMMAND_OK : send_batch(copy, IMPORT_LOAD);
-    kv_page_add(&copy->batch.items, change);
+    encoded_items_add(&copy->batch.items, change);
     copy->batch.n++;
     if (change->revision > copy->load_revision)
         copy->load_revision = change->revision;
@@ -110,7 +111,7 @@ static int end_loading(struct copy *copy)
 
 static void move_partial_to_batch(struct copy *copy)
 {
-    kv_page_append(&copy->batch.items, kv_page_slice(&copy->partial.items));
+    encoded_items_append(&copy->batch.items, encoded_items_slice(&copy->partial.items));
     copy->batch.n += copy->partial.n;
     copy->partial.items.size = copy->partial.n = 0;
 }
@@ -162,7 +163,7 @@ static int add_change(struct copy *copy, const struct kv_item *change)
     }
     if (change->revision <= copy->bulk_load_until)
         return load(copy, change);
-    kv_page_add(&copy->partial.items, change);
+    encoded_items_add(&copy->partial.items, change);
     copy->partial.n++;
     return COMMAND_OK;
 }
@@ -424,7 +425,7 @@ int import_run(struct move *move, struct target *target, bool follows)
         fputs("etcd has compacted changes that were not copied yet; starting over\n", stderr);
         status = run_once(&copy, false, follows);
     }
-    kv_page_clear(&copy.batch.items);
-    kv_page_clear(&copy.partial.items);
+    encoded_items_clear(&copy.batch.items);
+    encoded_items_clear(&copy.partial.items);
     return status == IMPORT_HISTORY_LOST ? IMPORT_INCOMPLETE : status;
 }

@@ -96,7 +96,7 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
         walk->inspect->damaged++;
         return true;
     }
-    bool has_granted_lease = lease.ttl_ms != 0 && !lease.single;
+    bool has_granted_lease = lease.ttl_ms != 0 && !lease.is_own;
     export_write_item(&(struct export_writer){ .out = walk->inspect->out },
                       &(struct export_item){ item->key, item->value, lease.ttl_ms,
                                              has_granted_lease ? item->lease : 0 });
@@ -124,7 +124,7 @@ static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
     struct changes_query query = { .bytes_max = PAGE_BYTES_MAX,
                                    .revision_bytes_max = PAGE_BYTES_MAX };
     unsigned char buf[KEY_SIZE_MAX];
-    struct kv_page page = { 0 };
+    struct encoded_items page = { 0 };
     struct kv_change change;
     uint64_t work = WORK_SLICE;
     list_query_range(&(struct list_query){ .prefix = walk->inspect->prefix }, buf, &query.lower,
@@ -134,10 +134,10 @@ static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
     if (walk->at.revision < statemachine_oldest_watchable(sm))
         walk->at = (struct kv_position){ statemachine_oldest_watchable(sm), 0 };
     enum err err = statemachine_changes(sm, &query, &walk->at, &page, &work);
-    for (size_t at = 0; wants_more(walk) && kv_page_next_change(&page, &at, &change);)
+    for (size_t at = 0; wants_more(walk) && encoded_items_next_change(&page, &at, &change);)
         show_change(walk, &change);
     *done = !wants_more(walk) || !kv_position_before(walk->at, walk->end);
-    kv_page_clear(&page);
+    encoded_items_clear(&page);
     return err;
 }
 
@@ -158,7 +158,7 @@ static enum err show_leased_keys(struct keys_walk *walk, struct statemachine *sm
     uint64_t work = UINT64_MAX;
     struct slice after = walk->after != NULL ? blob_slice(walk->after) : slice_of(NULL, 0);
     enum err err = statemachine_lease_keys(sm, walk->lease, after, &page, &work);
-    for (size_t at = 0; wants_more(walk) && kv_page_next(&page.items, &at, &item);)
+    for (size_t at = 0; wants_more(walk) && encoded_items_next(&page.items, &at, &item);)
         if (slice_has_prefix(item.key, walk->inspect->prefix))
             show_leased_key(walk, item.key);
     blob_unref(walk->after);

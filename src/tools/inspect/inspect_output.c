@@ -26,7 +26,7 @@ struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, 
              inspect->json ? "{\"damaged\":true,\"environment\":\"%s\"}\n"
                            : "damaged: a page of the %s cannot be read\n",
              which == READONLY_LOG ? "log" : "state");
-    offline_guard(line);
+    offline_catch_faults(line);
     enum err err = readonly_open(inspect->path, which, &readonly, &why);
     if (err != OK) {
         usage_error("%s", why.text);

@@ -4,8 +4,8 @@
  * Both commands create a new cluster from old data.  The old cluster may have issued later
  * revisions than that data has, and the new cluster must not repeat them.  So its revision jumps
  * ahead, to a number that is computed from the wall clock. */
-#ifndef TOOLS_NEW_CLUSTER_H
-#define TOOLS_NEW_CLUSTER_H
+#ifndef TOOLS_RECOVERY_NEW_CLUSTER_H
+#define TOOLS_RECOVERY_NEW_CLUSTER_H
 
 #include <base/config/command_line.h>
 #include <base/config/when.h>

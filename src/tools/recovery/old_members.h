@@ -5,8 +5,8 @@
  * A node without a leader cannot tell a lost cluster from a broken link between the raft ports.  So
  * the command contacts the other members at their client addresses instead.  A member that gives no
  * answer there is assumed to be gone. */
-#ifndef TOOLS_OLD_MEMBERS_H
-#define TOOLS_OLD_MEMBERS_H
+#ifndef TOOLS_RECOVERY_OLD_MEMBERS_H
+#define TOOLS_RECOVERY_OLD_MEMBERS_H
 
 #include <raft/raft.h>
 #include <tools/doctor/cluster/observed_cluster.h>

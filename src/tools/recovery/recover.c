@@ -17,8 +17,8 @@
 #include <statemachine/statemachine_checks.h>
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_recover.h>
-#include <storage/datadir/directory_release.h>
 #include <storage/datadir/directory_scan.h>
+#include <storage/datadir/handover_request.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
 #include <storage/storage.h>
@@ -195,7 +195,7 @@ static int fail(enum err err, const char *path, const char *name, const char *me
 static bool pause_node(const char *path)
 {
     struct error_text why;
-    enum err err = directory_request_release(path, RELEASE_WAIT_MS, &why);
+    enum err err = handover_request(path, RELEASE_WAIT_MS, &why);
     if (err == ERR_TIMEOUT)
         return print_failure("the node in %s keeps running, because it has a leader, or has only "
                              "just lost it; nothing was changed; see: holdfast doctor",

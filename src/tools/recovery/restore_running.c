@@ -11,7 +11,7 @@
 #include <server/options/options.h>
 #include <statemachine/statemachine.h>
 #include <storage/datadir/data_directory.h>
-#include <storage/datadir/directory_release.h>
+#include <storage/datadir/handover_request.h>
 #include <storage/storage.h>
 
 #include <errno.h>

@@ -2,11 +2,12 @@
  *
  * The command first receives and verifies the backup.  It holds no lock meanwhile, so a bad or
  * stalled stream affects neither the node nor another attempt.  Then it asks the node for the data
- * directory `path`.  The node decides whether a restore is safe (src/server/directory/release.h).
+ * directory `path`.  The node decides whether a restore is safe
+ * (src/server/directory/directory_handover.h).
  *
  * A result of type int is an exit status.  The function has printed any error. */
-#ifndef TOOLS_RESTORE_RUNNING_H
-#define TOOLS_RESTORE_RUNNING_H
+#ifndef TOOLS_RECOVERY_RESTORE_RUNNING_H
+#define TOOLS_RECOVERY_RESTORE_RUNNING_H
 
 #include <stdbool.h>
 

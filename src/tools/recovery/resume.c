@@ -1,7 +1,7 @@
 /* resume.c - `holdfast resume` lets a fenced node take part in its old cluster again.
  *
  * A node becomes fenced when it finds that its cluster has been replaced by a recovered or restored
- * copy (src/node/identity/split_guard.h).  A fenced node neither votes nor serves clients.  The
+ * copy (src/node/identity/split.h).  A fenced node neither votes nor serves clients.  The
  * fence is stored in the row SUPERSEDED_ROW of the node's log, and this command deletes that
  * row. */
 #include <base/config/command_line.h>

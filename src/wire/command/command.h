@@ -12,8 +12,8 @@
  *
  * The decoder is safe to use on untrusted bytes.  A decoded command is within the bounds of
  * limits.h, and its slices point into the input. */
-#ifndef HOLDFAST_COMMAND_H
-#define HOLDFAST_COMMAND_H
+#ifndef WIRE_COMMAND_COMMAND_H
+#define WIRE_COMMAND_COMMAND_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -5,8 +5,8 @@
  *
  * Each encoder returns a new blob, which the caller owns, or NULL if its arguments would make an
  * invalid command. */
-#ifndef HOLDFAST_COMMAND_AUTH_H
-#define HOLDFAST_COMMAND_AUTH_H
+#ifndef WIRE_COMMAND_COMMAND_AUTH_H
+#define WIRE_COMMAND_COMMAND_AUTH_H
 
 #include <auth/auth.h>
 #include <auth/role_edits.h>

@@ -1,8 +1,8 @@
 /* command_header.h - the optional header of an encoded command, with the requester's identity and
  * an idempotency key.  These functions add to the header, or skip it to find the command's body.
  * They do not decode the body. */
-#ifndef HOLDFAST_COMMAND_HEADER_H
-#define HOLDFAST_COMMAND_HEADER_H
+#ifndef WIRE_COMMAND_COMMAND_HEADER_H
+#define WIRE_COMMAND_COMMAND_HEADER_H
 
 #include <base/blob.h>
 #include <base/slice.h>

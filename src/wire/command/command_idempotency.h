@@ -3,8 +3,8 @@
  * A client sends a key of its choice with a write, and the state machine stores the write's
  * result under that key.  A retry with the same key gets the stored result, and is not applied
  * again.  This header also has the encoding of those stored results. */
-#ifndef HOLDFAST_COMMAND_IDEMPOTENCY_H
-#define HOLDFAST_COMMAND_IDEMPOTENCY_H
+#ifndef WIRE_COMMAND_COMMAND_IDEMPOTENCY_H
+#define WIRE_COMMAND_COMMAND_IDEMPOTENCY_H
 
 #include <base/blob.h>
 #include <base/limits.h>

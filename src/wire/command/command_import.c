@@ -12,12 +12,12 @@ enum { HEADER_SIZE = 32, LEASE_SIZE = 16 };
 
 /* ---- The items of IMPORT_SET_LEASES */
 
-void import_add_lease(struct kv_page *leases, const struct lease_info *lease)
+void import_add_lease(struct encoded_items *leases, const struct lease_info *lease)
 {
     unsigned char bytes[LEASE_SIZE];
     little_endian_put(bytes, lease->id, 8);
     little_endian_put(bytes + 8, lease->ttl_ms, 8);
-    kv_page_append(leases, slice_of(bytes, sizeof bytes));
+    encoded_items_append(leases, slice_of(bytes, sizeof bytes));
 }
 
 bool import_next_lease(struct slice *leases, struct lease_info *out)

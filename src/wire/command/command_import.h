@@ -4,8 +4,8 @@
  * An import is a sequence of commands, called steps.  After IMPORT_BEGIN, IMPORT_LOAD steps copy
  * etcd's keys as of one revision.  IMPORT_APPEND steps then replay etcd's later changes until the
  * copy has caught up.  IMPORT_FINISH ends the import. */
-#ifndef HOLDFAST_COMMAND_IMPORT_H
-#define HOLDFAST_COMMAND_IMPORT_H
+#ifndef WIRE_COMMAND_COMMAND_IMPORT_H
+#define WIRE_COMMAND_COMMAND_IMPORT_H
 
 #include <base/blob.h>
 #include <base/slice.h>
@@ -47,7 +47,7 @@ struct import_step {
     uint64_t source;  /* The id of the etcd cluster.  Only IMPORT_BEGIN uses it. */
     uint64_t revision;
     /* The encoded items of this step, at most IMPORT_ITEMS_MAX.  They are either changes
-     * (kv_page_add_change), which carry etcd's revisions and versions, or leases
+     * (encoded_items_add_change), which carry etcd's revisions and versions, or leases
      * (import_add_lease). */
     struct slice items;
 };
@@ -55,7 +55,7 @@ struct import_step {
 struct blob *command_encode_import(const struct import_step *step);
 bool import_step_decode(struct slice bytes, struct import_step *out);
 /* Appends the id and the time to live of a lease to the items of an IMPORT_SET_LEASES. */
-void import_add_lease(struct kv_page *leases, const struct lease_info *lease);
+void import_add_lease(struct encoded_items *leases, const struct lease_info *lease);
 /* Removes the first lease from `leases`.  Returns false if no valid lease is left. */
 bool import_next_lease(struct slice *leases, struct lease_info *out);
 /* Returns a hash of one key with its metadata and its value.  The hash uses `value_checksum` in

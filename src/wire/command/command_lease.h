@@ -3,8 +3,8 @@
  *
  * Each encoder returns a new blob, which the caller owns, or NULL if its arguments would make an
  * invalid command. */
-#ifndef HOLDFAST_COMMAND_LEASE_H
-#define HOLDFAST_COMMAND_LEASE_H
+#ifndef WIRE_COMMAND_COMMAND_LEASE_H
+#define WIRE_COMMAND_COMMAND_LEASE_H
 
 #include <base/blob.h>
 #include <raft/raft.h>
@@ -21,7 +21,7 @@ struct lease_info {
      *   - the lease that a put with a time to live creates for its one key (an "own lease");
      *   - the lease that an import from etcd creates for a key whose real lease is unknown (a
      *     "placeholder"). */
-    bool single;
+    bool is_own;
     /* The log index of the entry that granted the lease, or 0 if unknown.  If a lease id is granted
      * twice, this index tells the two leases apart. */
     raft_index granted;

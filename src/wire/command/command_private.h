@@ -2,8 +2,8 @@
  *
  * command_decode splits off the command's header, and calls the decoder for the command's type.  It
  * rejects a command that needs a newer cluster version than this release supports. */
-#ifndef WIRE_COMMAND_PRIVATE_H
-#define WIRE_COMMAND_PRIVATE_H
+#ifndef WIRE_COMMAND_COMMAND_PRIVATE_H
+#define WIRE_COMMAND_COMMAND_PRIVATE_H
 
 #include <base/err.h>
 #include <base/limits.h>

@@ -21,8 +21,8 @@
  *
  * The node may try such a program several times.  A try before the program is ready fails with
  * ERR_NOT_READY, changes nothing, and stores no result under the idempotency key. */
-#ifndef HOLDFAST_COMMAND_PROGRAM_H
-#define HOLDFAST_COMMAND_PROGRAM_H
+#ifndef WIRE_COMMAND_COMMAND_PROGRAM_H
+#define WIRE_COMMAND_COMMAND_PROGRAM_H
 
 #include <base/blob.h>
 #include <base/slice.h>
@@ -190,7 +190,7 @@ struct kv_op {
      * `lease` then supplies the id for the new lease.  If `ttl_ms` is 0, `lease` must be 0 or the
      * id of an existing lease.
      *
-     * A KV_TOUCH of a key that already has such a single-key lease ignores `lease`, and restarts
+     * A KV_TOUCH of a key that already has such an own lease ignores `lease`, and restarts
      * the existing lease with `ttl_ms` as the time to live. */
     uint64_t ttl_ms;
     /* If true, a KV_SET keeps the key's current value.  The operation's `condition` must then be

@@ -201,9 +201,9 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
  * Each key is encoded as a struct kv_item without a value.  The revert's action is stored in the
  * item's `version`. */
 
-void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action action)
+void revert_add_key(struct encoded_items *keys, struct slice key, enum revert_action action)
 {
-    kv_page_add(keys, &(struct kv_item){ .key = key, .version = action });
+    encoded_items_add(keys, &(struct kv_item){ .key = key, .version = action });
 }
 
 bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action)

@@ -4,8 +4,8 @@
  *
  * Decoders are safe on hostile input, and never read past its end.  The slices that they return
  * point into the input. */
-#ifndef HOLDFAST_COMMAND_RESULT_H
-#define HOLDFAST_COMMAND_RESULT_H
+#ifndef WIRE_COMMAND_COMMAND_RESULT_H
+#define WIRE_COMMAND_COMMAND_RESULT_H
 
 #include <base/blob.h>
 #include <base/err.h>
@@ -94,7 +94,7 @@ struct kv_result {
 };
 
 /* Adds a key, and what the revert does with it, to the list that a KV_REVERT returns. */
-void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action action);
+void revert_add_key(struct encoded_items *keys, struct slice key, enum revert_action action);
 /* Removes the first key and its action from `keys`, a list that revert_add_key has built.  Returns
  * false if the list is empty. */
 bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action);

@@ -6,8 +6,8 @@
  * example, a body from node 1 to node 2:
  *
  *   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat */
-#ifndef HOLDFAST_ENVELOPE_H
-#define HOLDFAST_ENVELOPE_H
+#ifndef WIRE_FRAME_ENVELOPE_H
+#define WIRE_FRAME_ENVELOPE_H
 
 #include <base/err.h>
 #include <base/slice.h>

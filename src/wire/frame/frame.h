@@ -3,8 +3,8 @@
  *
  * frame_decode is safe to call on untrusted input.  A decoded frame is within the bounds of
  * limits.h, and its slices point into the input. */
-#ifndef HOLDFAST_FRAME_H
-#define HOLDFAST_FRAME_H
+#ifndef WIRE_FRAME_FRAME_H
+#define WIRE_FRAME_FRAME_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -1,7 +1,7 @@
 /* frame_private.h - defines the sizes that all frames share.  It also declares the functions in
  * frame_raft.c that frame.c calls to handle the body of a Raft message. */
-#ifndef WIRE_FRAME_PRIVATE_H
-#define WIRE_FRAME_PRIVATE_H
+#ifndef WIRE_FRAME_FRAME_PRIVATE_H
+#define WIRE_FRAME_FRAME_PRIVATE_H
 
 #include <base/limits.h>
 #include <base/slice.h>

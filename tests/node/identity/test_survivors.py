@@ -156,14 +156,14 @@ class Notices(unittest.TestCase):
             node = cluster.wait_ready()
 
             def send(content_type="application/json", **changes):
-                notice = {"name": "old", "raft_addr": "127.0.0.1:1", "rival_addr": node.raft_addr, "rival_has_leader": True}
+                notice = {"name": "old", "raft_addr": "127.0.0.1:1", "new_cluster_addr": node.raft_addr, "new_cluster_has_leader": True}
                 connection = Connection(node.raft_port)
                 self.addCleanup(connection.close)
                 return connection.request("POST", "/raft/survivor", json.dumps({**notice, **changes}),
                                           {"Content-Type": content_type}).status
 
             for wrong in ({"content_type": "text/plain"}, {"name": "a\nb"}, {"name": None}, {"raft_addr": "$(id):1"},
-                          {"rival_addr": 7}, {"padding": "x" * 8192}):
+                          {"new_cluster_addr": 7}, {"padding": "x" * 8192}):
                 self.assertEqual(send(**wrong), 400, wrong)
             self.assertFalse(has_alarm(node))
             longest = "/" + "x" * 254

@@ -554,9 +554,9 @@ LOOP_TEST(results_stay_valid_after_later_requests_and_node_shutdown, 0, 3)
     ck_assert(ops[2].keepalive.remaining_ms > 0 && ops[2].keepalive.remaining_ms <= TTL_MS);
     ck_assert(slice_equal(ops[3].get.item.value, slice_text("first")));
     size_t at = 0;
-    ck_assert(kv_page_next(&ops[4].lease.keys.items, &at, &item) &&
+    ck_assert(encoded_items_next(&ops[4].lease.keys.items, &at, &item) &&
               slice_equal(item.key, slice_text("k")));
-    ck_assert(!kv_page_next(&ops[4].lease.keys.items, &at, &item));
+    ck_assert(!encoded_items_next(&ops[4].lease.keys.items, &at, &item));
     ck_assert_uint_eq(ops[5].info.view->n, 3);
     for (int i = 0; i < OPS; i++)
         op_clear(&ops[i]);

@@ -17,16 +17,16 @@ static struct slice key_of(unsigned n)
     return slice_text(keys[n % (sizeof keys / sizeof keys[0])]);
 }
 
-static bool holds(const struct range_node *node, struct slice key)
+static bool holds(const struct range_entry *node, struct slice key)
 {
     return slice_compare(key, node->lower) >= 0 &&
            (node->upper.size == 0 || slice_compare(key, node->upper) < 0);
 }
 
-static void check_key(struct ranges *ranges, struct range_node *const *in, size_t n,
+static void check_key(struct ranges *ranges, struct range_entry *const *in, size_t n,
                       struct slice key)
 {
-    struct range_node *found[RANGES], *one;
+    struct range_entry *found[RANGES], *one;
     size_t n_found = 0, expected = 0;
     while ((one = ranges_find_containing(ranges, key)) != NULL) {
         ck_assert(holds(one, key));
@@ -43,12 +43,12 @@ static void check_key(struct ranges *ranges, struct range_node *const *in, size_
 TEST(a_lookup_returns_the_ranges_that_contain_a_key)
 {
     struct ranges ranges = { 0 };
-    struct range_node *in[RANGES];
+    struct range_entry *in[RANGES];
     size_t n = 0;
     srand(7);
     for (int round = 0; round < ROUNDS; round++) {
         struct slice lower = key_of((unsigned)rand()), upper = key_of((unsigned)rand());
-        struct range_node *node = ranges_find(&ranges, lower, upper);
+        struct range_entry *node = ranges_find(&ranges, lower, upper);
         if (node != NULL) {
             ranges_remove(&ranges, node);
             for (size_t i = 0; i < n; i++)

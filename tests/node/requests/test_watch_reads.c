@@ -80,8 +80,8 @@ static bool is_stored(struct change_page *page, size_t size)
 
 TEST(the_encodings_of_a_page_are_limited_in_bytes)
 {
-    struct kv_page changes = { 0 };
-    kv_page_add_change(&changes, &(struct kv_change){ .item.key = slice_text("k") });
+    struct encoded_items changes = { 0 };
+    encoded_items_add_change(&changes, &(struct kv_change){ .item.key = slice_text("k") });
     size_t room = CHANGE_PAGE_GROWTH_MAX * changes.size + CHANGE_PAGE_EXTRA_BYTES;
     struct change_page *page = change_page_new(changes);
     ck_assert(!is_stored(page, room + 1));

@@ -389,7 +389,7 @@ static void check_read(struct reader *reader)
     snprintf(value, sizeof value, "%d", (int)(reader->op.read.revision - 2) / GROUPS * GROUPS);
     struct kv_item item;
     ck_assert_uint_eq(reader->op.list.page.n, BATCH);
-    for (size_t at = 0; kv_page_next(&reader->op.list.page.items, &at, &item);)
+    for (size_t at = 0; encoded_items_next(&reader->op.list.page.items, &at, &item);)
         ck_assert(slice_equal(item.value, slice_text(value)));
     op_clear(&reader->op);
 }

@@ -12,7 +12,7 @@ enum { KIB = 1024, LETTERS_MAX = 1024 * KIB, RESTRICTED_TOKEN = 9 };
 /* Each is just large enough that reading all of it takes longer than the overhead of a request. */
 const struct dataset_shape DATASET_SHAPES[] = {
     { "short keys", .n_keys = 2000, .key_size = 10, .value_size = 1, .rewrites = 1 },
-    { "the longest keys of one segment", 500, KEY_SEGMENT_SIZE, 1, .rewrites = 1 },
+    { "the longest keys of one segment", 500, KEY_FRAGMENT_SIZE, 1, .rewrites = 1 },
     { "the longest keys", 24, KEY_SIZE_MAX, 1, .rewrites = 1 },
     { "long keys after a short one", 16, KEY_SIZE_MAX, 1, .has_small_first = true },
     { "large values", 4, 10, 256 * KIB, .rewrites = 1, .has_small_first = true },
@@ -135,7 +135,7 @@ static void add_restricted_user(struct dataset *data)
     static struct auth_role role = { .n = ROLE_PERMISSIONS_MAX };
     struct auth_token token = { RESTRICTED_TOKEN, slice_text(RESTRICTED_USER), .certificate = true,
                                 .n_roles = TOKEN_ROLES_MAX };
-    size_t size = min_u64(data->shape->key_size, KEY_SEGMENT_SIZE);
+    size_t size = min_u64(data->shape->key_size, KEY_FRAGMENT_SIZE);
     char *keys = memory_new_array(role.n, size);
     for (uint32_t i = 0; i < TOKEN_ROLES_MAX; i++) {
         sprintf(names[i], "role%u", i);

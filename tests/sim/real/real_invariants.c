@@ -125,7 +125,7 @@ uint64_t real_digest(struct statemachine *sm)
     uint64_t sum = statemachine_applied_revision(sm), work = UINT64_MAX;
     enum err err =
         statemachine_list(sm, kv_view_at(sum), &(struct list_query){ 0 }, &result, &work);
-    sum = checksum(sum, kv_page_slice(&result.items));
+    sum = checksum(sum, encoded_items_slice(&result.items));
     list_result_clear(&result);
     uint32_t n = statemachine_members(sm, members);
     for (uint32_t i = 0; i < n; i++)

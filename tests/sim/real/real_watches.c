@@ -39,14 +39,14 @@ static void compare(const struct real_world *w, uint64_t revision, uint32_t key)
 }
 
 /* Takes the changes of one revision off the page.  Returns the revision; 0 at the end. */
-static uint64_t next_revision(const struct real_world *w, const struct kv_page *page, size_t *at,
-                              uint64_t *hash, bool touched[REAL_KEYS_MAX])
+static uint64_t next_revision(const struct real_world *w, const struct encoded_items *page,
+                              size_t *at, uint64_t *hash, bool touched[REAL_KEYS_MAX])
 {
     struct kv_change change;
     uint64_t revision = 0;
     size_t from = *at;
     memset(touched, 0, REAL_KEYS_MAX * sizeof *touched);
-    for (size_t next = *at; kv_page_next_change(page, &next, &change); *at = next) {
+    for (size_t next = *at; encoded_items_next_change(page, &next, &change); *at = next) {
         if (revision != 0 && change.item.revision != revision)
             break;
         revision = change.item.revision;
@@ -88,7 +88,7 @@ static void see_all(struct real_world *w, const struct query *query)
  * other. */
 static void see_key(struct real_world *w, const struct query *query, uint64_t from, uint32_t key)
 {
-    const struct kv_page *page = &query->op.watch.changes;
+    const struct encoded_items *page = &query->op.watch.changes;
     bool touched[REAL_KEYS_MAX];
     size_t at = 0;
     uint64_t hash, changed = next_revision(w, page, &at, &hash, touched);

@@ -363,14 +363,14 @@ static void permissions(void)
 }
 
 static void import_step(enum import_action action, uint64_t session, uint64_t revision,
-                        struct kv_page *items)
+                        struct encoded_items *items)
 {
     run_command(command_encode_import(
-        &(struct import_step){ action, session, 7, revision, kv_page_slice(items) }));
-    kv_page_clear(items);
+        &(struct import_step){ action, session, 7, revision, encoded_items_slice(items) }));
+    encoded_items_clear(items);
 }
 
-static void add_changes(struct kv_page *items, uint64_t first)
+static void add_changes(struct encoded_items *items, uint64_t first)
 {
     for (uint64_t i = 0; i < 40; i++) {
         struct kv_item item = { .key = any_key(), .revision = first + i / 2 };
@@ -380,13 +380,13 @@ static void add_changes(struct kv_page *items, uint64_t first)
             item.version = 1 + below(40);
             item.lease = below(3);
         }
-        kv_page_add(items, &item);
+        encoded_items_add(items, &item);
     }
 }
 
 static void imports(void)
 {
-    struct kv_page items = { 0 };
+    struct encoded_items items = { 0 };
     for (uint64_t session = 1; session <= 12; session++) {
         uint64_t revision = 100 * session;
         import_step(IMPORT_BEGIN, session, revision, &items);
@@ -583,11 +583,11 @@ static void sharing_result_bytes(void)
  * to a later version. */
 static void invalid_commands(void)
 {
-    struct kv_page items = { 0 };
+    struct encoded_items items = { 0 };
     for (int i = 0; i < 400; i++) {
         struct blob *command = i == 0       ? command_encode_limits(1, 1)
                                : i == 1     ? command_encode_import(&(struct import_step){
-                                              IMPORT_BEGIN, 1, 1, 1, kv_page_slice(&items) })
+                                              IMPORT_BEGIN, 1, 1, 1, encoded_items_slice(&items) })
                                : i % 4 == 0 ? any_auth_command()
                                : i % 8 == 1 ? any_other_command()
                                : i % 8 == 2 ? any_lease_command()

@@ -68,21 +68,21 @@ static void check_page(const char *what, struct slice got, struct slice wanted)
 
 void check_item(const struct kv_item *wanted, const struct kv_item *got)
 {
-    struct kv_page pages[2] = { { 0 }, { 0 } };
+    struct encoded_items pages[2] = { { 0 }, { 0 } };
     if (got != NULL)
-        kv_page_add(&pages[0], got);
+        encoded_items_add(&pages[0], got);
     if (wanted != NULL)
-        kv_page_add(&pages[1], wanted);
-    check_page("get", kv_page_slice(&pages[0]), kv_page_slice(&pages[1]));
-    kv_page_clear(&pages[0]);
-    kv_page_clear(&pages[1]);
+        encoded_items_add(&pages[1], wanted);
+    check_page("get", encoded_items_slice(&pages[0]), encoded_items_slice(&pages[1]));
+    encoded_items_clear(&pages[0]);
+    encoded_items_clear(&pages[1]);
 }
 
 void check_list(const struct model *model, struct kv_position view, const struct list_query *query,
                 const struct list_result *got)
 {
     struct list_result wanted = model_list(model, view, query);
-    check_page("list", kv_page_slice(&got->items), kv_page_slice(&wanted.items));
+    check_page("list", encoded_items_slice(&got->items), encoded_items_slice(&wanted.items));
     EXPECT_EQ(got->n, wanted.n);
     EXPECT_EQ(got->more, wanted.more);
     EXPECT(!got->more || slice_equal(blob_slice(got->last), blob_slice(wanted.last)));
@@ -94,12 +94,12 @@ void check_list(const struct model *model, struct kv_position view, const struct
 static void check_operation(const struct model *model, const struct kv_op *op,
                             const struct kv_result *got, struct kv_result wanted)
 {
-    struct kv_page page = { 0 };
+    struct encoded_items page = { 0 };
     if (wanted.deferred && !got->deferred && op->scope == SCOPE_KEY) { /* it may be either */
         const struct kv_item *item = model_get(model, wanted.view, op->key);
         if (item != NULL)
-            kv_page_add(&page, item);
-        wanted = (struct kv_result){ .type = KV_GET, .value = kv_page_slice(&page) };
+            encoded_items_add(&page, item);
+        wanted = (struct kv_result){ .type = KV_GET, .value = encoded_items_slice(&page) };
     }
     EXPECT_EQ(got->type, wanted.type);
     EXPECT_EQ(got->holds, wanted.holds);
@@ -119,7 +119,7 @@ static void check_operation(const struct model *model, const struct kv_op *op,
     if (got->type == KV_GET)
         check_page("get", got->value, wanted.value);
     EXPECT(slice_equal(got->value, wanted.value));
-    kv_page_clear(&page);
+    encoded_items_clear(&page);
 }
 
 static const struct kv_op *ops_of(struct slice command)
@@ -209,7 +209,8 @@ static bool step_list(struct checked_read *read, const struct model *model, stru
 }
 
 static void add_change(const struct model *model, const struct model_change *change,
-                       const struct changes_query *query, uint64_t horizon, struct kv_page *page)
+                       const struct changes_query *query, uint64_t horizon,
+                       struct encoded_items *page)
 {
     struct kv_change out = { .item = change->item,
                              .deleted = change->deleted,
@@ -225,13 +226,14 @@ static void add_change(const struct model *model, const struct model_change *cha
         out.previous = model->changes[change->previous - 1].item;
     if (query->keys_only)
         out.item.value = out.previous.value = slice_of(NULL, 0);
-    kv_page_add_change(page, &out);
+    encoded_items_add_change(page, &out);
 }
 
 size_t check_changes(const struct model *model, const struct changes_query *query, uint64_t horizon,
-                     struct kv_position from, struct kv_position to, const struct kv_page *got)
+                     struct kv_position from, struct kv_position to,
+                     const struct encoded_items *got)
 {
-    struct kv_page wanted = { 0 };
+    struct encoded_items wanted = { 0 };
     size_t before_last_revision = 0;
     for (size_t i = model_find_change(model, from);
          i < model->n_changes && kv_position_before(model->changes[i].at, to); i++) {
@@ -239,8 +241,8 @@ size_t check_changes(const struct model *model, const struct changes_query *quer
             before_last_revision = wanted.size;
         add_change(model, &model->changes[i], query, horizon, &wanted);
     }
-    check_page("changes", kv_page_slice(got), kv_page_slice(&wanted));
-    kv_page_clear(&wanted);
+    check_page("changes", encoded_items_slice(got), encoded_items_slice(&wanted));
+    encoded_items_clear(&wanted);
     return before_last_revision;
 }
 
@@ -248,7 +250,7 @@ static bool step_changes(struct checked_read *read, const struct model *model,
                          struct statemachine *sm, uint64_t *work)
 {
     struct kv_position at = read->view, end = kv_view_at(statemachine_applied_revision(sm));
-    struct kv_page got = { 0 };
+    struct encoded_items got = { 0 };
     uint64_t horizon = statemachine_horizon(sm);
     enum err err = statemachine_changes(sm, &read->changes, &at, &got, work);
     if (is_compacted(read, err, (struct kv_position){ horizon, 0 }))
@@ -259,7 +261,7 @@ static bool step_changes(struct checked_read *read, const struct model *model,
     EXPECT(at.sub == 0 || read->changes.revision_bytes_max < SIZE_MAX);
     EXPECT(check_changes(model, &read->changes, horizon, read->view, at, &got) <
            read->changes.bytes_max);
-    kv_page_clear(&got);
+    encoded_items_clear(&got);
     read->view = at;
     return kv_position_before(at, end);
 }
@@ -414,7 +416,8 @@ void check_lease_keys(const struct model *model, struct statemachine *sm, uint64
     for (size_t i = 0; i < model->n_keys; i++) {
         const struct kv_item *wanted = model_get(model, view, blob_slice(model->keys[i].key));
         if (wanted != NULL && wanted->lease == id)
-            EXPECT(kv_page_next(&got.items, &at, &item) && slice_equal(item.key, wanted->key));
+            EXPECT(encoded_items_next(&got.items, &at, &item) &&
+                   slice_equal(item.key, wanted->key));
     }
     EXPECT(at == got.items.size && !got.more);
     struct lease lease;

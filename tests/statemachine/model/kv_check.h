@@ -32,7 +32,8 @@ void check_list(const struct model *model, struct kv_position view, const struct
                 const struct list_result *got);
 /* The changes from `from` up to `to`.  Returns their size without those of the last revision. */
 size_t check_changes(const struct model *model, const struct changes_query *query, uint64_t horizon,
-                     struct kv_position from, struct kv_position to, const struct kv_page *got);
+                     struct kv_position from, struct kv_position to,
+                     const struct encoded_items *got);
 
 /* A read that takes any number of steps, on one state machine or on its successors. */
 enum read_type { READ_NONE, READ_GET, READ_LIST, READ_CHANGES, READ_PROGRAM, READ_TYPES };

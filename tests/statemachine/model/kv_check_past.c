@@ -60,7 +60,8 @@ bool history_step(struct checked_history *history, const struct model *model,
             continue;
         if (query->keys_only)
             item.value = slice_of(NULL, 0);
-        EXPECT(kv_page_next_change(&page->changes, &at, &got) && got.deleted == wanted->deleted);
+        EXPECT(encoded_items_next_change(&page->changes, &at, &got) &&
+               got.deleted == wanted->deleted);
         check_item(&item, &got.item);
         EXPECT_EQ(page->times_ms[n++], times_ms[item.revision]);
     }

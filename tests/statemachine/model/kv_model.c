@@ -137,7 +137,7 @@ struct list_result model_list(const struct model *model, struct kv_position view
         if (result.more)
             break;
         if (!query->count_only)
-            kv_page_add(&result.items, &item);
+            encoded_items_add(&result.items, &item);
         result.n++;
         last = entry;
     }
@@ -199,7 +199,7 @@ static void drop_lease(struct model *model, struct lease_info *lease)
 static uint64_t time_left(struct model *model, uint64_t id)
 {
     const struct lease_info *lease = find_lease(model, id);
-    if (lease == NULL || !lease->single)
+    if (lease == NULL || !lease->is_own)
         return 0;
     uint64_t end_ms = *start_of(model, lease) + lease->ttl_ms;
     return end_ms > model->clock_ms ? end_ms - model->clock_ms : 1;
@@ -210,7 +210,7 @@ static uint64_t time_left(struct model *model, uint64_t id)
 static uint64_t end_of(struct model *model, const struct kv_item *item)
 {
     const struct lease_info *lease = item != NULL ? find_lease(model, item->lease) : NULL;
-    if (lease == NULL || !lease->single)
+    if (lease == NULL || !lease->is_own)
         return UINT64_MAX;
     return *start_of(model, lease) + lease->ttl_ms + lease->ttl_ms / 1000;
 }
@@ -226,7 +226,7 @@ static void restart_lease(struct model *model, struct lease_info *lease, uint64_
 static void drop_unused_leases(struct model *model)
 {
     for (size_t i = model->leases.n; i-- > 0;) {
-        bool used = !model->leases.at[i].single;
+        bool used = !model->leases.at[i].is_own;
         for (size_t k = 0; !used && k < model->n_keys; k++) {
             const struct kv_item *item = item_at(model, kv_view_at(model->revision), k);
             used = item != NULL && item->lease == model->leases.at[i].id;
@@ -360,8 +360,8 @@ static enum err prepare_lease(struct run *run, const struct kv_op *op)
     if (op->ttl_ms != 0 && (lease != NULL || is_orphan(run->model, op->lease)))
         return ERR_BAD_REQUEST;
     if (op->ttl_ms != 0)
-        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true });
-    else if (op->lease != 0 && (lease == NULL || lease->single))
+        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .is_own = true });
+    else if (op->lease != 0 && (lease == NULL || lease->is_own))
         return ERR_NO_LEASE;
     return OK;
 }
@@ -388,7 +388,7 @@ static enum err run_touch(struct run *run, const struct kv_op *op, const struct 
         put_again.keep_value = true;
         return run_set(run, &put_again, item, result);
     }
-    if (lease == NULL || !lease->single)
+    if (lease == NULL || !lease->is_own)
         return item == NULL ? ERR_KEY_NOT_FOUND : ERR_BAD_REQUEST;
     result->own_lease = item->lease;
     result->revision = item->revision;
@@ -434,7 +434,7 @@ static enum err run_add(struct run *run, const struct kv_op *op, const struct kv
 
 /* Puts the operation's value under a new key, and adds that key to `items`. */
 static enum err create(struct run *run, const struct kv_op *op, struct slice prefix,
-                       struct slice suffix, struct kv_page *items)
+                       struct slice suffix, struct encoded_items *items)
 {
     static char name[2 * KEY_SIZE_MAX + 48];
     struct slice key = slice_of(name, prefix.size + suffix.size);
@@ -445,13 +445,13 @@ static enum err create(struct run *run, const struct kv_op *op, struct slice pre
     if (err != OK)
         return err;
     const struct kv_item *item = change(run, key, &op->value, op->lease);
-    kv_page_add(items, &(struct kv_item){ key, .revision = item->revision,
-                                          .create_revision = item->revision, .version = 1,
-                                          .lease = op->lease });
+    encoded_items_add(items, &(struct kv_item){ key, .revision = item->revision,
+                                                .create_revision = item->revision, .version = 1,
+                                                .lease = op->lease });
     return OK;
 }
 
-static enum err run_append(struct run *run, const struct kv_op *op, struct kv_page *items)
+static enum err run_append(struct run *run, const struct kv_op *op, struct encoded_items *items)
 {
     static char name[KEY_SIZE_MAX + 48];
     struct slice last = slice_text("");
@@ -486,7 +486,7 @@ static bool is_job(const struct run *run, const struct kv_op *op, const struct k
     if (item == NULL || !in_scope(op, item->key))
         return false;
     const struct lease_info *named = find_lease(run->model, lock_key_lease(item->key));
-    return named == NULL || named->single || (item->lease != named->id && named->id <= UINT32_MAX);
+    return named == NULL || named->is_own || (item->lease != named->id && named->id <= UINT32_MAX);
 }
 
 static bool is_unclaimed(const struct run *run, const struct kv_op *op, struct slice job)
@@ -498,7 +498,7 @@ static bool is_unclaimed(const struct run *run, const struct kv_op *op, struct s
            (claim.size <= KEY_SIZE_MAX && model_get(run->model, run->now, claim) == NULL);
 }
 
-static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page *items)
+static enum err run_pop(struct run *run, const struct kv_op *op, struct encoded_items *items)
 {
     for (size_t i = 0; i < run->model->n_keys; i++) {
         const struct kv_item *found = item_at(run->model, run->now, i);
@@ -512,7 +512,7 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page 
         enum err err = op->to.size > 0 ? create(run, op, op->to, item.key, items) : OK;
         if (op->to.size == 0)
             change(run, item.key, NULL, 0);
-        kv_page_add(items, &item);
+        encoded_items_add(items, &item);
         return err;
     }
     return OK;
@@ -535,10 +535,10 @@ static enum err run_queue_op(struct run *run, const struct kv_op *op, struct kv_
         result->holds = has_free_jobs(run, op);
         return OK;
     }
-    struct kv_page items = { 0 };
+    struct encoded_items items = { 0 };
     enum err err = op->type == KV_APPEND ? run_append(run, op, &items) : run_pop(run, op, &items);
-    return_value(run, kv_page_slice(&items), result);
-    kv_page_clear(&items);
+    return_value(run, encoded_items_slice(&items), result);
+    encoded_items_clear(&items);
     return err;
 }
 
@@ -592,8 +592,8 @@ static enum err run_get(struct run *run, const struct kv_op *op, const struct kv
     if (op->scope != SCOPE_KEY)
         list = model_list(run->model, run->now, &query);
     else if (item != NULL)
-        kv_page_add(&list.items, item);
-    return_value(run, kv_page_slice(&list.items), result);
+        encoded_items_add(&list.items, item);
+    return_value(run, encoded_items_slice(&list.items), result);
     result->more = list.more;
     result->own_lease = op->scope == SCOPE_KEY && item != NULL ? item->lease : 0;
     bool is_overdue = list_meets_overdue(run, op, &query, list.n + list.more);
@@ -664,7 +664,7 @@ static bool is_left_alone(const struct kv_item *then, const struct kv_item *now)
 }
 
 static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
-                           struct kv_result *result, struct kv_page *listed)
+                           struct kv_result *result, struct encoded_items *listed)
 {
     const struct model *model = run->model;
     struct slice key = blob_slice(model->keys[i].key);
@@ -688,7 +688,7 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
                            [REVERT_DELETE] = &result->deleted,
                            [REVERT_SKIP] = &result->skipped };
     if (++*counts[action] <= REVERT_LISTED_MAX && listed->size < REVERT_LISTED_BYTES)
-        kv_page_add(listed, &(struct kv_item){ .key = key, .version = action });
+        encoded_items_add(listed, &(struct kv_item){ .key = key, .version = action });
     if (action == REVERT_PUT)
         result->copied_bytes += KEY_OVERHEAD + key.size + then->value.size;
     if (op->dry_run || action == REVERT_SKIP)
@@ -699,7 +699,7 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
 
 static enum err run_revert(struct run *run, const struct kv_op *op, struct kv_result *result)
 {
-    struct kv_page listed = { 0 };
+    struct encoded_items listed = { 0 };
     enum err err = OK;
     if (op->as_of >= run->before.revision || op->revision >= run->before.revision)
         return ERR_OUT_OF_RANGE;
@@ -709,8 +709,8 @@ static enum err run_revert(struct run *run, const struct kv_op *op, struct kv_re
     for (size_t i = 0; err == OK && i < run->model->n_keys; i++)
         if (in_scope(op, blob_slice(run->model->keys[i].key)))
             err = revert_key(run, op, i, result, &listed);
-    return_value(run, kv_page_slice(&listed), result);
-    kv_page_clear(&listed);
+    return_value(run, encoded_items_slice(&listed), result);
+    encoded_items_clear(&listed);
     return err;
 }
 
@@ -855,7 +855,7 @@ static enum err run_grant(struct run *run)
     uint64_t charge = state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
     if (run->model->charged + charge > run->model->charge_limit)
         return ERR_NO_SPACE;
-    if (old != NULL ? old->single || old->ttl_ms != asked->ttl_ms
+    if (old != NULL ? old->is_own || old->ttl_ms != asked->ttl_ms
                     : is_orphan(run->model, asked->id))
         return ERR_BAD_REQUEST;
     run->model->charged += charge;
@@ -895,7 +895,7 @@ static enum err run_renew(struct model *model, uint64_t id)
     struct lease_info *lease = find_lease(model, id);
     if (end_of(model, &(struct kv_item){ .lease = id }) < model->clock_ms)
         return ERR_NO_LEASE;
-    if (lease != NULL && lease->single)
+    if (lease != NULL && lease->is_own)
         restart_lease(model, lease, lease->ttl_ms);
     return lease != NULL ? OK : ERR_NO_LEASE;
 }

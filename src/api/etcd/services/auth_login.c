@@ -43,7 +43,7 @@ enum { LOGIN_REQUEST_MAX = 2 * PASSWORD_SIZE_MAX };
 struct login {
     /* A client may give a Holdfast token in place of its password.  In that case, this is the
      * parsed token. */
-    struct credential claimed;
+    struct credential presented;
     /* The stored user with the requested name, or all zeros if there is no such user. */
     struct auth_token user;
     char name[IDENTITY_NAME_MAX + 1]; /* The requested user name, or "" if the name is invalid. */
@@ -126,7 +126,7 @@ static void on_password_checked(struct call *call)
 static bool is_root(const struct call *call)
 {
     const struct login *login = call->rpc->state;
-    return login->claimed.kind == CREDENTIAL_ROOT && auth_name_is_root(slice_text(login->name));
+    return login->presented.kind == CREDENTIAL_ROOT && auth_name_is_root(slice_text(login->name));
 }
 
 static void on_user_found(struct call *call)
@@ -138,8 +138,8 @@ static void on_user_found(struct call *call)
     if (rpc_failed(call, 0))
         return;
     bool is_token = list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &login->user) &&
-                    login->claimed.kind == CREDENTIAL_TOKEN &&
-                    auth_same_digest(login->claimed.digest, login->user.digest);
+                    login->presented.kind == CREDENTIAL_TOKEN &&
+                    auth_same_digest(login->presented.digest, login->user.digest);
     login->guess_key =
         admission_guess_key(call->worker->api->config.admission, login->login_key,
                             slice_text(request->name), &login->user, slice_text(request->password));
@@ -185,7 +185,7 @@ void etcd_login(struct call *call)
         snprintf(login->name, sizeof login->name, "%s", request->name);
     http_request_peer(call->http, address);
     login->login_key = admission_login_key(admission, address, slice_text(login->name));
-    bool is_token = call_parse_token(call, request->password, &login->claimed, &why);
+    bool is_token = call_parse_token(call, request->password, &login->presented, &why);
     /* A root token is verified locally, so an operator can log in with it even without a quorum. */
     if (is_root(call) && call_auth_is_enabled(call))
         verify_token(call, request->password);

@@ -169,7 +169,7 @@ static void on_keys_listed(struct call *call)
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
+    for (size_t at = 0; encoded_items_next(&page->items, &at, &item);)
         MESSAGE_ADD(arena, response, keys,
                     field_of(slice_of(arena_copy(arena, item.key), item.key.size)));
     if (!page->more) {

@@ -295,7 +295,7 @@ static void on_candidates_changed(struct call *call)
     struct kv_change first;
     if (rpc_failed(call, 0))
         return;
-    if (!kv_page_next_change(&call->op.watch.changes, &(size_t){ 0 }, &first)) {
+    if (!encoded_items_next_change(&call->op.watch.changes, &(size_t){ 0 }, &first)) {
         call_watch(call, &observer->watch, on_candidates_changed);
         return;
     }

@@ -184,7 +184,7 @@ static void hash_page(struct call *call)
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(&call->op.list.page.items, &at, &item);)
+    for (size_t at = 0; encoded_items_next(&call->op.list.page.items, &at, &item);)
         hashing->hash = checksum(checksum(hashing->hash + item.revision, item.key), item.value);
     if (call->op.list.page.more) {
         op_next_page(&call->op);

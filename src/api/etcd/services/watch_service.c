@@ -207,7 +207,7 @@ struct piece {
 static bool next_event(const struct event_format *format, struct change_page *changes, size_t *at,
                        struct kv_change *out)
 {
-    while (kv_page_next_change(change_page_changes(changes), at, out))
+    while (encoded_items_next_change(change_page_changes(changes), at, out))
         if (!(out->deleted ? format->no_deletes : format->no_puts))
             return true;
     return false;
@@ -790,12 +790,12 @@ static void catch_up(struct call *stream, struct call *call, bool needs_latest,
                      void (*finish)(struct call *))
 {
     struct watching *watching = stream->rpc->state;
-    if (watching->has_asked_leader && (!needs_latest || stream_is_marked(stream))) {
+    if (watching->has_asked_leader && (!needs_latest || stream_is_in_noted_input(stream))) {
         call_catch_up_locally(call, finish);
         return;
     }
     watching->has_asked_leader = true;
-    stream_mark_input(stream);
+    stream_note_input(stream);
     call_catch_up_if_possible(call, finish);
 }
 

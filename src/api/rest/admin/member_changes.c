@@ -400,7 +400,7 @@ static const char *sender_raft_addr(const struct call *call, const struct member
     const char *header = http_request_header(call->http, RAFT_ADDR_HEADER);
     /* Normally the sender is the joining node.  But if a firewall blocks that node's connections,
      * we connect to it, check its certificate, and fetch its request
-     * (src/server/bootstrap/question.h).  To reuse this handler, we then send the request to
+     * (src/server/bootstrap/ask_member.h).  To reuse this handler, we then send the request to
      * ourselves, with our own certificate and with our own address in RAFT_ADDR_HEADER. */
     bool is_from_self = header != NULL && strcmp(header, own_addr) == 0;
     return is_from_self ? own_addr : change->raft_addr;

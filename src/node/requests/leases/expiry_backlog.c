@@ -82,13 +82,13 @@ static int compare_keys(const void *a, const void *b)
 
 /* Sorts the keys of `page`, and adds them to the backlog as one sorted run.  `page` has at most
  * `n_max` keys. */
-static void add_run(struct node *node, struct expiry_backlog *backlog, const struct kv_page *page,
-                    size_t n_max)
+static void add_run(struct node *node, struct expiry_backlog *backlog,
+                    const struct encoded_items *page, size_t n_max)
 {
     struct slice *keys = memory_new_array(n_max, sizeof *keys);
     struct kv_item item;
     size_t n = 0, bytes = 0;
-    for (size_t at = 0; kv_page_next(page, &at, &item); n++) {
+    for (size_t at = 0; encoded_items_next(page, &at, &item); n++) {
         keys[n] = item.key;
         bytes += item.key.size;
     }
@@ -135,13 +135,13 @@ static void collect_keys(struct node *node, struct expiry_backlog *backlog)
      * for sorting them, and for the expiry of other leases in leases_run. */
     uint64_t allowed_work = node->work / 2, work = allowed_work;
     uint64_t n_before = backlog->cursor.n_leases;
-    struct kv_page page = { 0 };
+    struct encoded_items page = { 0 };
     enum err err = statemachine_list_due_keys(node->sm, lease_clock_at(node, node->now_ms),
                                               &backlog->cursor, &page, &work);
     node_spend(node, allowed_work - work);
     if (page.size > 0)
         add_run(node, backlog, &page, backlog->cursor.n_leases - n_before);
-    kv_page_clear(&page);
+    encoded_items_clear(&page);
     /* A read error need not be reported here.  Applying the next COMMAND_EXPIRE reads the same
      * rows, and reports the error then. */
     if (err != OK || backlog->cursor.has_ended ||

@@ -12,8 +12,8 @@
  *
  * Applying a command checks each key's deadline again.  So the leader may abandon these steps at
  * any time, and the next leader needs to know nothing about them. */
-#ifndef NODE_REQUESTS_EXPIRY_BACKLOG_H
-#define NODE_REQUESTS_EXPIRY_BACKLOG_H
+#ifndef NODE_REQUESTS_LEASES_EXPIRY_BACKLOG_H
+#define NODE_REQUESTS_LEASES_EXPIRY_BACKLOG_H
 
 #include <base/blob.h>
 #include <node/shared/node_private.h>

@@ -137,9 +137,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     if (!command->readonly && ends)
         return ERR_NO_LEASE;
     /* An import from etcd gives a key a placeholder lease if the key's real lease is unknown.  A
-     * placeholder cannot be renewed.  The flag `single` is set on placeholders and on per-key
+     * placeholder cannot be renewed.  The flag `is_own` is set on placeholders and on per-key
      * leases.  Per-key leases were handled above, so here the flag means a placeholder. */
-    bool is_placeholder = lease->info.single;
+    bool is_placeholder = lease->info.is_own;
     if (!command->readonly && is_placeholder)
         return ERR_NO_LEASE;
     if (!command->readonly) {

@@ -3,8 +3,8 @@
  *
  * A keepalive is forwarded to the leader like a write, but normally gets no log entry.  The leader
  * handles it like a linearizable read: it answers once a majority has confirmed its leadership. */
-#ifndef NODE_REQUESTS_LEASES_H
-#define NODE_REQUESTS_LEASES_H
+#ifndef NODE_REQUESTS_LEASES_LEASES_H
+#define NODE_REQUESTS_LEASES_LEASES_H
 
 #include <node/op.h>
 #include <node/shared/node_private.h>

@@ -202,7 +202,7 @@ static bool add_leases(struct node *node, struct list_op *list, uint64_t *work, 
 {
     struct kv_item item;
     statemachine_begin_batch(node->sm);
-    while (*err == OK && kv_page_next(&list->page.items, &list->leases_at, &item)) {
+    while (*err == OK && encoded_items_next(&list->page.items, &list->leases_at, &item)) {
         uint32_t i = list->n_leases++;
         uint64_t waited_us = node->state->waited_us;
         if (item.lease == 0)
@@ -363,7 +363,7 @@ static void list_leases(struct node *node, struct op *op, uint64_t *budget, enum
         if (page->more)
             break;
         page->after = lease->info.id;
-        if (lease->info.single)
+        if (lease->info.is_own)
             continue;
         enum err access = authorize_listing(node, lease, token, &work);
         if (access == OK)

@@ -1,7 +1,7 @@
 /* queries.h - performs a client's read on the state machine, after reads.c has waited until the
  * state is recent enough. */
-#ifndef NODE_REQUESTS_QUERIES_H
-#define NODE_REQUESTS_QUERIES_H
+#ifndef NODE_REQUESTS_READS_QUERIES_H
+#define NODE_REQUESTS_READS_QUERIES_H
 
 #include <base/err.h>
 #include <node/op.h>

@@ -1,8 +1,8 @@
 /* reads.h - serves client reads.  Each read waits until this node's state is as recent as the read
  * demands, and queries.c then performs it.  Requests other than reads also wait in this module if
  * they need a recent state. */
-#ifndef NODE_REQUESTS_READS_H
-#define NODE_REQUESTS_READS_H
+#ifndef NODE_REQUESTS_READS_READS_H
+#define NODE_REQUESTS_READS_READS_H
 
 #include <base/err.h>
 #include <node/op.h>

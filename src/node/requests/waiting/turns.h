@@ -6,8 +6,8 @@
  *
  * A line only chooses among writes that may all be applied.  So nothing is wrong if a line is lost,
  * or names a node that no longer waits. */
-#ifndef NODE_REQUESTS_TURNS_H
-#define NODE_REQUESTS_TURNS_H
+#ifndef NODE_REQUESTS_WAITING_TURNS_H
+#define NODE_REQUESTS_WAITING_TURNS_H
 
 #include <raft/raft.h>
 

@@ -14,8 +14,8 @@
  *
  * A true condition does not guarantee success, because it ignores the write's own deletes.  "Delete
  * jobs/1, then pop from jobs/" must keep waiting if jobs/1 is the only key. */
-#ifndef NODE_REQUESTS_WAIT_CONDITION_H
-#define NODE_REQUESTS_WAIT_CONDITION_H
+#ifndef NODE_REQUESTS_WAITING_WAIT_CONDITION_H
+#define NODE_REQUESTS_WAITING_WAIT_CONDITION_H
 
 #include <base/blob.h>
 #include <base/limits.h>

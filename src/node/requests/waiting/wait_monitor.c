@@ -54,7 +54,7 @@ static bool note_change(struct monitor_watch *watch, const struct kv_change *cha
 static bool has_relevant_change(struct monitor_watch *watch)
 {
     struct kv_change change;
-    for (size_t at = 0; kv_page_next_change(&watch->op.watch.changes, &at, &change);)
+    for (size_t at = 0; encoded_items_next_change(&watch->op.watch.changes, &at, &change);)
         if (note_change(watch, &change))
             return true;
     return false;

@@ -13,8 +13,8 @@
  *
  * The monitor never leaves READY, NOT_READY, UNKNOWN or FAILED by itself.  It only reports that it
  * has reached one of these states, and its owner decides on the next step. */
-#ifndef NODE_REQUESTS_WAIT_MONITOR_H
-#define NODE_REQUESTS_WAIT_MONITOR_H
+#ifndef NODE_REQUESTS_WAITING_WAIT_MONITOR_H
+#define NODE_REQUESTS_WAITING_WAIT_MONITOR_H
 
 #include <base/err.h>
 #include <node/op.h>

@@ -10,8 +10,8 @@
  * there, and A's attempt takes it.  The condition is then false again, so B and C keep waiting.
  *
  * docs/internals/REQUESTS.md has the rules, under "Requests that wait". */
-#ifndef NODE_REQUESTS_WAITERS_H
-#define NODE_REQUESTS_WAITERS_H
+#ifndef NODE_REQUESTS_WAITING_WAITERS_H
+#define NODE_REQUESTS_WAITING_WAITERS_H
 
 #include <node/op.h>
 #include <node/shared/node_private.h>

@@ -12,13 +12,13 @@ static int compare_upper(struct slice a, struct slice b)
     return slice_compare(a, b);
 }
 
-static int compare(struct slice lower, struct slice upper, const struct range_node *node)
+static int compare(struct slice lower, struct slice upper, const struct range_entry *node)
 {
     int order = slice_compare(lower, node->lower);
     return order != 0 ? order : compare_upper(upper, node->upper);
 }
 
-static void update_max_upper(struct range_node *node)
+static void update_max_upper(struct range_entry *node)
 {
     node->max_upper = node->upper;
     if (node->left != NULL && compare_upper(node->left->max_upper, node->max_upper) > 0)
@@ -27,9 +27,9 @@ static void update_max_upper(struct range_node *node)
         node->max_upper = node->right->max_upper;
 }
 
-struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, struct slice upper)
+struct range_entry *ranges_find(const struct ranges *ranges, struct slice lower, struct slice upper)
 {
-    struct range_node *node = ranges->root;
+    struct range_entry *node = ranges->root;
     int order;
     while (node != NULL && (order = compare(lower, upper, node)) != 0)
         node = order < 0 ? node->left : node->right;
@@ -40,8 +40,8 @@ struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, 
 
 /* Splits the tree `root` into two trees: `*below` gets the ranges that sort before the range `at`,
  * and `*above` gets those that sort after it. */
-static void split(struct range_node *root, const struct range_node *at, struct range_node **below,
-                  struct range_node **above)
+static void split(struct range_entry *root, const struct range_entry *at,
+                  struct range_entry **below, struct range_entry **above)
 {
     if (root == NULL) {
         *below = *above = NULL;
@@ -57,11 +57,11 @@ static void split(struct range_node *root, const struct range_node *at, struct r
     update_max_upper(root);
 }
 
-static struct range_node *join(struct range_node *below, struct range_node *above)
+static struct range_entry *join(struct range_entry *below, struct range_entry *above)
 {
     if (below == NULL || above == NULL)
         return below != NULL ? below : above;
-    struct range_node *root = below->weight > above->weight ? below : above;
+    struct range_entry *root = below->weight > above->weight ? below : above;
     if (root == below)
         below->right = join(below->right, above);
     else
@@ -70,7 +70,7 @@ static struct range_node *join(struct range_node *below, struct range_node *abov
     return root;
 }
 
-static struct range_node *insert(struct range_node *root, struct range_node *node)
+static struct range_entry *insert(struct range_entry *root, struct range_entry *node)
 {
     if (root == NULL || node->weight > root->weight) {
         split(root, node, &node->left, &node->right);
@@ -84,7 +84,7 @@ static struct range_node *insert(struct range_node *root, struct range_node *nod
     return root;
 }
 
-static struct range_node *remove_node(struct range_node *root, struct range_node *node)
+static struct range_entry *remove_node(struct range_entry *root, struct range_entry *node)
 {
     ASSERT(root != NULL);
     if (root == node)
@@ -97,7 +97,7 @@ static struct range_node *remove_node(struct range_node *root, struct range_node
     return root;
 }
 
-void ranges_insert(struct ranges *ranges, struct range_node *node)
+void ranges_insert(struct ranges *ranges, struct range_entry *node)
 {
     /* A simple xorshift generator provides the treap's weights. They need not be unpredictable,
      * only unrelated to the order in which ranges are inserted. */
@@ -110,14 +110,14 @@ void ranges_insert(struct ranges *ranges, struct range_node *node)
     ranges->root = insert(ranges->root, node);
 }
 
-void ranges_remove(struct ranges *ranges, struct range_node *node)
+void ranges_remove(struct ranges *ranges, struct range_entry *node)
 {
     ranges->root = remove_node(ranges->root, node);
 }
 
-struct range_node *ranges_find_containing(const struct ranges *ranges, struct slice key)
+struct range_entry *ranges_find_containing(const struct ranges *ranges, struct slice key)
 {
-    struct range_node *node = ranges->root;
+    struct range_entry *node = ranges->root;
     /* The tree is sorted by lower bound, and `max_upper` is the highest upper bound in a subtree.
      * If some range R in the left subtree ends after the key, only the left subtree needs to be
      * searched.  Either R contains the key, or R begins after the key.  In the second case, this

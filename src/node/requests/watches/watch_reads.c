@@ -74,12 +74,12 @@ static enum err read_anew(struct watch_reads *recent, struct node *node,
                           const struct changes_query *query, struct kv_position from,
                           const struct watch_read **out)
 {
-    struct kv_page changes = { 0 };
+    struct encoded_items changes = { 0 };
     struct kv_position to = from;
     node->stats.watch_reads++;
     enum err err = statemachine_changes(node->sm, query, &to, &changes, &node->work);
     if (err != OK) {
-        kv_page_clear(&changes);
+        encoded_items_clear(&changes);
         return err;
     }
     struct watch_read *read = &recent->reads[recent->n_made % WATCH_READS_KEPT];

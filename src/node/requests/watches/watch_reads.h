@@ -1,7 +1,7 @@
 /* watch_reads.h - reads the history of key changes for watches.  Watches that ask for the same keys
  * from the same revision share one read. */
-#ifndef NODE_REQUESTS_WATCH_READS_H
-#define NODE_REQUESTS_WATCH_READS_H
+#ifndef NODE_REQUESTS_WATCHES_WATCH_READS_H
+#define NODE_REQUESTS_WATCHES_WATCH_READS_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -62,9 +62,9 @@ enum {
 
 /* A topic is a group of waiting watches that all have the same range of keys. */
 struct topic {
-    /* This field must come first, because the range index returns a `struct range_node *`, which is
-     * cast to `struct topic *`. */
-    struct range_node range;
+    /* This field must come first, because the range index returns a `struct range_entry *`, which
+     * is cast to `struct topic *`. */
+    struct range_entry range;
     struct op_list watches; /* The requests are linked through op->watch.link, not op->link. */
     bool has_changes;
     /* The revision of the first change in the key range since these watches began to wait.  Valid
@@ -224,14 +224,14 @@ static void dispatch(struct node *node, uint64_t *work)
                                          .bytes_max = WATCH_BYTES,
                                          .revision_bytes_max = WATCH_BYTES };
     struct watches *all = node->watches;
-    struct kv_page page = { 0 };
+    struct encoded_items page = { 0 };
     struct kv_change change;
-    struct range_node *range;
+    struct range_entry *range;
     enum err err = statemachine_changes(node->sm, &query, &all->dispatched, &page, work);
-    for (size_t at = 0; kv_page_next_change(&page, &at, &change);)
+    for (size_t at = 0; encoded_items_next_change(&page, &at, &change);)
         while ((range = ranges_find_containing(&all->idle, change.item.key)) != NULL)
             wake_topic(node, (struct topic *)(void *)range, change.item.revision);
-    kv_page_clear(&page);
+    encoded_items_clear(&page);
     /* If the changes could not be read, wake all waiting watches. Each will read the changes
      * itself, and report the error to its client. */
     while (err != OK && all->idle.root != NULL)

@@ -9,8 +9,8 @@
  * key "ab", so that range moves from the index to a list of changed ranges.  watches_run then
  * completes each of the three watches with the change to "ab".  Their next requests continue from
  * revision 9. */
-#ifndef NODE_REQUESTS_WATCHES_H
-#define NODE_REQUESTS_WATCHES_H
+#ifndef NODE_REQUESTS_WATCHES_WATCHES_H
+#define NODE_REQUESTS_WATCHES_WATCHES_H
 
 #include <base/err.h>
 #include <node/op.h>

@@ -13,8 +13,8 @@
  *
  * If clients pause between writes, the wait is wasted.  If recent waits have wasted more time than
  * they saved, the leader commits at once.  A wrong guess affects only latency. */
-#ifndef NODE_REQUESTS_BATCHING_H
-#define NODE_REQUESTS_BATCHING_H
+#ifndef NODE_REQUESTS_WRITES_BATCHING_H
+#define NODE_REQUESTS_WRITES_BATCHING_H
 
 #include <stdbool.h>
 #include <stdint.h>

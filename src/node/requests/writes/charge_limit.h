@@ -5,8 +5,8 @@
  * before its own file is full.  The leader takes the highest value that a majority can store, and
  * writes it into the log as the *charge limit*.  It holds back any write that would raise the total
  * above this limit. */
-#ifndef NODE_SPACE_CHARGE_LIMIT_H
-#define NODE_SPACE_CHARGE_LIMIT_H
+#ifndef NODE_REQUESTS_WRITES_CHARGE_LIMIT_H
+#define NODE_REQUESTS_WRITES_CHARGE_LIMIT_H
 
 #include <base/blob.h>
 #include <node/op.h>

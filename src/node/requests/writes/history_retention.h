@@ -3,8 +3,8 @@
  * The leader proposes a compaction when the history is too large or too old, or when a majority is
  * short of disk space. Every node then deletes the compacted versions on its own schedule, after
  * its reads in progress have finished. */
-#ifndef NODE_REQUESTS_HISTORY_RETENTION_H
-#define NODE_REQUESTS_HISTORY_RETENTION_H
+#ifndef NODE_REQUESTS_WRITES_HISTORY_RETENTION_H
+#define NODE_REQUESTS_WRITES_HISTORY_RETENTION_H
 
 #include <node/shared/node_private.h>
 

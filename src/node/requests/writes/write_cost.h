@@ -8,8 +8,8 @@
  * *moderately expensive* write exceeds those limits only a little, and takes a millisecond or less.
  * Giving each such write its own commit and pause would take far longer than the write itself.  So
  * the leader proposes these writes in groups. */
-#ifndef NODE_REQUESTS_WRITE_COST_H
-#define NODE_REQUESTS_WRITE_COST_H
+#ifndef NODE_REQUESTS_WRITES_WRITE_COST_H
+#define NODE_REQUESTS_WRITES_WRITE_COST_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,8 +1,8 @@
 /* writes.h - serves client writes. The leader gathers them into batches and proposes them, and a
  * follower forwards them to the leader. Each write ends as applied, as certainly not applied, or
  * with an unknown outcome. */
-#ifndef NODE_REQUESTS_WRITES_H
-#define NODE_REQUESTS_WRITES_H
+#ifndef NODE_REQUESTS_WRITES_WRITES_H
+#define NODE_REQUESTS_WRITES_WRITES_H
 
 #include <base/blob.h>
 #include <base/err.h>

@@ -11,8 +11,8 @@
  *
  * The sequence number counts LMDB values, so that a lost value shows as a gap in the numbers.  If a
  * row has the number 5 and is cut into three parts, the next row has the number 8. */
-#ifndef STORAGE_LMDB_LOG_ROW_H
-#define STORAGE_LMDB_LOG_ROW_H
+#ifndef STORAGE_LMDB_LOG_LOG_ROW_H
+#define STORAGE_LMDB_LOG_LOG_ROW_H
 
 #include <base/err.h>
 #include <base/slice.h>

@@ -181,11 +181,11 @@ void allocation_request(struct allocation *allocation, uint64_t bytes)
  * if the file system refuses. */
 static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
-    uint64_t tail_reserve = allocation_step_bytes(allocation, env);
+    uint64_t end_reserve = allocation_step_bytes(allocation, env);
     if (allocation->copies_on_write)
         return copy_on_write_grow(&allocation->copy_on_write, env,
-                                  allocation->requested_spare_bytes + tail_reserve);
-    uint64_t end = MIN(bytes, lmdb_map_bytes(env) - tail_reserve) + tail_reserve;
+                                  allocation->requested_spare_bytes + end_reserve);
+    uint64_t end = MIN(bytes, lmdb_map_bytes(env) - end_reserve) + end_reserve;
     /* The event loop chose `bytes` so as to leave a margin of free disk space.  So allocation_grow
      * needs no extra margin, and may take even the disk's last free block. */
     uint64_t extra_margin_bytes = 0;
@@ -259,7 +259,7 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
     uint64_t ballast = copies_on_write ? allocation->copy_on_write.spare_bytes : 0;
     uint64_t held = copies_on_write ? used_bytes + ballast : allocation->in_place.allocated_end;
     uint64_t map = lmdb_map_bytes(env);
-    uint64_t tail_reserve = allocation_step_bytes(allocation, env);
+    uint64_t end_reserve = allocation_step_bytes(allocation, env);
     struct data_file file = data_file_of(env);
     struct disk_size disk = disk_size_of(file.fd);
     enum shortage shortage = shortage_of(*alloc_errno(allocation), NULL);
@@ -267,8 +267,8 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
         shortage = SHORTAGE_DISK_QUOTA;
     allocation->measured_used_bytes = used_bytes;
     *out = (struct store_space){
-        .allocated_bytes = saturating_sub(MIN(held, map), tail_reserve),
-        .limit_bytes = saturating_sub(map, tail_reserve),
+        .allocated_bytes = saturating_sub(MIN(held, map), end_reserve),
+        .limit_bytes = saturating_sub(map, end_reserve),
         .disk_bytes = disk.free_bytes,
         .was_refused = clock_monotonic_ms() < allocation->refused_until_ms,
         .snapshot_bytes =

@@ -14,8 +14,8 @@
  *
  * The *tail* is a reserve of 1 MiB that the store does not report to the node.  It is kept for
  * LMDB's list of free pages, and for transactions that free space. */
-#ifndef STORAGE_LMDB_ALLOCATION_H
-#define STORAGE_LMDB_ALLOCATION_H
+#ifndef STORAGE_LMDB_SPACE_ALLOCATION_H
+#define STORAGE_LMDB_SPACE_ALLOCATION_H
 
 #include <storage/lmdb/space/copy_on_write.h>
 #include <storage/lmdb/space/in_place.h>

@@ -7,8 +7,8 @@
  *
  * No file descriptor stays open between calls, because an open descriptor would keep the blocks
  * from being freed when the file is removed. */
-#ifndef STORAGE_LMDB_BALLAST_H
-#define STORAGE_LMDB_BALLAST_H
+#ifndef STORAGE_LMDB_SPACE_BALLAST_H
+#define STORAGE_LMDB_SPACE_BALLAST_H
 
 #include <stdint.h>
 

@@ -36,10 +36,10 @@ enum {
 
 /* ---- the free space of the disk */
 
-/* The disk space that writes in progress will take.  `claimed_bytes` is the total for the log store
- * and the state store, and `thread_claim_bytes` is this thread's part of it. */
-static atomic_uint_fast64_t claimed_bytes;
-static _Thread_local uint64_t thread_claim_bytes;
+/* The disk space that writes in progress will take.  `in_flight_bytes` is the total for the log
+ * store and the state store, and `thread_bytes` is this thread's part of it. */
+static atomic_uint_fast64_t in_flight_bytes;
+static _Thread_local uint64_t thread_bytes;
 
 /* disk_size_of cannot see every kind of disk quota.  So after a write to the log or the state has
  * failed with EDQUOT, both stores assume for NEAR_QUOTA_MS that at most NEAR_QUOTA_FREE_BYTES are
@@ -52,9 +52,9 @@ static uint64_t disk_free_bytes(MDB_env *env)
     return disk_size_of(lmdb_fd(env)).free_bytes;
 }
 
-static uint64_t unclaimed_bytes(MDB_env *env)
+static uint64_t unin_flight_bytes(MDB_env *env)
 {
-    return saturating_sub(disk_free_bytes(env), claimed_bytes);
+    return saturating_sub(disk_free_bytes(env), in_flight_bytes);
 }
 
 static void note_alloc_errno(struct copy_on_write *blocks, int code)
@@ -120,7 +120,7 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     if (clock_monotonic_ms() < blocks->regrow_after_ms)
         return EDQUOT;
     int code = ballast_create(path);
-    uint64_t free_bytes = unclaimed_bytes(env);
+    uint64_t free_bytes = unin_flight_bytes(env);
     while (code == 0 && ballast_bytes(path) < blocks->target_bytes) {
         bool leaves_a_step = saturating_sub(free_bytes, step) >= step;
         code = leaves_a_step ? ballast_grow(path, step) : ENOSPC;
@@ -173,7 +173,7 @@ static void punch_holes_and_sync(struct copy_on_write *blocks, MDB_env *env)
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
     enum { AMPLE_DISK_DIVISOR = 4, FULL_DISK_DIVISOR = 16 };
-    uint64_t free_bytes = assumed_free_bytes(unclaimed_bytes(env));
+    uint64_t free_bytes = assumed_free_bytes(unin_flight_bytes(env));
     uint64_t on_ample_disk = saturating_sub(free_bytes, DISK_RESERVE_BYTES) / AMPLE_DISK_DIVISOR;
     uint64_t on_full_disk = MIN(free_bytes / FULL_DISK_DIVISOR, DATA_FILE_STEP_BYTES);
     uint64_t threshold = MAX(on_ample_disk, on_full_disk);
@@ -236,9 +236,9 @@ bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t byt
 
 bool copy_on_write_begin_write(const struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
 {
-    thread_claim_bytes = bytes + meta_page_margin(blocks);
-    uint64_t other_claims = atomic_fetch_add(&claimed_bytes, thread_claim_bytes);
-    if (other_claims + thread_claim_bytes <= disk_free_bytes(env))
+    thread_bytes = bytes + meta_page_margin(blocks);
+    uint64_t other_bytes = atomic_fetch_add(&in_flight_bytes, thread_bytes);
+    if (other_bytes + thread_bytes <= disk_free_bytes(env))
         return true;
     copy_on_write_end_write();
     return false;
@@ -246,8 +246,8 @@ bool copy_on_write_begin_write(const struct copy_on_write *blocks, MDB_env *env,
 
 void copy_on_write_end_write(void)
 {
-    claimed_bytes -= thread_claim_bytes;
-    thread_claim_bytes = 0;
+    in_flight_bytes -= thread_bytes;
+    thread_bytes = 0;
 }
 
 bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes, int code)
@@ -267,7 +267,7 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
      * system reports.  Assume that none is free, and shrink the ballast (our filler file) by
      * `needed`.  If the ballast is smaller than that, empty it, because the write may still fit. */
     uint64_t missing =
-        has_failed ? MIN(needed, ballast) : saturating_sub(needed, unclaimed_bytes(env));
+        has_failed ? MIN(needed, ballast) : saturating_sub(needed, unin_flight_bytes(env));
     if (missing > ballast)
         return false;
     if (missing > 0)

@@ -12,8 +12,8 @@
  * pages are of no use, and the store releases them by punching holes into the data file.
  *
  * Call these functions only on the store's writer thread, unless their comments say otherwise. */
-#ifndef STORAGE_LMDB_COPY_ON_WRITE_H
-#define STORAGE_LMDB_COPY_ON_WRITE_H
+#ifndef STORAGE_LMDB_SPACE_COPY_ON_WRITE_H
+#define STORAGE_LMDB_SPACE_COPY_ON_WRITE_H
 
 #include <lmdb.h>
 #include <stdatomic.h>

@@ -1,7 +1,7 @@
 /* data_file.h - measures a store's file, data.mdb: how long it is, and how much disk space it
  * occupies. */
-#ifndef STORAGE_LMDB_DATA_FILE_H
-#define STORAGE_LMDB_DATA_FILE_H
+#ifndef STORAGE_LMDB_SPACE_DATA_FILE_H
+#define STORAGE_LMDB_SPACE_DATA_FILE_H
 
 #include <lmdb.h>
 #include <stdint.h>

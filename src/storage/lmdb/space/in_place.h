@@ -5,8 +5,8 @@
  * If blocks are overwritten in place, writing to a block that a file already has cannot fail for
  * lack of space.  So fallocate gives the data file its blocks ahead of LMDB's writes, without
  * changing the file's length.  The file has no holes, and never gives a block back. */
-#ifndef STORAGE_LMDB_IN_PLACE_H
-#define STORAGE_LMDB_IN_PLACE_H
+#ifndef STORAGE_LMDB_SPACE_IN_PLACE_H
+#define STORAGE_LMDB_SPACE_IN_PLACE_H
 
 #include <lmdb.h>
 #include <stdatomic.h>

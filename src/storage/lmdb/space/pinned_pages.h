@@ -3,8 +3,8 @@
  * LMDB reuses a freed page only when no open read transaction can see that page.  So a slow or
  * stopped reader pins every page that is freed after it began.  A dead reader does so too, until
  * its slot in the reader table is cleared. */
-#ifndef STORAGE_LMDB_PINNED_PAGES_H
-#define STORAGE_LMDB_PINNED_PAGES_H
+#ifndef STORAGE_LMDB_SPACE_PINNED_PAGES_H
+#define STORAGE_LMDB_SPACE_PINNED_PAGES_H
 
 #include <storage/storage.h>
 

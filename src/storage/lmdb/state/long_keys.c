@@ -1,12 +1,12 @@
-/* long_keys.c - stores a key that is too long for LMDB as a path of segments, like a file name in
+/* long_keys.c - stores a key that is too long for LMDB as a path of fragments, like a file name in
  * nested directories.  That keeps all keys in bytewise order.
  *
- * Each segment has its own LMDB row, of one of two kinds:
+ * Each fragment has its own LMDB row, of one of two kinds:
  *   - A *link* is like a directory.  Its LMDB key ends with the marker byte '+'.  Its value is an
  *     id: a hash of the path so far.  The LMDB keys of the link's children begin with that id.
- *   - A *leaf* is the row of the key's last segment, and holds the value.
+ *   - A *leaf* is the row of the key's last fragment, and holds the value.
  *
- * With segments of 4 bytes instead of 448, the key "abcdefghi" would take three rows:
+ * With fragments of 4 bytes instead of 448, the key "abcdefghi" would take three rows:
  *
  *              LMDB key         LMDB value
  *     link     "abcd+"       -> id1 = SHA-256(table number, "abcd")
@@ -37,7 +37,7 @@
 
 enum {
     ID_SIZE = KEY_PREFIX_ID_SIZE,
-    LINK_SIZE = KEY_SEGMENT_SIZE + 1,
+    LINK_SIZE = KEY_FRAGMENT_SIZE + 1,
     LINK_MARKER = '+',
     ROW_KEY_MAX = ID_SIZE + LINK_SIZE,
 };
@@ -47,44 +47,44 @@ _Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf
 
 /* ---- Encoding and decoding rows */
 
-/* Computes `id` = SHA-256(parent, segment), which identifies a long key's prefix up to and
- * including `segment`.
+/* Computes `id` = SHA-256(parent, fragment), which identifies a long key's prefix up to and
+ * including `fragment`.
  *
- * `parent` is the id computed for the previous segment.  For a key's first segment, it is the
+ * `parent` is the id computed for the previous fragment.  For a key's first fragment, it is the
  * number of the table. */
-static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
+static void derive_id(struct slice parent, const void *fragment, unsigned char id[ID_SIZE])
 {
     SHA256_CTX context;
     SHA256_Init(&context);
     SHA256_Update(&context, parent.data, parent.size);
-    SHA256_Update(&context, segment, KEY_SEGMENT_SIZE);
+    SHA256_Update(&context, fragment, KEY_FRAGMENT_SIZE);
     SHA256_Final(id, &context);
 }
 
-/* Builds the LMDB key for segment number `depth` of `key`.  The LMDB key begins with `id`, a hash
- * of the earlier segments, unless `depth` is 0.  Then comes the segment, and then LINK_MARKER if
- * `key` has more segments. */
+/* Builds the LMDB key for fragment number `depth` of `key`.  The LMDB key begins with `id`, a hash
+ * of the earlier fragments, unless `depth` is 0.  Then comes the fragment, and then LINK_MARKER if
+ * `key` has more fragments. */
 static struct slice row_key(const void *id, struct slice key, size_t depth,
                             unsigned char out[ROW_KEY_MAX])
 {
     size_t id_size = depth > 0 ? ID_SIZE : 0;
-    size_t rest = key.size - depth * KEY_SEGMENT_SIZE;
+    size_t rest = key.size - depth * KEY_FRAGMENT_SIZE;
     size_t size = rest < LINK_SIZE ? rest : LINK_SIZE;
     slice_copy(out, slice_of(id, id_size));
-    memcpy(out + id_size, (const char *)key.data + depth * KEY_SEGMENT_SIZE, size);
+    memcpy(out + id_size, (const char *)key.data + depth * KEY_FRAGMENT_SIZE, size);
     if (size == LINK_SIZE)
-        out[id_size + KEY_SEGMENT_SIZE] = LINK_MARKER;
+        out[id_size + KEY_FRAGMENT_SIZE] = LINK_MARKER;
     return slice_of(out, id_size + size);
 }
 
-/* What is needed to find the LMDB rows of one long key.  The key is split into segments, and each
- * segment has its own row. */
+/* What is needed to find the LMDB rows of one long key.  The key is split into fragments, and each
+ * fragment has its own row. */
 struct path {
     struct slice key;
-    size_t leaf; /* The zero-based index of the key's last segment, whose row holds the value. */
-    /* ids[d] is a hash of the segments before segment d.  The LMDB key of segment d begins with
+    size_t leaf; /* The zero-based index of the key's last fragment, whose row holds the value. */
+    /* ids[d] is a hash of the fragments before fragment d.  The LMDB key of fragment d begins with
      * this hash.  ids[0] is unused. */
-    unsigned char ids[KEY_SEGMENTS_MAX][ID_SIZE];
+    unsigned char ids[KEY_FRAGMENTS_MAX][ID_SIZE];
     unsigned char buf[ROW_KEY_MAX];
 };
 
@@ -93,14 +93,14 @@ static void path_init(struct path *path, enum state_table table, struct slice ke
     unsigned char number = (unsigned char)table;
     struct slice parent = slice_of(&number, 1);
     path->key = key;
-    path->leaf = key_segments(key) - 1;
+    path->leaf = key_fragments(key) - 1;
     for (size_t depth = 0; depth < path->leaf; depth++) {
-        derive_id(parent, (const char *)key.data + depth * KEY_SEGMENT_SIZE, path->ids[depth + 1]);
+        derive_id(parent, (const char *)key.data + depth * KEY_FRAGMENT_SIZE, path->ids[depth + 1]);
         parent = slice_of(path->ids[depth + 1], ID_SIZE);
     }
 }
 
-/* Returns the LMDB key of segment number `depth` of the long key in `path`.  The result is valid
+/* Returns the LMDB key of fragment number `depth` of the long key in `path`.  The result is valid
  * until the next call. */
 static struct slice path_row(struct path *path, size_t depth)
 {
@@ -164,7 +164,7 @@ int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct 
 {
     struct table_row row;
     int code;
-    if (key.size > KEY_SEGMENT_SIZE) {
+    if (key.size > KEY_FRAGMENT_SIZE) {
         code = get_long(txn, dbis[DATABASE_LONG_KEYS], table, key, stored);
     } else {
         MDB_val k = val_of(key), v = { 0 };
@@ -226,7 +226,7 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
 {
     unsigned char id[PARTS_ID_SIZE], replacement[STATE_WHOLE_ROW_MAX];
     struct slice key = change->key, old;
-    size_t header = key.size > KEY_SEGMENT_SIZE ? LEAF_HEADER_SIZE + key.size : 0;
+    size_t header = key.size > KEY_FRAGMENT_SIZE ? LEAF_HEADER_SIZE + key.size : 0;
     size_t size = header + change->value.size + value_overhead(change->table);
     bool is_whole = row.size + size <= STATE_WHOLE_ROW_MAX;
     if (!is_whole) {
@@ -298,8 +298,8 @@ static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct sta
     size_t depth = path.leaf;
     while (depth > 0 && !has_children(txn, dbis, path.ids[depth]))
         depth--;
-    /* A long key is cut into fixed-size segments, with one row for each.  Keys with a common prefix
-     * share rows, so create only the rows that do not exist yet. */
+    /* A long key is cut into fixed-size fragments, with one row for each.  Keys with a common
+     * prefix share rows, so create only the rows that do not exist yet. */
     for (; depth < path.leaf; depth++)
         lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
                      slice_of(path.ids[depth + 1], ID_SIZE));
@@ -308,7 +308,7 @@ static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct sta
 
 void table_put(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct state_change *change)
 {
-    if (change->key.size > KEY_SEGMENT_SIZE)
+    if (change->key.size > KEY_FRAGMENT_SIZE)
         put_long(txn, dbis, change);
     else
         put_row(txn, dbis, dbis[change->table], change->key, change);
@@ -317,7 +317,7 @@ void table_put(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct state_cha
 void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
                   struct slice key)
 {
-    if (key.size <= KEY_SEGMENT_SIZE) {
+    if (key.size <= KEY_FRAGMENT_SIZE) {
         delete_row(txn, dbis, dbis[table], key);
         return;
     }
@@ -400,7 +400,7 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
-/* Long keys are cut into segments, and stored as a tree with one level per segment.  The cursor
+/* Long keys are cut into fragments, and stored as a tree with one level per fragment.  The cursor
  * visits the children of one parent in that tree.  Returns true if it has run out of children: the
  * move that led to `at` found no row, or a row with another parent. */
 static bool has_left_level(const struct table_cursor *cursor, const struct position *at)
@@ -408,12 +408,12 @@ static bool has_left_level(const struct table_cursor *cursor, const struct posit
     return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
 }
 
-/* Long keys are cut into segments, whose rows form a tree.  `at` must be on a row that has children
- * (a link).  Pushes that row onto `cursor->ancestors`, and increments `cursor->depth`.  The caller
- * must then move to one of the children. */
+/* Long keys are cut into fragments, whose rows form a tree.  `at` must be on a row that has
+ * children (a link).  Pushes that row onto `cursor->ancestors`, and increments `cursor->depth`. The
+ * caller must then move to one of the children. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
-    if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
+    if (cursor->depth == KEY_FRAGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
         cursor->dbis[DATABASE_LONG_KEYS] == 0)
         return MDB_CORRUPTED;
     cursor->ancestors[cursor->depth].lmdb_key = at->key;
@@ -425,8 +425,8 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
                            &cursor->long_keys);
 }
 
-/* Long keys are stored as a tree, in which each row holds one segment of a key.  `at` must point to
- * a row that has children.  Moves `at` down to that row's first child, or to its last child if
+/* Long keys are stored as a tree, in which each row holds one fragment of a key.  `at` must point
+ * to a row that has children.  Moves `at` down to that row's first child, or to its last child if
  * `backward` is true. */
 static void descend(struct table_cursor *cursor, struct position *at, bool backward)
 {
@@ -441,7 +441,7 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
         at->code = MDB_CORRUPTED;
 }
 
-/* A long key is stored as a path of segments, so the rows form a tree (see the top of this file).
+/* A long key is stored as a path of fragments, so the rows form a tree (see the top of this file).
  * Call this when the cursor has passed all children of a parent row.  It moves the cursor up one
  * level, to the row after the parent, or to the row before the parent if `backward` is true. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
@@ -459,7 +459,7 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* Returns true if `row->key` equals the long key at the cursor.  That key is stored in segments:
+/* Returns true if `row->key` equals the long key at the cursor.  That key is stored in fragments:
  * the last one in cursor->key, and the earlier ones in cursor->ancestors.
  *
  * The caller has fetched `row` from the database `parts`, by a record id stored at the cursor.  A
@@ -471,15 +471,15 @@ static bool key_matches_path(const struct table_cursor *cursor, const struct tab
         bool is_link = depth < cursor->depth;
         struct slice key = is_link ? slice_of_val(cursor->ancestors[depth].lmdb_key) : cursor->key;
         const char *followed = (const char *)key.data + (depth > 0 ? ID_SIZE : 0);
-        const char *in_row = (const char *)row->key.data + depth * KEY_SEGMENT_SIZE;
-        size_t size = is_link ? KEY_SEGMENT_SIZE : key.size - ID_SIZE;
+        const char *in_row = (const char *)row->key.data + depth * KEY_FRAGMENT_SIZE;
+        size_t size = is_link ? KEY_FRAGMENT_SIZE : key.size - ID_SIZE;
         if (memcmp(followed, in_row, size) != 0)
             return false;
     }
     return true;
 }
 
-/* Decodes the LMDB row at the cursor, which must hold the last segment of a long key.  Sets
+/* Decodes the LMDB row at the cursor, which must hold the last fragment of a long key.  Sets
  * cursor->key to the whole key, and cursor->stored to the key's value with its checksum. */
 static int open_leaf(struct table_cursor *cursor)
 {
@@ -487,8 +487,8 @@ static int open_leaf(struct table_cursor *cursor)
     bool is_in_parts = parts_is_id(cursor->stored);
     bool is_decoded =
         is_in_parts ? join(cursor, cursor->stored, &row) : decode_leaf(cursor->stored, &row);
-    size_t last_segment_size = cursor->key.size - ID_SIZE;
-    if (!is_decoded || row.key.size != cursor->depth * KEY_SEGMENT_SIZE + last_segment_size)
+    size_t last_fragment_size = cursor->key.size - ID_SIZE;
+    if (!is_decoded || row.key.size != cursor->depth * KEY_FRAGMENT_SIZE + last_fragment_size)
         return MDB_CORRUPTED;
     if (is_in_parts && !key_matches_path(cursor, &row))
         return MDB_CORRUPTED;
@@ -497,19 +497,21 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* A long key is stored like a file path, with one LMDB row for each segment.  Returns true if the
- * row at `at` is a link: like a directory, it leads to further segments and holds no user value. */
+/* A long key is stored like a file path, with one LMDB row for each fragment.  Returns true if the
+ * row at `at` is a link: like a directory, it leads to further fragments and holds no user value.
+ */
 static bool is_on_link(const struct table_cursor *cursor, const struct position *at)
 {
     /* Below the tree's top level, a row's LMDB key begins with the id of its parent row. */
     size_t id_size = cursor->depth > 0 ? ID_SIZE : 0;
-    /* A link's LMDB key ends with a full segment and a marker byte.  All other keys are shorter. */
+    /* A link's LMDB key ends with a full fragment and a marker byte.  All other keys are shorter.
+     */
     return at->key.mv_size >= id_size + LINK_SIZE;
 }
 
 /* Moves the cursor to the first row at or after `at` that holds a value, or with `backward` to the
- * last such row at or before `at`.  A long key has one row for each of its segments.  Only the last
- * segment's row holds the value, and the others are links to the next segment. */
+ * last such row at or before `at`.  A long key has one row for each of its fragments.  Only the
+ * last fragment's row holds the value, and the others are links to the next fragment. */
 static int move_to_value(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 && has_left_level(cursor, at))
@@ -530,12 +532,12 @@ int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backwa
     cursor->depth = 0;
     if (key.size == 0)
         move(cursor, &at, backward ? MDB_LAST : MDB_FIRST);
-    /* A long key is split into segments, and each segment has its own row.  Descend through the
-     * segments of `key` for as long as a matching row exists. */
+    /* A long key is split into fragments, and each fragment has its own row.  Descend through the
+     * fragments of `key` for as long as a matching row exists. */
     while (key.size > 0 && at.code == 0) {
         struct slice row = row_key(parent_id(cursor), key, cursor->depth, buf);
         move_to(cursor, &at, row, backward);
-        if (at.code != 0 || cursor->depth + 1 == key_segments(key) ||
+        if (at.code != 0 || cursor->depth + 1 == key_fragments(key) ||
             !slice_equal(slice_of_val(at.key), row))
             break;
         at.code = enter_link(cursor, &at);
@@ -547,7 +549,7 @@ int table_cursor_step(struct table_cursor *cursor, bool backward)
 {
     struct position at;
     move(cursor, &at, backward ? MDB_PREV : MDB_NEXT);
-    if (at.code != 0 || cursor->depth > 0 || at.key.mv_size > KEY_SEGMENT_SIZE)
+    if (at.code != 0 || cursor->depth > 0 || at.key.mv_size > KEY_FRAGMENT_SIZE)
         return move_to_value(cursor, &at, backward);
     cursor->key = slice_of_val(at.key);
     cursor->stored = slice_of_val(at.value);
@@ -559,7 +561,7 @@ int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint
     struct slice last = { 0 };
     MDB_txn *txn = mdb_cursor_txn(cursor->table);
     uint32_t n =
-        cursor->depth == 0 ? page_count_rest(txn, cursor->key.data, KEY_SEGMENT_SIZE, &last) : 0;
+        cursor->depth == 0 ? page_count_rest(txn, cursor->key.data, KEY_FRAGMENT_SIZE, &last) : 0;
     bool skips = n > 0 && n <= *steps && (bound.size == 0 || slice_compare(last, bound) < 0);
     *steps = skips ? n : 0;
     if (!skips)
@@ -580,7 +582,7 @@ static void check_link(struct long_keys_check *check, struct slice parent,
 {
     unsigned char id[ID_SIZE];
     derive_id(parent, link, id);
-    if (link[KEY_SEGMENT_SIZE] != LINK_MARKER || !slice_equal(value, slice_of(id, ID_SIZE)))
+    if (link[KEY_FRAGMENT_SIZE] != LINK_MARKER || !slice_equal(value, slice_of(id, ID_SIZE)))
         check->malformed = true;
     check->balance += little_endian_get(id, 8);
 }
@@ -589,7 +591,7 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
                        struct table_row *out)
 {
     struct path path;
-    if (!decode_leaf(value, out) || out->key.size <= KEY_SEGMENT_SIZE) {
+    if (!decode_leaf(value, out) || out->key.size <= KEY_FRAGMENT_SIZE) {
         check->malformed = true;
         return false;
     }

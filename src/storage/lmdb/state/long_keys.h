@@ -11,8 +11,8 @@
  * The table's row for a large value holds only the id of the parts.  If the parts are damaged, a
  * read may succeed and return that id as if it were the value.  The damage is then caught by
  * value_load, which verifies the value's checksum. */
-#ifndef STORAGE_LMDB_LONG_KEYS_H
-#define STORAGE_LMDB_LONG_KEYS_H
+#ifndef STORAGE_LMDB_STATE_LONG_KEYS_H
+#define STORAGE_LMDB_STATE_LONG_KEYS_H
 
 #include <base/blob.h>
 #include <base/limits.h>
@@ -24,18 +24,18 @@
 #include <lmdb.h>
 
 enum {
-    KEY_SEGMENTS_MAX = (STATE_KEY_MAX + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE,
+    KEY_FRAGMENTS_MAX = (STATE_KEY_MAX + KEY_FRAGMENT_SIZE - 1) / KEY_FRAGMENT_SIZE,
     KEY_PREFIX_ID_SIZE = 32,
     /* The LMDB value that holds a long key has this layout, with sizes in bytes: table (1), size of
      * the key (2), whole key, value.  The first two fields are the header. */
     LEAF_HEADER_SIZE = 3,
 };
 
-/* A long key is cut into segments of KEY_SEGMENT_SIZE bytes, each of which takes one LMDB row.
- * This returns the number of segments, which is 1 for a short key. */
-static inline size_t key_segments(struct slice key)
+/* A long key is cut into fragments of KEY_FRAGMENT_SIZE bytes, each of which takes one LMDB row.
+ * This returns the number of fragments, which is 1 for a short key. */
+static inline size_t key_fragments(struct slice key)
 {
-    return (key.size + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE;
+    return (key.size + KEY_FRAGMENT_SIZE - 1) / KEY_FRAGMENT_SIZE;
 }
 
 /* ---- Single keys */
@@ -72,16 +72,16 @@ struct table_cursor {
      * named `long_keys`, and is opened only when the first long key is met. */
     MDB_cursor *table, *long_keys;
     const MDB_dbi *dbis;
-    /* A long key is cut into segments, and each segment takes one LMDB row.  This is the number of
-     * segments of the current key minus one, so it is 0 for a short key. */
+    /* A long key is cut into fragments, and each fragment takes one LMDB row.  This is the number
+     * of fragments of the current key minus one, so it is 0 for a short key. */
     size_t depth;
-    /* The rows that hold the earlier segments of the current key, in order.  `depth` of them are
+    /* The rows that hold the earlier fragments of the current key, in order.  `depth` of them are
      * valid. */
     struct {
         MDB_val lmdb_key;
         /* The ancestor's LMDB value: a hash with which the LMDB keys of all its children begin. */
         const void *id;
-    } ancestors[KEY_SEGMENTS_MAX - 1];
+    } ancestors[KEY_FRAGMENTS_MAX - 1];
 };
 
 /* Opens a cursor on the LMDB database `table`.  `dbis` is an array of database handles, of which

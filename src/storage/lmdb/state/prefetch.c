@@ -96,14 +96,14 @@ static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, 
     return requested;
 }
 
-/* Keys longer than KEY_SEGMENT_SIZE are not prefetched, because their rows are in a separate LMDB
+/* Keys longer than KEY_FRAGMENT_SIZE are not prefetched, because their rows are in a separate LMDB
  * database (long_keys.c). */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key)
 {
     struct cold_search search = cold_search_in(env->map, txn, state_table_names[table]);
     MDB_val name = val_of(key), value;
-    if (key.size > KEY_SEGMENT_SIZE)
+    if (key.size > KEY_FRAGMENT_SIZE)
         return false;
     if (request_page(prefetcher, env, cold_page_for_key(&search, key)))
         return true;

@@ -1,8 +1,8 @@
 /* prefetch.h - loads pages of the state into the page cache on another thread, so that the event
  * loop need not wait for the disk.  That thread returns no data, so it cannot make the result of a
  * read wrong. */
-#ifndef STORAGE_LMDB_PREFETCH_H
-#define STORAGE_LMDB_PREFETCH_H
+#ifndef STORAGE_LMDB_STATE_PREFETCH_H
+#define STORAGE_LMDB_STATE_PREFETCH_H
 
 #include <base/slice.h>
 #include <storage/lmdb/state/state_env.h>

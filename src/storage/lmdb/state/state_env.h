@@ -1,7 +1,7 @@
 /* state_env.h - the state's LMDB environment, with a reference count.  The event loop, the state's
  * writer thread and the snapshot thread share it, and releasing the last reference closes it. */
-#ifndef STORAGE_LMDB_STATE_ENV_H
-#define STORAGE_LMDB_STATE_ENV_H
+#ifndef STORAGE_LMDB_STATE_STATE_ENV_H
+#define STORAGE_LMDB_STATE_STATE_ENV_H
 
 #include <base/err.h>
 #include <base/error_text.h>

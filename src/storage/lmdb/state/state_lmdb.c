@@ -400,8 +400,8 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
     /* Disk waits are tracked per page of LMDB's map, so for a copy use the original's address. */
     const void *address_in_map = is_copy ? state->parts.first : stored.data;
     state->base.waited_us += page_waits_note(address_in_map);
-    if (key.size > KEY_SEGMENT_SIZE)
-        state->base.verified_segments += key_segments(key) - 1;
+    if (key.size > KEY_FRAGMENT_SIZE)
+        state->base.verified_fragments += key_fragments(key) - 1;
     if (err == OK)
         return OK;
     char printed[512];
@@ -485,8 +485,8 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     bool checks_pages = store->no_wait && store->exceeds_memory;
     if (checks_pages && prefetch_if_cold(state, table, key))
         return ERR_OVERLOADED;
-    /* prefetch_if_cold does not check the pages of keys longer than KEY_SEGMENT_SIZE. */
-    bool is_known_cached = checks_pages && key.size <= KEY_SEGMENT_SIZE;
+    /* prefetch_if_cold does not check the pages of keys longer than KEY_FRAGMENT_SIZE. */
+    bool is_known_cached = checks_pages && key.size <= KEY_FRAGMENT_SIZE;
     struct readahead *parts_readahead = state->parts.readahead;
     /* For a row in the page cache, readahead would only waste a system call. */
     if (is_known_cached)
@@ -559,7 +559,7 @@ static enum err state_seek(struct state_cursor *cursor, struct slice key, bool b
 static void look_ahead(struct state_cursor *cursor)
 {
     const struct state_lmdb *state = cursor->store;
-    if (state->base.exceeds_memory && cursor->at.key.size <= KEY_SEGMENT_SIZE)
+    if (state->base.exceeds_memory && cursor->at.key.size <= KEY_FRAGMENT_SIZE)
         readahead_scan(&cursor->scan, state->env, state->txn, cursor->table, cursor->at.key);
 }
 
@@ -579,21 +579,21 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
  *
  * The caller budgets only a little time for each row, so the function stops early in two cases:
  *   - Reading a row had to wait for the disk.
- *   - A key is longer than KEY_SEGMENT_SIZE.  Such a key takes several LMDB rows. */
+ *   - A key is longer than KEY_FRAGMENT_SIZE.  Such a key takes several LMDB rows. */
 static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
                            struct slice *found_key)
 {
     struct state_lmdb *state = cursor->store;
     struct table_cursor *at = &cursor->at;
     struct slice key = at->key, stored = at->stored, unused;
-    uint64_t most = key.size > KEY_SEGMENT_SIZE ? 0 : *steps;
+    uint64_t most = key.size > KEY_FRAGMENT_SIZE ? 0 : *steps;
     uint64_t waited_us = 0;
     bool has_overshot = false;
     int code = 0;
     ASSERT(cursor->positioned);
     for (*steps = 0; *steps < most && waited_us == 0; ++*steps) {
         code = table_cursor_step(at, false);
-        has_overshot = code != 0 || at->key.size > KEY_SEGMENT_SIZE ||
+        has_overshot = code != 0 || at->key.size > KEY_FRAGMENT_SIZE ||
                        (bound.size > 0 && slice_compare(at->key, bound) >= 0);
         if (has_overshot)
             break;

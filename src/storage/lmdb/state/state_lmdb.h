@@ -1,8 +1,8 @@
 /* state_lmdb.h - gives the rest of src/storage access to the LMDB state store.  It provides the
  * store's LMDB environment.  It also provides read-only instances of the store, which other threads
  * and tools use. */
-#ifndef STORAGE_LMDB_STATE_LMDB_H
-#define STORAGE_LMDB_STATE_LMDB_H
+#ifndef STORAGE_LMDB_STATE_STATE_LMDB_H
+#define STORAGE_LMDB_STATE_STATE_LMDB_H
 
 #include <storage/state_store.h>
 

@@ -6,8 +6,8 @@
  *
  * This module's answers are only hints.  After a wrong one, the event loop waits for the disk
  * once. */
-#ifndef STORAGE_LMDB_WARM_ROWS_H
-#define STORAGE_LMDB_WARM_ROWS_H
+#ifndef STORAGE_LMDB_STATE_WARM_ROWS_H
+#define STORAGE_LMDB_STATE_WARM_ROWS_H
 
 #include <base/slice.h>
 #include <storage/state_store.h>

@@ -1,7 +1,7 @@
 /* doctor_bundle.h - writes the file of `holdfast doctor --bundle`: one JSON document for a bug
  * report, with the findings and the status of each node. */
-#ifndef TOOLS_DOCTOR_DOCTOR_BUNDLE_H
-#define TOOLS_DOCTOR_DOCTOR_BUNDLE_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_BUNDLE_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_BUNDLE_H
 
 #include <base/encoding/json.h>
 #include <holdfast/client.h>

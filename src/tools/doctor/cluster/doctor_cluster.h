@@ -1,6 +1,6 @@
 /* doctor_cluster.h - runs `holdfast doctor` against a live cluster, through its HTTP API. */
-#ifndef TOOLS_DOCTOR_DOCTOR_CLUSTER_H
-#define TOOLS_DOCTOR_DOCTOR_CLUSTER_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_CLUSTER_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_CLUSTER_H
 
 #include <holdfast/client.h>
 #include <tools/connect.h>

@@ -1,7 +1,7 @@
 /* doctor_diagnose.h - derives findings from what `holdfast doctor` has observed of a cluster.
  * These functions make no requests. */
-#ifndef TOOLS_DOCTOR_DOCTOR_DIAGNOSE_H
-#define TOOLS_DOCTOR_DOCTOR_DIAGNOSE_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_DIAGNOSE_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_DIAGNOSE_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>

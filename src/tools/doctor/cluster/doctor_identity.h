@@ -1,7 +1,7 @@
 /* doctor_identity.h - matches the nodes that respond to `holdfast doctor` with the members of the
  * cluster being diagnosed. */
-#ifndef TOOLS_DOCTOR_DOCTOR_IDENTITY_H
-#define TOOLS_DOCTOR_DOCTOR_IDENTITY_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_IDENTITY_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_IDENTITY_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 

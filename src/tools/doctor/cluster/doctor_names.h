@@ -1,7 +1,7 @@
 /* doctor_names.h - handles members that have the same name.  The cluster allows that, but a command
  * cannot then select a member by its name. */
-#ifndef TOOLS_DOCTOR_DOCTOR_NAMES_H
-#define TOOLS_DOCTOR_DOCTOR_NAMES_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_NAMES_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_NAMES_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>

@@ -1,7 +1,7 @@
 /* doctor_nodes.h - reports the problems found in each node's own status.  Every node that responds
  * is checked, even if it belongs to a different cluster than the one being diagnosed. */
-#ifndef TOOLS_DOCTOR_DOCTOR_NODES_H
-#define TOOLS_DOCTOR_DOCTOR_NODES_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_NODES_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_NODES_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>

@@ -1,6 +1,6 @@
 /* doctor_recovery.h - chooses the node on which doctor advises running `holdfast recover`. */
-#ifndef TOOLS_DOCTOR_DOCTOR_RECOVERY_H
-#define TOOLS_DOCTOR_DOCTOR_RECOVERY_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_RECOVERY_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_RECOVERY_H
 
 #include <raft/raft.h>
 #include <tools/doctor/cluster/observed_cluster.h>

@@ -1,6 +1,6 @@
 /* doctor_space.h - reports how a running node uses its disk space. */
-#ifndef TOOLS_DOCTOR_DOCTOR_SPACE_H
-#define TOOLS_DOCTOR_DOCTOR_SPACE_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_SPACE_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_SPACE_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>

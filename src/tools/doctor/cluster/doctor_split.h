@@ -1,7 +1,7 @@
 /* doctor_split.h - reports a split, which means that two diverging copies of the data exist.
  * Either two clusters are running, or a member's data differs from the leader's. */
-#ifndef TOOLS_DOCTOR_DOCTOR_SPLIT_H
-#define TOOLS_DOCTOR_DOCTOR_SPLIT_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_SPLIT_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_SPLIT_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>

@@ -2,7 +2,7 @@
  * addresses of an earlier cluster, and reports which nodes have the data.
  *
  * For example, a cluster has the members A to E.  A, B and C lose their disks, restart with their
- * old flags, and form a new, empty cluster, called the *rival*.  D and E are the *survivors*: they
+ * old flags, and form a new, empty cluster.  D and E are the *survivors*: they
  * have the data, but no majority.
  *
  * The nodes of both clusters list the survivors in /status (src/node/identity/survivors.h), so
@@ -25,17 +25,17 @@ enum { ADVICE_MAX = 4096 };
 
 /* What doctor knows about a split into two clusters.  Some members of a cluster have started a new
  * cluster at their old addresses, for example after losing their disks.  The new cluster is called
- * the rival.  The members that remain in the older cluster are called survivors. */
+ * the new cluster.  The members that remain in the older cluster are called survivors. */
 struct situation {
     /* The survivor with the most data.  Witnesses store no data, so a witness is chosen only if all
      * survivors are witnesses. */
     const struct survivor *best;
     /* A survivor that still has a leader in the older cluster, or NULL. */
     const struct survivor *with_leader;
-    bool rival_has_leader;
+    bool new_cluster_has_leader;
     /* The names of all survivors except witnesses, separated by commas. */
     char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)];
-    const struct observed_node *rival; /* A responding node of the new cluster, or NULL. */
+    const struct observed_node *new_node; /* A responding node of the new cluster, or NULL. */
 };
 
 static bool has_more_data(const struct survivor *a, const struct survivor *b)
@@ -62,12 +62,12 @@ static struct situation assess(const struct observed_cluster *cluster)
             found.with_leader = survivor;
         if (!survivor->witness)
             text_append(found.names, sizeof found.names, ", ", survivor->name);
-        found.rival_has_leader |= survivor->rival_has_leader;
+        found.new_cluster_has_leader |= survivor->new_cluster_has_leader;
     }
-    for (uint32_t i = 0; i < cluster->n_nodes && found.rival == NULL; i++)
+    for (uint32_t i = 0; i < cluster->n_nodes && found.new_node == NULL; i++)
         if (cluster->nodes[i].knows_survivors && !cluster->nodes[i].is_survivor &&
             !cluster->nodes[i].witness)
-            found.rival = &cluster->nodes[i];
+            found.new_node = &cluster->nodes[i];
     return found;
 }
 
@@ -91,12 +91,12 @@ static void add_command(char *advice, char *command)
 static void add_export(char *advice, const struct situation *situation)
 {
     add_text(advice, "save what was written to the new cluster");
-    if (situation->rival == NULL) {
+    if (situation->new_node == NULL) {
         add_text(advice, " with holdfast export");
         return;
     }
     add_text(advice, " with `(umask 077; set -C; holdfast export --only-endpoints --endpoints=");
-    add_text(advice, situation->rival->url);
+    add_text(advice, situation->new_node->url);
     add_text(advice, " >new-cluster.keys)`");
 }
 
@@ -154,7 +154,7 @@ static void report_displaced_data(struct report *report, const struct situation 
             "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "
             "without that data at its voters' addresses, such as %s, and may accept writes",
             situation->names, best->name, best->raft_addr, best->last.index, best->last.term,
-            best->rival_addr);
+            best->new_cluster_addr);
 }
 
 static void report_displaced_witness(struct report *report, const struct situation *situation)
@@ -166,11 +166,11 @@ static void report_displaced_witness(struct report *report, const struct situati
         "witness to the new cluster instead, ";
     add_move_aside(advice, witness);
     add_text(advice, ", and start it with ");
-    add_join(advice, witness->rival_addr);
+    add_join(advice, witness->new_cluster_addr);
     problem(report, witness->name, advice,
             "alarm split: this witness of an earlier cluster has no data, and a new cluster "
             "accepts writes at its voters' addresses, such as %s",
-            witness->rival_addr);
+            witness->new_cluster_addr);
 }
 
 static void report_both_serving(struct report *report, const struct situation *situation)
@@ -186,7 +186,7 @@ static void report_both_serving(struct report *report, const struct situation *s
     problem(report, "cluster", advice,
             "alarm split: two clusters accept writes: the earlier one of %s at %s has the data, "
             "and a new one has formed without it at its voters' addresses, such as %s",
-            member->name, member->raft_addr, member->rival_addr);
+            member->name, member->raft_addr, member->new_cluster_addr);
 }
 
 /* Reports a member that has kept its old data directory when the others were restored from a
@@ -205,7 +205,8 @@ static void report_leftover(struct report *report, const struct survivor *surviv
     problem(report, survivor->name, advice,
             "this %s at %s still has its data directory from before the restore, and refuses the "
             "restored nodes, such as %s",
-            survivor->witness ? "witness" : "node", survivor->raft_addr, survivor->rival_addr);
+            survivor->witness ? "witness" : "node", survivor->raft_addr,
+            survivor->new_cluster_addr);
 }
 
 static bool is_talking_to_data_survivor(const struct observed_cluster *cluster)
@@ -240,12 +241,12 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
             snprintf(out->name, sizeof out->name, "%s", node->name);
             snprintf(out->raft_addr, sizeof out->raft_addr, "%s", member->raft_addr);
         } else if (is_freshly_restored) {
-            snprintf(out->rival_addr, sizeof out->rival_addr, "%s", member->raft_addr);
+            snprintf(out->new_cluster_addr, sizeof out->new_cluster_addr, "%s", member->raft_addr);
         } else {
             return false;
         }
     }
-    return out->witness && out->rival_addr[0] != '\0';
+    return out->witness && out->new_cluster_addr[0] != '\0';
 }
 
 /* Checks for a half-done restore: the operator has restored a backup on some members, but the
@@ -278,11 +279,11 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
         return is_found;
     }
     if (situation.with_leader != NULL) {
-        if (situation.rival_has_leader)
+        if (situation.new_cluster_has_leader)
             report_both_serving(report, &situation);
         return false;
     }
-    if (situation.rival_has_leader) {
+    if (situation.new_cluster_has_leader) {
         if (are_all_survivors_witnesses(&situation))
             report_displaced_witness(report, &situation);
         else

@@ -1,8 +1,8 @@
 /* doctor_survivors.h - reports a new cluster that runs at the addresses of an earlier one, for
  * example after most members have lost their disks.  The earlier cluster's remaining members are
  * called survivors. */
-#ifndef TOOLS_DOCTOR_DOCTOR_SURVIVORS_H
-#define TOOLS_DOCTOR_DOCTOR_SURVIVORS_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_SURVIVORS_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_SURVIVORS_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>

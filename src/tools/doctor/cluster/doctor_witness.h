@@ -1,6 +1,6 @@
 /* doctor_witness.h - checks a cluster that has a witness, a voter that stores no data. */
-#ifndef TOOLS_DOCTOR_DOCTOR_WITNESS_H
-#define TOOLS_DOCTOR_DOCTOR_WITNESS_H
+#ifndef TOOLS_DOCTOR_CLUSTER_DOCTOR_WITNESS_H
+#define TOOLS_DOCTOR_CLUSTER_DOCTOR_WITNESS_H
 
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>

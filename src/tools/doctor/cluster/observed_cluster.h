@@ -7,8 +7,8 @@
  *
  * A "node" is a process at an HTTP address that doctor has tried.  It may be down, or belong to
  * another cluster.  A "member" is an entry in the configuration of the cluster being diagnosed. */
-#ifndef TOOLS_DOCTOR_OBSERVED_CLUSTER_H
-#define TOOLS_DOCTOR_OBSERVED_CLUSTER_H
+#ifndef TOOLS_DOCTOR_CLUSTER_OBSERVED_CLUSTER_H
+#define TOOLS_DOCTOR_CLUSTER_OBSERVED_CLUSTER_H
 
 #include <base/limits.h>
 #include <base/overload.h>

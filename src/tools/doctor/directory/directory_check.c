@@ -16,7 +16,7 @@ const char *directory_check_advice(struct directory_check *check)
     return advice;
 }
 
-void directory_check_guard(const struct directory_check *check, enum readonly_env which)
+void directory_check_catch_faults(const struct directory_check *check, enum readonly_env which)
 {
     struct report buffered = { .json = check->report->json };
     const char *name = which == READONLY_LOG ? "log" : "state";
@@ -28,6 +28,6 @@ void directory_check_guard(const struct directory_check *check, enum readonly_en
             "a page of %.200s/%s cannot be read: the file is damaged or truncated", check->path,
             name);
     fclose(buffered.out);
-    offline_guard(line);
+    offline_catch_faults(line);
     free(line);
 }

@@ -1,8 +1,8 @@
 /* directory_check.h - the context that all checks of `holdfast doctor --data-dir` share.
  * doctor_directory.c fills it in, and passes it to the checks of the metadata, the log and the
  * state. */
-#ifndef TOOLS_DOCTOR_DIRECTORY_CHECK_H
-#define TOOLS_DOCTOR_DIRECTORY_CHECK_H
+#ifndef TOOLS_DOCTOR_DIRECTORY_DIRECTORY_CHECK_H
+#define TOOLS_DOCTOR_DIRECTORY_DIRECTORY_CHECK_H
 
 #include <server/options/options.h>
 #include <storage/datadir/directory_scan.h>
@@ -41,6 +41,6 @@ const char *directory_check_advice(struct directory_check *check);
 /* Call this before reading the log or the state, as selected by the argument `which`.  A damaged
  * page can crash LMDB with SIGBUS, SIGSEGV or SIGABRT.  This function installs signal handlers that
  * then report the damage and exit with status 1. */
-void directory_check_guard(const struct directory_check *check, enum readonly_env which);
+void directory_check_catch_faults(const struct directory_check *check, enum readonly_env which);
 
 #endif

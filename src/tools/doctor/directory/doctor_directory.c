@@ -150,7 +150,7 @@ static struct readonly *open_one(struct directory_check *check, enum readonly_en
     struct readonly *readonly;
     if (which == READONLY_LOG ? !check->directory.log : !check->directory.state)
         return NULL;
-    directory_check_guard(check, which);
+    directory_check_catch_faults(check, which);
     enum err err = readonly_open(check->path, which, &readonly, &why);
     if (err != OK)
         problem(check->report, which == READONLY_LOG ? "log" : "state",
@@ -248,8 +248,8 @@ static void set_path(struct directory_check *check, const char *path)
 }
 
 /* Prepares the advice for damage that the node cannot repair itself.  This must happen before LMDB
- * opens the files.  A damaged page can crash LMDB, and the signal handler (directory_check_guard)
- * can only print text that was formatted in advance. */
+ * opens the files.  A damaged page can crash LMDB, and the signal handler
+ * (directory_check_catch_faults) can only print text that was formatted in advance. */
 static void prepare_advice(struct directory_check *check)
 {
     char peers[PEER_LIST_MAX];
@@ -326,7 +326,7 @@ int doctor_offline(struct report *report, const char *path)
     doctor_check_log(&check);
     readonly_close(check.log);
     readonly_close(check.state);
-    offline_guard(NULL);
+    offline_catch_faults(NULL);
     free(check.advice);
     return report_end(report);
 }

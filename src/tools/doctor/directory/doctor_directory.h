@@ -1,6 +1,6 @@
 /* doctor_directory.h - runs `holdfast doctor --data-dir`, which checks the files of one node. */
-#ifndef TOOLS_DOCTOR_DOCTOR_DIRECTORY_H
-#define TOOLS_DOCTOR_DOCTOR_DIRECTORY_H
+#ifndef TOOLS_DOCTOR_DIRECTORY_DOCTOR_DIRECTORY_H
+#define TOOLS_DOCTOR_DIRECTORY_DOCTOR_DIRECTORY_H
 
 #include <tools/doctor/doctor_report.h>
 

@@ -98,7 +98,7 @@ void doctor_check_log(struct directory_check *directory)
     struct walk walk = { .readonly = directory->log, .arg = &check, .begin = on_txn_begin };
     if (directory->log == NULL)
         return;
-    directory_check_guard(directory, READONLY_LOG);
+    directory_check_catch_faults(directory, READONLY_LOG);
     enum err err = walk_log(&walk, 0, on_entry);
     if (err != OK) {
         problem(directory->report, "log", directory_check_advice(directory),

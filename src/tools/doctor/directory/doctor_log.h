@@ -1,6 +1,6 @@
 /* doctor_log.h - checks a node's Raft log for `holdfast doctor --data-dir`. */
-#ifndef TOOLS_DOCTOR_DOCTOR_LOG_H
-#define TOOLS_DOCTOR_DOCTOR_LOG_H
+#ifndef TOOLS_DOCTOR_DIRECTORY_DOCTOR_LOG_H
+#define TOOLS_DOCTOR_DIRECTORY_DOCTOR_LOG_H
 
 #include <tools/doctor/directory/directory_check.h>
 

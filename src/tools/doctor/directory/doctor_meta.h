@@ -1,6 +1,6 @@
 /* doctor_meta.h - checks the metadata in a node's files for `holdfast doctor --data-dir`. */
-#ifndef TOOLS_DOCTOR_DOCTOR_META_H
-#define TOOLS_DOCTOR_DOCTOR_META_H
+#ifndef TOOLS_DOCTOR_DIRECTORY_DOCTOR_META_H
+#define TOOLS_DOCTOR_DIRECTORY_DOCTOR_META_H
 
 #include <tools/doctor/directory/directory_check.h>
 

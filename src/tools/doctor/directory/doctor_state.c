@@ -107,7 +107,7 @@ void doctor_check_state(struct directory_check *directory)
         check.advice = data_directory_check_due(directory->path) == CHECK_REQUESTED
                            ? RESTART_ADVICE
                            : "create the file CHECK in this directory and " RESTART_ADVICE;
-    directory_check_guard(directory, READONLY_STATE);
+    directory_check_catch_faults(directory, READONLY_STATE);
     if (readonly_begin(directory->state) == OK)
         readonly_number(directory->state, "keys", &check.expected_keys);
     readonly_end(directory->state);

@@ -1,7 +1,7 @@
 /* doctor_state.h - checks a node's state (the keys and the other replicated data) for `holdfast
  * doctor --data-dir`. */
-#ifndef TOOLS_DOCTOR_DOCTOR_STATE_H
-#define TOOLS_DOCTOR_DOCTOR_STATE_H
+#ifndef TOOLS_DOCTOR_DIRECTORY_DOCTOR_STATE_H
+#define TOOLS_DOCTOR_DIRECTORY_DOCTOR_STATE_H
 
 #include <tools/doctor/directory/directory_check.h>
 

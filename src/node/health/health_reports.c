@@ -1,11 +1,11 @@
-/* health_probes.c - exchanges status reports between the members, and measures the disk, the links
+/* health_reports.c - exchanges status reports between the members, and measures the disk, the links
  * and the clocks.
  *
  * The latency of a disk or link is measured as the minimum of the last few samples.  A burst of
  * load delays only some samples, so it does not raise the minimum.  A faulty disk or link delays
  * all samples, so it does. */
 
-#include <node/health/health_probes.h>
+#include <node/health/health_reports.h>
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
@@ -17,7 +17,7 @@
 #include <node/health/diagnosis.h>
 #include <node/health/latency.h>
 #include <node/health/member_health.h>
-#include <node/identity/split_guard.h>
+#include <node/identity/split.h>
 #include <node/log/log_writer.h>
 #include <node/replication/cluster_clock.h>
 #include <node/shared/configs.h>
@@ -48,7 +48,7 @@ _Static_assert((CHECK_MIN_MS * ONSET_CHECKS) == DEGRADED_AFTER_MIN_MS,
  * arithmetic on it cannot overflow. */
 #define CLOCK_APART_MAX_MS (1ULL << 50)
 
-struct probes {
+struct reports {
     /* The time of this node's next health check and status report to the other members. */
     uint64_t check_ms;
     uint64_t started_us;
@@ -90,10 +90,10 @@ static uint32_t best_sample(const struct timings *samples)
     return best;
 }
 
-void probes_start(struct node *node)
+void reports_start(struct node *node)
 {
-    node->probes = memory_new(sizeof *node->probes);
-    node->probes->started_us = node_now_us(node);
+    node->reports = memory_new(sizeof *node->reports);
+    node->reports->started_us = node_now_us(node);
 }
 
 /* ---- reports and their replies
@@ -101,7 +101,7 @@ void probes_start(struct node *node)
  * The `request` field of a report holds the time at which it was sent, which the reply echoes. The
  * value 0 asks for no reply. */
 
-void probes_on_report(struct node *node, raft_id from, const struct frame *frame)
+void reports_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
     struct peer *peer = peers_find(node, from);
     peer->report = frame->report;
@@ -127,7 +127,7 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     blob_unref(roster);
 }
 
-void probes_peer_lost(struct node *node, raft_id id)
+void reports_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
     if (peer == NULL)
@@ -162,12 +162,12 @@ static int64_t clock_ahead_ms(uint64_t theirs_ms, uint64_t ours_ms, uint64_t tri
     return behind_ms > trip_ms ? -(int64_t)(behind_ms - trip_ms) : 0;
 }
 
-void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
+void reports_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
     struct peer *peer = peers_find(node, from);
     uint64_t sent_us = frame->request;
     uint64_t wall_ms = node->host.wall_ms(node->host.arg);
-    if (sent_us < node->probes->started_us || sent_us <= peer->probe.answered_us ||
+    if (sent_us < node->reports->started_us || sent_us <= peer->probe.answered_us ||
         sent_us > peer->probe.sent_us)
         return;
     uint64_t trip_us = node_now_us(node) - sent_us;
@@ -200,7 +200,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.write_ms =
         (uint32_t)min_u64(log_writer_latest_ms(node, node_now(node)), UINT32_MAX);
     frame.report.pause_ms = latency_pause_ms(node);
-    frame.report.measured = node->probes->own;
+    frame.report.measured = node->reports->own;
     frame.report.priority = node->config.leader_priority;
     frame.report.chosen_leader_term = peer->chosen_leader_term;
     frame.report.has_lasting_leader = split_has_lasting_leader(node);
@@ -214,13 +214,13 @@ static void send_report(struct node *node, raft_id to, bool measure)
     peers_send(node, to, LANE_CONTROL, false, &frame);
 }
 
-void probes_notify_chosen_leader(struct node *node, raft_id successor)
+void reports_notify_chosen_leader(struct node *node, raft_id successor)
 {
     peers_find(node, successor)->chosen_leader_term = node->term + 1;
     send_report(node, successor, false);
 }
 
-void probes_accompany_votes(struct node *node, const struct raft_update *update)
+void reports_accompany_votes(struct node *node, const struct raft_update *update)
 {
     if (node->leader != 0 || cluster_clock_is_known(node))
         return;
@@ -234,29 +234,29 @@ static void report_to_all(struct node *node, bool measure)
     for (uint32_t i = 0; i < node->n_peers; i++)
         if (node->peers[i].member && (measure || !node->peers[i].witness))
             send_report(node, node->peers[i].id, measure);
-    node->probes->pause_ms = latency_pause_ms(node);
-    node->probes->health = health_own(node);
+    node->reports->pause_ms = latency_pause_ms(node);
+    node->reports->health = health_own(node);
 }
 
 /* ---- measuring this node, and comparing it with the others */
 
-static uint32_t measure_disk(struct probes *probes, const struct histogram *log_us)
+static uint32_t measure_disk(struct reports *reports, const struct histogram *log_us)
 {
-    uint64_t writes = log_us->count - probes->log_writes;
-    probes->disk_idle_checks = writes > 0 ? 0 : probes->disk_idle_checks + 1;
+    uint64_t writes = log_us->count - reports->log_writes;
+    reports->disk_idle_checks = writes > 0 ? 0 : reports->disk_idle_checks + 1;
     if (writes > 0)
-        add_sample(&probes->disk, (log_us->total - probes->log_total_us) / writes);
-    else if (probes->disk_idle_checks >= DISK_IDLE_CHECKS)
-        probes->disk = (struct timings){ 0 };
-    probes->log_writes = log_us->count;
-    probes->log_total_us = log_us->total;
-    return best_sample(&probes->disk);
+        add_sample(&reports->disk, (log_us->total - reports->log_total_us) / writes);
+    else if (reports->disk_idle_checks >= DISK_IDLE_CHECKS)
+        reports->disk = (struct timings){ 0 };
+    reports->log_writes = log_us->count;
+    reports->log_total_us = log_us->total;
+    return best_sample(&reports->disk);
 }
 
 static void measure_links(struct node *node, uint64_t now_ms)
 {
     const struct raft_members *members = &configs_current(node)->members;
-    struct measurements *own = &node->probes->own;
+    struct measurements *own = &node->reports->own;
     *own = (struct measurements){ 0 };
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
@@ -273,10 +273,10 @@ static void measure_links(struct node *node, uint64_t now_ms)
 static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
 {
     const struct raft_members *members = &configs_current(node)->members;
-    struct probes *probes = node->probes;
-    struct cluster_sample *all = &probes->all;
-    struct measurements *own = &probes->own;
-    own->log_write_us = measure_disk(probes, &node->stats.log_us);
+    struct reports *reports = node->reports;
+    struct cluster_sample *all = &reports->all;
+    struct measurements *own = &reports->own;
+    own->log_write_us = measure_disk(reports, &node->stats.log_us);
     *all = (struct cluster_sample){ .n = members->n,
                                     .self = self,
                                     .election_min_ms = node->config.election_min_ms };
@@ -294,16 +294,16 @@ static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
 
 static void diagnose(struct node *node, uint32_t onset_checks)
 {
-    struct probes *probes = node->probes;
-    struct measurements *own = &probes->own;
-    uint8_t before = probes->tracker.degraded;
-    probes->majority_us = diagnosis_majority_us(&probes->all, probes->all.self);
-    probes->clock_ms = diagnosis_clock_ms(&probes->all);
-    node->symptoms = diagnosis_symptoms(&probes->all);
-    diagnosis_advance(&probes->tracker, node->symptoms, onset_checks);
-    node->degraded = probes->tracker.degraded;
-    own->degraded = probes->tracker.degraded;
-    probes->all.at[probes->all.self].measured = *own;
+    struct reports *reports = node->reports;
+    struct measurements *own = &reports->own;
+    uint8_t before = reports->tracker.degraded;
+    reports->majority_us = diagnosis_majority_us(&reports->all, reports->all.self);
+    reports->clock_ms = diagnosis_clock_ms(&reports->all);
+    node->symptoms = diagnosis_symptoms(&reports->all);
+    diagnosis_advance(&reports->tracker, node->symptoms, onset_checks);
+    node->degraded = reports->tracker.degraded;
+    own->degraded = reports->tracker.degraded;
+    reports->all.at[reports->all.self].measured = *own;
     for (int i = 0; i < DEGRADATIONS; i++) {
         unsigned bit = 1U << i;
         bool degraded = own->degraded & bit;
@@ -312,14 +312,14 @@ static void diagnose(struct node *node, uint32_t onset_checks)
             log_write(degraded ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
                       degraded ? "this node is degraded" : "this node has recovered",
                       "cause=%s log_write_us=%u majority_round_trip_us=%u clock_ahead_ms=%" PRId64,
-                      degradation_name((enum degradation)i), own->log_write_us, probes->majority_us,
-                      probes->clock_ms);
+                      degradation_name((enum degradation)i), own->log_write_us,
+                      reports->majority_us, reports->clock_ms);
     }
 }
 
-uint32_t probes_majority_us(const struct node *node, raft_id id)
+uint32_t reports_majority_us(const struct node *node, raft_id id)
 {
-    const struct cluster_sample *all = &node->probes->all;
+    const struct cluster_sample *all = &node->reports->all;
     uint32_t us = 0;
     for (uint32_t i = 0; i < all->n; i++)
         if (all->at[i].id == id)
@@ -330,12 +330,12 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
 /* Reports this node's disk space to other nodes, if the space or the leader has changed. */
 static void report_space(struct node *node)
 {
-    struct probes *probes = node->probes;
+    struct reports *reports = node->reports;
     const struct space_sample *space = space_last_sample(node);
-    if (probes->space_changes == space->changes && probes->space_leader == node->leader)
+    if (reports->space_changes == space->changes && reports->space_leader == node->leader)
         return;
-    probes->space_changes = space->changes;
-    probes->space_leader = node->leader;
+    reports->space_changes = space->changes;
+    reports->space_leader = node->leader;
     if (node->role == RAFT_LEADER && space->report.wanted_bytes > 0) {
         /* A write is waiting for disk space, so ask all followers to allocate `wanted_bytes`. */
         report_to_all(node, false);
@@ -347,30 +347,30 @@ static void report_space(struct node *node)
     send_report(node, node->leader, false);
 }
 
-void probes_run(struct node *node)
+void reports_run(struct node *node)
 {
     uint64_t now_ms = node->now_ms;
-    struct probes *probes = node->probes;
+    struct reports *reports = node->reports;
     uint32_t degraded_after_ms = node->config.degraded_after_ms;
     /* A witness (a voter without data) may be far away by design, so it is never diagnosed as
      * degraded. */
     bool diagnoses = degraded_after_ms > 0 && !node_is_witness(node);
     /* If a configuration reload has just switched off the detection of slow members, forget the
      * earlier results. */
-    if (!diagnoses && probes->all.n > 0) {
-        *probes = (struct probes){ .started_us = node_now_us(node) };
+    if (!diagnoses && reports->all.n > 0) {
+        *reports = (struct reports){ .started_us = node_now_us(node) };
         node->symptoms = 0;
         node->degraded = 0;
     }
     report_space(node);
-    if (now_ms < probes_deadline(node))
+    if (now_ms < reports_deadline(node))
         return;
     const struct configuration *current = configs_current(node);
     int self = configuration_slot(current, node->config.identity.id);
     uint32_t every_ms =
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
-    probes->check_ms = now_ms + every_ms;
+    reports->check_ms = now_ms + every_ms;
     cluster_clock_check(node);
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     bool is_non_member = self < 0 && !node->modes.stateless && !node_is_witness(node);
@@ -396,31 +396,31 @@ void probes_run(struct node *node)
         send_report(node, node->leader, true);
 }
 
-void probes_report_changes(struct node *node)
+void reports_report_changes(struct node *node)
 {
-    if (latency_pause_ms(node) != node->probes->pause_ms ||
-        health_own(node) != node->probes->health)
+    if (latency_pause_ms(node) != node->reports->pause_ms ||
+        health_own(node) != node->reports->health)
         report_to_all(node, false);
 }
 
-uint64_t probes_deadline(const struct node *node)
+uint64_t reports_deadline(const struct node *node)
 {
-    return node_is_exiting(node) ? UINT64_MAX : node->probes->check_ms;
+    return node_is_exiting(node) ? UINT64_MAX : node->reports->check_ms;
 }
 
-void probes_status(const struct node *node, struct node_status *out)
+void reports_status(const struct node *node, struct node_status *out)
 {
-    out->degraded = node->probes->own.degraded;
-    out->majority_round_trip_us = node->probes->majority_us;
-    out->clock_ahead_ms = node->probes->clock_ms;
+    out->degraded = node->reports->own.degraded;
+    out->majority_round_trip_us = node->reports->majority_us;
+    out->clock_ahead_ms = node->reports->clock_ms;
 }
 
-void probes_member(const struct node *node, struct node_member *member)
+void reports_member(const struct node *node, struct node_member *member)
 {
-    const struct cluster_sample *all = &node->probes->all;
+    const struct cluster_sample *all = &node->reports->all;
     const struct peer *peer = peers_find(node, member->id);
-    member->probes_unanswered = peer != NULL ? peer->probe.unanswered : 0;
-    member->round_trip_us = measured_round_trip_us(&node->probes->own, member->id);
+    member->reports_unanswered = peer != NULL ? peer->probe.unanswered : 0;
+    member->round_trip_us = measured_round_trip_us(&node->reports->own, member->id);
     for (uint32_t i = 0; i < all->n; i++) {
         if (all->at[i].id != member->id)
             continue;

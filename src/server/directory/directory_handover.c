@@ -1,5 +1,5 @@
-/* release.c - pauses a running node while a tool works on its data directory. */
-#include <server/directory/release.h>
+/* directory_handover.c - pauses a running node while a tool works on its data directory. */
+#include <server/directory/directory_handover.h>
 
 #include <base/clock.h>
 #include <base/error_text.h>
@@ -12,7 +12,7 @@
 #include <server/process.h>
 #include <server/stand_in.h>
 #include <server/supervisor.h>
-#include <storage/datadir/directory_release.h>
+#include <storage/datadir/handover_request.h>
 
 #include <stdio.h>
 #include <string.h>
@@ -25,7 +25,7 @@ enum {
     LEADERLESS_MIN_MS = 3000,
 };
 
-bool release_is_due(struct process *process, const struct node_status *status)
+bool directory_handover_is_due(struct process *process, const struct node_status *status)
 {
     uint64_t now_ms = clock_monotonic_ms();
     uint64_t needed_ms =
@@ -33,10 +33,10 @@ bool release_is_due(struct process *process, const struct node_status *status)
     if (status->leader != 0 || process->leaderless_since_ms == 0)
         process->leaderless_since_ms = now_ms;
     return now_ms - process->leaderless_since_ms >= needed_ms && process->directory != NULL &&
-           directory_release_is_requested(process->directory);
+           handover_is_requested(process->directory);
 }
 
-bool release_answer_restore(const struct process *process, const char *refusal)
+bool directory_handover_answer_restore(const struct process *process, const char *refusal)
 {
     const struct options *options = &process->options;
     struct restore_answer answer;
@@ -54,14 +54,14 @@ bool release_answer_restore(const struct process *process, const char *refusal)
     return false;
 }
 
-int release_wait_and_restart(const struct process *process)
+int directory_handover_and_restart(const struct process *process)
 {
     bool is_stopped = false;
     waiting_begin();
     struct stand_in *stand_in =
         stand_in_start(&process->options, process->client_tls, PHASE_HANDED_OVER);
     log_info("pausing, because holdfast recover or restore has asked for the data directory", "");
-    while (!is_stopped && directory_release_is_pending(process->path))
+    while (!is_stopped && handover_is_pending(process->path))
         is_stopped = waiting_sleep_or_stop();
     stand_in_stop(stand_in);
     if (is_stopped)

@@ -1,16 +1,16 @@
-/* directory_release.h - lets `holdfast recover --running` and `holdfast restore --running` borrow
+/* handover_request.h - lets `holdfast recover --running` and `holdfast restore --running` borrow
  * the data directory of a running node.
  *
  * These tools need the directory for themselves.  But if the node is a container's main process,
  * stopping the node also kills the tool.  So the tool asks the node to release the directory.  If
  * the node agrees, it closes its files and its raft port, waits until the tool exits, and starts
- * again.  src/server/directory/release.h says when it agrees.
+ * again.  src/server/directory/directory_handover.h says when it agrees.
  *
  * The tool asks by locking one byte of the file LOCK.  The kernel drops that lock when the tool
  * exits or crashes, so no stale request is left behind.  A restore also needs an answer, which the
  * node writes into that file. */
-#ifndef HOLDFAST_DIRECTORY_RELEASE_H
-#define HOLDFAST_DIRECTORY_RELEASE_H
+#ifndef STORAGE_DATADIR_HANDOVER_REQUEST_H
+#define STORAGE_DATADIR_HANDOVER_REQUEST_H
 
 #include <base/config/values.h>
 #include <base/err.h>
@@ -27,15 +27,14 @@ struct data_directory;
  *
  * Returns ERR_TIMEOUT, without setting `why`, if the node keeps the directory open.  Any other
  * error is described in `why`. */
-MUST_CHECK enum err directory_request_release(const char *path, unsigned wait_ms,
-                                              struct error_text *why);
+MUST_CHECK enum err handover_request(const char *path, unsigned wait_ms, struct error_text *why);
 
 /* Returns true if another process, such as `holdfast recover --running`, is asking this node to
  * close its data directory. */
-bool directory_release_is_requested(const struct data_directory *directory);
+bool handover_is_requested(const struct data_directory *directory);
 /* Returns true while another process needs the data directory `path`.  The caller must not have the
  * directory open. */
-bool directory_release_is_pending(const char *path);
+bool handover_is_pending(const char *path);
 
 /* ---- Restoring beside a node that waits without data */
 

@@ -1,9 +1,9 @@
-/* guard.h - rejects requests that evhttp would misread.
+/* head_check.h - rejects requests that evhttp would misread.
  *
  * The "head" of a request is its request line and its headers, up to and including the empty line.
  * The functions here only inspect bytes: they do no I/O and allocate nothing. */
-#ifndef HTTP_REQUEST_GUARD_H
-#define HTTP_REQUEST_GUARD_H
+#ifndef HTTP_REQUEST_HEAD_CHECK_H
+#define HTTP_REQUEST_HEAD_CHECK_H
 
 #include <base/error_text.h>
 #include <http/http.h>

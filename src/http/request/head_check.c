@@ -1,11 +1,11 @@
-/* guard.c - checks the request line and the headers before evhttp parses them.
+/* head_check.c - checks the request line and the headers before evhttp parses them.
  *
  * evhttp's parser accepts bare line feeds, folded headers, NULs that cut a value, "+5" as a length,
  * repeated lengths, absolute URIs and requests without Host.  Each of these can make a proxy and
  * our server see different requests in the same bytes (request smuggling), so this file rejects
  * them all.  It also rejects every request that evhttp would refuse itself, because evhttp answers
  * with an HTML page instead of our JSON error. */
-#include <http/request/guard.h>
+#include <http/request/head_check.h>
 
 #include <base/slice.h>
 

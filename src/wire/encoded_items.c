@@ -1,4 +1,5 @@
-/* kv_page.c - encodes and decodes items (a key with its value) and changes (a put or a delete).
+/* encoded_items.c - encodes and decodes items (a key with its value) and changes (a put or a
+ * delete).
  *
  * A change is encoded as an item, whose `version` field is 0 for a delete.  If the item's flags
  * include FLAG_PREVIOUS_FOLLOWS, the next item is the same key as it was before the change. */
@@ -18,7 +19,7 @@ enum {
     FLAG_EXPIRED = 1 << 2,
 };
 
-void kv_page_reserve(struct kv_page *page, size_t size)
+void encoded_items_reserve(struct encoded_items *page, size_t size)
 {
     if (size <= page->capacity)
         return;
@@ -26,19 +27,19 @@ void kv_page_reserve(struct kv_page *page, size_t size)
     page->bytes = memory_grow(page->bytes, size, 1);
 }
 
-static struct writer reserve(struct kv_page *page, size_t size)
+static struct writer reserve(struct encoded_items *page, size_t size)
 {
     size_t needed = page->size + size;
     if (needed > page->capacity) {
         size_t grown = page->capacity + page->capacity / 2 + CAPACITY_MIN;
-        kv_page_reserve(page, needed > grown ? needed : grown);
+        encoded_items_reserve(page, needed > grown ? needed : grown);
     }
     struct writer writer = writer_of(page->bytes + page->size, size);
     page->size = needed;
     return writer;
 }
 
-static void add_item(struct kv_page *page, const struct kv_item *item, unsigned flags)
+static void add_item(struct encoded_items *page, const struct kv_item *item, unsigned flags)
 {
     bool has_value = item->value.size > 0;
     struct writer writer = reserve(page, KV_ITEM_OVERHEAD + item->key.size + item->value.size);
@@ -53,12 +54,12 @@ static void add_item(struct kv_page *page, const struct kv_item *item, unsigned 
     write_slice(&writer, item->value);
 }
 
-void kv_page_add(struct kv_page *page, const struct kv_item *item)
+void encoded_items_add(struct encoded_items *page, const struct kv_item *item)
 {
     add_item(page, item, 0);
 }
 
-void kv_page_add_change(struct kv_page *page, const struct kv_change *change)
+void encoded_items_add_change(struct encoded_items *page, const struct kv_change *change)
 {
     const struct kv_item deleted = { .key = change->item.key, .revision = change->item.revision };
     add_item(page, change->deleted ? &deleted : &change->item,
@@ -68,16 +69,16 @@ void kv_page_add_change(struct kv_page *page, const struct kv_change *change)
         add_item(page, &change->previous, 0);
 }
 
-void kv_page_append(struct kv_page *page, struct slice encoded)
+void encoded_items_append(struct encoded_items *page, struct slice encoded)
 {
     if (encoded.size > 0)
         slice_copy(reserve(page, encoded.size).at, encoded);
 }
 
-void kv_page_clear(struct kv_page *page)
+void encoded_items_clear(struct encoded_items *page)
 {
     free(page->bytes);
-    *page = (struct kv_page){ 0 };
+    *page = (struct encoded_items){ 0 };
 }
 
 static bool take_item(struct slice *items, struct kv_item *out, unsigned *flags)
@@ -107,7 +108,8 @@ bool kv_items_next(struct slice *items, struct kv_item *out)
     return take_item(items, out, &flags);
 }
 
-static bool next_item(const struct kv_page *page, size_t *at, struct kv_item *out, unsigned *flags)
+static bool next_item(const struct encoded_items *page, size_t *at, struct kv_item *out,
+                      unsigned *flags)
 {
     if (*at >= page->size)
         return false;
@@ -118,19 +120,20 @@ static bool next_item(const struct kv_page *page, size_t *at, struct kv_item *ou
     return true;
 }
 
-bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out)
+bool encoded_items_next(const struct encoded_items *page, size_t *at, struct kv_item *out)
 {
     unsigned flags;
     return next_item(page, at, out, &flags);
 }
 
-bool kv_page_next_change(const struct kv_page *page, size_t *at, struct kv_change *out)
+bool encoded_items_next_change(const struct encoded_items *page, size_t *at, struct kv_change *out)
 {
     unsigned flags;
     if (!next_item(page, at, &out->item, &flags))
         return false;
     out->deleted = out->item.version == 0;
     out->expired = flags & FLAG_EXPIRED;
-    out->has_previous = (flags & FLAG_PREVIOUS_FOLLOWS) && kv_page_next(page, at, &out->previous);
+    out->has_previous =
+        (flags & FLAG_PREVIOUS_FOLLOWS) && encoded_items_next(page, at, &out->previous);
     return true;
 }

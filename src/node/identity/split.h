@@ -1,4 +1,4 @@
-/* split_guard.h - keeps an old cluster from serving while a new cluster that has replaced it runs.
+/* split.h - keeps an old cluster from serving while a new cluster that has replaced it runs.
  *
  * `holdfast recover` and `holdfast restore` create a new cluster, normally while the members of the
  * old one are unreachable.  If a majority of the old members came back, both clusters would accept
@@ -23,8 +23,8 @@
  *
  * docs/internals/MEMBERSHIP.md ("After a recovery or restore") gives the reasons, and says how a
  * fence ends. */
-#ifndef NODE_MEMBERSHIP_SPLIT_GUARD_H
-#define NODE_MEMBERSHIP_SPLIT_GUARD_H
+#ifndef NODE_IDENTITY_SPLIT_H
+#define NODE_IDENTITY_SPLIT_H
 
 #include <node/node.h>
 #include <node/shared/node_private.h>

@@ -1,6 +1,6 @@
-/* release.h - makes a running node close and unlock ("release") its data directory, so that
- * `holdfast recover --running` or `holdfast restore --running` can work on it
- * (directory_release.h).
+/* directory_handover.h - makes a running node close and unlock ("release") its data directory, so
+ * that `holdfast recover --running` or `holdfast restore --running` can work on it
+ * (handover_request.h).
  *
  * A recovery takes a node out of its cluster for good, so it must not hit a working cluster by
  * mistake.  The node therefore releases its directory only if it has had no leader for longer than
@@ -30,8 +30,8 @@
  * All this requires that a round reaches every node.  Every address in DNS must reply, and the
  * replies must come from at least --expect different nodes, including the asking one.  So a node is
  * missed only if there are more nodes than --expect, and DNS omits it. */
-#ifndef SERVER_RELEASE_H
-#define SERVER_RELEASE_H
+#ifndef SERVER_DIRECTORY_DIRECTORY_HANDOVER_H
+#define SERVER_DIRECTORY_DIRECTORY_HANDOVER_H
 
 #include <stdbool.h>
 
@@ -40,16 +40,16 @@ struct node_status;
 
 /* Returns true if `holdfast recover --running` has asked the node to unlock its data directory, and
  * the node has had no leader for several election timeouts.  The caller must then close the node
- * and call release_wait_and_restart.  Call about once a second while the node runs. */
-bool release_is_due(struct process *process, const struct node_status *status);
+ * and call directory_handover_and_restart.  Call about once a second while the node runs. */
+bool directory_handover_is_due(struct process *process, const struct node_status *status);
 
 /* Answers `holdfast restore --running`, and agrees if `refusal` is NULL.  Returns true if the node
- * has agreed.  The caller must then end the startup, and call release_wait_and_restart. */
-bool release_answer_restore(const struct process *process, const char *refusal);
+ * has agreed.  The caller must then end the startup, and call directory_handover_and_restart. */
+bool directory_handover_answer_restore(const struct process *process, const char *refusal);
 
 /* Waits until the tool has finished with the data directory, and then restarts
  * the process.  The node must already be closed.  Returns an exit status only if SIGTERM or SIGINT
  * arrives first, or if the restart fails. */
-int release_wait_and_restart(const struct process *process);
+int directory_handover_and_restart(const struct process *process);
 
 #endif

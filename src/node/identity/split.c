@@ -1,10 +1,10 @@
-/* split_guard.c - detects that `holdfast recover` or `restore` has created a newer copy of a
+/* split.c - detects that `holdfast recover` or `restore` has created a newer copy of a
  * cluster while the old cluster still runs.
  *
  * A member of the new cluster only reports the conflict.  A member of the old cluster may be
  * *fenced*: it stops voting and serving clients, so that the two clusters do not both accept
- * writes.  split_guard.h has the rules. */
-#include <node/identity/split_guard.h>
+ * writes.  split.h has the rules. */
+#include <node/identity/split.h>
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
@@ -28,7 +28,7 @@
 #include <string.h>
 
 struct split {
-    /* The time at which this node last resumed serving after being fenced (split_guard.h), or else
+    /* The time at which this node last resumed serving after being fenced (split.h), or else
      * the time at which the process started.  When the node measures how long it has had no leader,
      * it ignores the time before this moment. */
     uint64_t counting_from_ms;
@@ -226,7 +226,7 @@ static void review_fence(struct node *node)
 
 /* Runs periodically.  If this node has found a newer cluster (one recovered or restored from our
  * cluster's data), decides whether the node may keep serving, or must set `modes.fenced` and
- * refuse clients.  split_guard.h has the rules. */
+ * refuse clients.  split.h has the rules. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;

@@ -1,10 +1,10 @@
-/* question.c - delivers one HTTP request, such as a request to join, from a new node to a member of
- * the cluster.  If the new node cannot connect, it waits for a member to connect and fetch the
- * request.  question.h describes the exchange.
+/* ask_member.c - delivers one HTTP request, such as a request to join, from a new node to a member
+ * of the cluster.  If the new node cannot connect, it waits for a member to connect and fetch the
+ * request.  ask_member.h describes the exchange.
  *
  * The new node's main event loop is not running yet.  So the functions here block, and run a
  * private event loop while they wait. */
-#include <server/bootstrap/question.h>
+#include <server/bootstrap/ask_member.h>
 
 #include <base/address.h>
 #include <base/blob.h>
@@ -26,8 +26,8 @@
 
 enum { REQUEST_TIMEOUT_MS = 5000, RESPONSE_MAX = 1024 * 1024 };
 
-struct http_client_request question_request(struct tls *tls, unsigned key, const char *address,
-                                            struct slice join)
+struct http_client_request ask_member_request(struct tls *tls, unsigned key, const char *address,
+                                              struct slice join)
 {
     return (struct http_client_request){
         .address = address,
@@ -43,9 +43,9 @@ struct http_client_request question_request(struct tls *tls, unsigned key, const
     };
 }
 
-enum err question_listen(struct event_base *base, const struct options *options, struct tls *tls,
-                         http_handler_fn *handler, void *arg, struct http_server **out,
-                         struct error_text *why)
+enum err ask_member_listen(struct event_base *base, const struct options *options, struct tls *tls,
+                           http_handler_fn *handler, void *arg, struct http_server **out,
+                           struct error_text *why)
 {
     struct http_config config = {
         .address = options->raft_listen,
@@ -64,14 +64,14 @@ enum err question_listen(struct event_base *base, const struct options *options,
     return http_server_new(base, &config, handler, NULL, arg, out, why);
 }
 
-void question_refuse(struct http_request *request)
+void ask_member_refuse(struct http_request *request)
 {
     static const char body[] = "{\"error\":{\"code\":\"no_leader\",\"message\":\"this node has not "
                                "joined a cluster yet\",\"outcome\":\"not_applied\"}}";
     http_reply(request, 503, "application/json", NULL, 0, slice_text(body));
 }
 
-void question_reply(struct http_request *request, struct json *json)
+void ask_member_reply(struct http_request *request, struct json *json)
 {
     json_close(json, '}');
     http_reply(request, 200, "application/json", NULL, 0, json_slice(json));
@@ -102,7 +102,7 @@ bool certificate_matches_host(struct bufferevent *connection, const char *addres
 
 /* Returns true if the incoming HTTP `request` is from a member of the cluster that we want to join.
  *
- * We hand our join request to such a member when it connects to us (question.h).  An unrelated
+ * We hand our join request to such a member when it connects to us (ask_member.h).  An unrelated
  * cluster may still list our address and connect too, and must not get our join request. */
 static bool is_from_member(const struct question *question, struct http_request *request)
 {
@@ -119,17 +119,17 @@ static void hand_out(const struct question *question, struct http_request *reque
 {
     struct json json;
     json_init_object(&json);
-    json_id(&json, "ticket", question->ticket);
+    json_id(&json, "nonce", question->nonce);
     json_string(&json, "join", question->join);
-    question_reply(request, &json);
+    ask_member_reply(request, &json);
 }
 
 static bool take_answer(struct question *question, struct http_request *request)
 {
-    const char *text = http_request_header(request, TICKET_HEADER);
+    const char *text = http_request_header(request, NONCE_HEADER);
     const char *status = http_request_header(request, QUESTION_STATUS_HEADER);
-    uint64_t ticket;
-    if (text == NULL || !text_read_id(slice_text(text), &ticket) || ticket != question->ticket ||
+    uint64_t nonce;
+    if (text == NULL || !text_read_id(slice_text(text), &nonce) || nonce != question->nonce ||
         status == NULL || strlen(status) != 3)
         return false;
     blob_unref(question->response.body);
@@ -149,22 +149,22 @@ static void on_request(void *arg, struct http_request *request)
     else if (slice_equal(path, slice_text("/raft/answer")) && take_answer(question, request))
         http_reply(request, 200, "application/json", NULL, 0, slice_text("{}"));
     else
-        question_refuse(request);
+        ask_member_refuse(request);
 }
 
 /* ---- sending the request to a member */
 
-void question_init(struct question *question, const struct process *process,
-                   const struct address_list *members, struct slice join)
+void ask_member_init(struct question *question, const struct process *process,
+                     const struct address_list *members, struct slice join)
 {
     *question = (struct question){
         .process = process, .members = members, .join = join, .base = event_base_new()
     };
     require_memory(question->base != NULL);
-    random_bytes(&question->ticket, sizeof question->ticket);
+    random_bytes(&question->nonce, sizeof question->nonce);
 }
 
-void question_fini(struct question *question)
+void ask_member_fini(struct question *question)
 {
     blob_unref(question->response.body);
     http_server_free(question->server);
@@ -182,12 +182,12 @@ static void on_response(void *arg, const struct http_client_response *response)
     event_base_loopbreak(question->base);
 }
 
-void question_ask(struct question *question, unsigned key, const char *address,
-                  struct http_client_response *out)
+void ask_member_send(struct question *question, unsigned key, const char *address,
+                     struct http_client_response *out)
 {
     const struct process *process = question->process;
     struct http_client_request request =
-        question_request(process->peer_tls, key, address, question->join);
+        ask_member_request(process->peer_tls, key, address, question->join);
     struct error_text why;
     if (question->response.body == NULL) {
         question->client = http_client_start(question->base, &request, on_response, question);
@@ -198,8 +198,8 @@ void question_ask(struct question *question, unsigned key, const char *address,
     *out = question->response;
     question->response.body = NULL;
     if (out->failure != HTTP_CLIENT_OK && question->server == NULL &&
-        question_listen(question->base, &process->options, process->peer_tls, on_request, question,
-                        &question->server, &why) != OK)
+        ask_member_listen(question->base, &process->options, process->peer_tls, on_request,
+                          question, &question->server, &why) != OK)
         log_debug("members cannot dial this node yet", "why=\"%s\"", why.text);
 }
 
@@ -209,7 +209,7 @@ static void on_paused(evutil_socket_t fd, short what, void *base)
     event_base_loopbreak(base);
 }
 
-void question_pause(struct question *question, uint32_t ms)
+void ask_member_pause(struct question *question, uint32_t ms)
 {
     struct event *timer = http_event_new(question->base, 0, -1, 0, on_paused, question->base);
     event_add(timer, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
