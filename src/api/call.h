@@ -1,9 +1,8 @@
 /* call.h - a `struct call` holds one client request from its arrival until its response.
  *
  * A handler reads the HTTP request.  Then it either answers at once (call_reply* and call_fail* in
- * respond.h), or asks the Raft node for something by submitting `call->op` (an "op" is a request to
- * the node, see op.h).  When the node has completed the op, the handler's `finish` callback runs,
- * and answers or submits the next op.
+ * respond.h), or asks the Raft node for something by submitting `call->op`.  When the node has
+ * completed the op, the handler's `finish` callback runs, and answers or submits the next op.
  *
  * The response frees the call, and a submitted op may complete at once.  So a handler must not
  * touch the call after call_reply*, call_fail* or call_submit*.  A handler may run on another

@@ -1,5 +1,4 @@
-/* witness_port.c - decides which client requests a witness serves.  A witness is a member that
- * votes but stores no data.
+/* witness_port.c - decides which client requests a witness serves.
  *
  * A witness has no keys, roles or tokens, so it serves only the routes that describe itself and the
  * members.  In particular it forwards no membership changes, because it cannot know whether the

@@ -6,8 +6,8 @@
 
 struct call;
 
-/* If this node is a witness (a voter without data) and cannot serve the request, answers with an
- * error and returns true.  Otherwise returns false. */
+/* If this node is a witness and cannot serve the request, answers with an error and returns true.
+ * Otherwise returns false. */
 bool witness_port_refuses(struct call *call);
 
 #endif

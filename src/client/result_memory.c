@@ -65,8 +65,7 @@ void result_save(struct result *result, struct result *before)
 }
 
 /* Ranks how useful an error is to the user.  A failure without any response ranks lowest.  Next
- * comes the refusal of a witness, a member that has no data and refuses all reads and writes.  Any
- * other error from a node ranks highest. */
+ * comes the refusal of a witness.  Any other error from a node ranks highest. */
 static int usefulness(const struct holdfast_result *r)
 {
     if (r->code[0] == '\0')

@@ -228,8 +228,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         read_socket(connection);
         return;
     }
-    /* A stranger is a connection that is not yet trusted.  It must wait in a queue for its turn to
-     * be read (stranger_queue.h). */
+    /* It must wait in a queue for its turn to be read (stranger_queue.h). */
     event_del(connection->readable);
     /* The connection may be queued already, if connection_resume_reading has re-added the event. */
     if (connection->stranger.is_waiting)

@@ -87,8 +87,8 @@ struct http_config {
     uint32_t write_timeout_ms;
     int priority; /* The libevent priority at which the server's connections are served. */
     /* Set this for the raft port, which is meant only for cluster members.  Each connection then
-     * counts as a *stranger* (an unverified sender) until the handler calls http_request_trust.  On
-     * other ports, a connection is a stranger only during its TLS handshake.
+     * counts as a *stranger* until the handler calls http_request_trust.  On other ports, a
+     * connection is a stranger only during its TLS handshake.
      *
      * The server reads from strangers at the lowest priority, gives them only a small share of the
      * event loop's time, and closes each one after its first response. */

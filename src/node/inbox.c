@@ -251,8 +251,7 @@ static bool is_ignored(const struct node *node, const struct frame *frame, bool 
     return peers_is_frame_fenced(node, frame) || (involves_witness && needs_data(frame));
 }
 
-/* Passes each frame (an encoded message from the peer) to the module that handles its type.
- * Returns false if a frame is damaged. */
+/* Passes each frame to the module that handles its type.  Returns false if a frame is damaged. */
 static bool dispatch_frames(struct node *node, const struct envelope *envelope, struct blob *body,
                             struct slice frames)
 {

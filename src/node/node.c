@@ -660,8 +660,8 @@ struct node_task {
      * to a quarter of the remaining budget before `run` is called.  0 for tasks that need no
      * budget. */
     unsigned budget_divisor;
-    /* True if the task also runs on a witness, a voter without data.  Otherwise a witness calls
-     * neither `run` nor `deadline`. */
+    /* True if the task also runs on a witness.  Otherwise a witness calls neither `run` nor
+     * `deadline`. */
     bool runs_on_witness;
 };
 

@@ -239,8 +239,8 @@ struct node_status {
     uint64_t repairs; /* The number of completed repairs since the data directory was created. */
     bool repaired; /* True if this node has replaced a damaged state since the process started. */
     bool scrubbing;
-    /* The wall-clock time at which the last scrub (a check of the state for damage) ended.  It is 0
-     * until this process has finished a scrub. */
+    /* The wall-clock time at which the last scrub ended.  It is 0 until this process has finished a
+     * scrub. */
     uint64_t scrubbed_ms;
     bool defragmenting;
     uint64_t last_backup_ms; /* The wall-clock time of the last verified backup, or 0. */
@@ -319,8 +319,8 @@ struct node_status {
      * missing voter.  The field is set on the leader and on followers. */
     uint64_t fewer_copies_ms;
     /* True if the leader has stopped waiting for this node's acknowledgements, and forms its
-     * majority with the witness (a voter without data).  This node's log may then lack committed
-     * entries, so the node fails readiness checks. */
+     * majority with the witness.  This node's log may then lack committed entries, so the node
+     * fails readiness checks. */
     bool bypassed;
     /* The log index that this node must reach to get the witness's vote.  The witness stores no
      * log, only this position (its "mark").  The field is 0 unless the mark is blocking an
@@ -457,7 +457,8 @@ struct other_cluster {
 
 /* Suppose that most members of a cluster lose their disks.  When they restart, they may form a new,
  * empty cluster at the same addresses.  A member that still has the old data, and finds the new
- * cluster at the address of one of its former peers, is called a *survivor*.  See src/node/identity/survivors.h. */
+ * cluster at the address of one of its former peers, is called a *survivor*.  See
+ * src/node/identity/survivors.h. */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];

@@ -68,8 +68,8 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
 /* Lists in `out->waits_for` the unavailable voters whose return would let the cluster elect a
  * leader.
  *
- * Call when the witness (a voter without a log) refuses to vote for this node, because this node's
- * log ends before the index `mark`.  Only another voter can have the missing entries. */
+ * Call when the witness refuses to vote for this node, because this node's log ends before the
+ * index `mark`.  Only another voter can have the missing entries. */
 static void note_witness_refusal(const struct node *node, raft_index mark, struct node_status *out)
 {
     struct node_member members[MEMBERS_MAX];
@@ -235,8 +235,8 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         member->blocked = peer != NULL && peer->is_blocked;
         if (peer != NULL && node->role == RAFT_LEADER)
             member->acknowledge_us = peer->pace.ack_us;
-        /* The initial configuration does not say which members are witnesses (voters that store no
-         * log).  So a member also counts as a witness if its own status report says so. */
+        /* The initial configuration does not say which members are witnesses.  So a member also
+         * counts as a witness if its own status report says so. */
         member->witness =
             at->witness || (peer != NULL ? peer->report.witness : node_is_witness(node));
         member->can_lead = at->voter && !member->witness && health_of(node, at->id) <= HEALTH_FULL;

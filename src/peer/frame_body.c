@@ -1,5 +1,5 @@
 /* frame_body.c - builds and receives bodies, the units in which nodes exchange messages.  A body is
- * an envelope that names sender and receiver, followed by frames (encoded messages).
+ * an envelope that names sender and receiver, followed by frames.
  *
  * For sending, this file packs as many queued frames as fit into one body.  On receipt, it checks
  * the envelope and passes the frames to the node. */
@@ -21,9 +21,9 @@
 
 enum {
     LOG_INTERVAL_MS = 10 * 1000,
-    /* The size limit for a body (a batch of messages), unless a single message is larger.  The
-     * receiver handles a body only when all of it has arrived.  So on a slow link, a large body
-     * would delay the messages at its start. */
+    /* The size limit for a body, unless a single message is larger.  The receiver handles a body
+     * only when all of it has arrived.  So on a slow link, a large body would delay the messages at
+     * its start. */
     BODY_BYTES = 1024 * 1024,
 };
 

@@ -138,8 +138,8 @@ struct sender {
  * number, which is at least 1.  Returns the batch's size in bytes, including its header (the
  * envelope).  `queue` must not be empty. */
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);
-/* Writes the envelope (the header of a batch of frames) for `n_frames` frames from this node to the
- * peer `to`.  `out` must have space for ENVELOPE_SIZE bytes. */
+/* Writes the envelope for `n_frames` frames from this node to the peer `to`.  `out` must have space
+ * for ENVELOPE_SIZE bytes. */
 void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, unsigned char *out);
 /* Appends one batch of messages to `out`: an envelope for the peer `to`, and the first `n_frames`
  * frames of `queue`.  Those frames are removed from the queue. */

@@ -1,6 +1,6 @@
-/* frame_queue.c - a ring buffer of outgoing frames (encoded messages).  A full queue drops its
- * oldest frame, because newer messages usually supersede older ones.  The loss is safe: Raft
- * resends whatever is still needed. */
+/* frame_queue.c - a ring buffer of outgoing frames.  A full queue drops its oldest frame, because
+ * newer messages usually supersede older ones.  The loss is safe: Raft resends whatever is still
+ * needed. */
 #include <peer/frame_queue.h>
 
 #include <stdlib.h>

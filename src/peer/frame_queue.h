@@ -1,5 +1,5 @@
-/* frame_queue.h - a queue of frames (encoded messages) that wait to be sent to a peer.  Both their
- * number and their total size are limited. */
+/* frame_queue.h - a queue of frames that wait to be sent to a peer.  Both their number and their
+ * total size are limited. */
 #ifndef PEER_FRAME_QUEUE_H
 #define PEER_FRAME_QUEUE_H
 

@@ -10,8 +10,7 @@
 #include <peer/incumbent.h>
 #include <raft/raft.h>
 
-/* The headers contain one address and up to two attestations.  An attestation is a signed statement
- * that identifies a node's running process (attestation.h).  384 bytes are enough for all header
+/* The headers contain one address and up to two attestations.  384 bytes are enough for all header
  * names and the remaining short values. */
 enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * ATTESTATION_TEXT_SIZE + 384 };
 

@@ -245,9 +245,9 @@ static void note_input(struct stream *stream)
 /* Passes a received batch of messages to the node, and releases the reference to `body`.  Returns
  * false if the node no longer accepts the sender.
  *
- * A body of exactly ATTESTATION_SIZE bytes is not a batch, but an *attestation*: a signed statement
- * that the sender is still running.  This node asks the sender for an attestation when a second
- * process appears with the sender's id (incumbent.h). */
+ * A body of exactly ATTESTATION_SIZE bytes is not a batch, but an *attestation*.  This node asks
+ * the sender for an attestation when a second process appears with the sender's id
+ * (incumbent.h). */
 static bool take_body(struct stream *stream, struct blob *body)
 {
     _Static_assert((int)ATTESTATION_SIZE < (int)ENVELOPE_SIZE,

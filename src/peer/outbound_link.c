@@ -2,9 +2,9 @@
  * and reconnecting with backoff.
  *
  * The connection begins with a greeting: an HTTP upgrade request that identifies this node.  If the
- * peer accepts with status 101, HTTP ends.  The connection then carries batches of frames (encoded
- * messages).  Each batch is called a body, and is prefixed with its size.  No frame is sent before
- * the peer has accepted.  So if a greeting fails, the queued frames have certainly not been sent.
+ * peer accepts with status 101, HTTP ends.  The connection then carries batches of frames.  Each
+ * batch is called a body, and is prefixed with its size.  No frame is sent before the peer has
+ * accepted.  So if a greeting fails, the queued frames have certainly not been sent.
  *
  * A size of 0 is a ping, which the peer answers.  If several pings in a row get no answer, the
  * connection is closed.  On a slow network, pings can be stuck behind a large body, which would

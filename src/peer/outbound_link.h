@@ -1,5 +1,5 @@
-/* outbound_link.h - a link queues frames (encoded messages) for one peer, and sends them over one
- * connection.  Each peer has two links, one for control messages and one for bulk data (enum lane).
+/* outbound_link.h - a link queues frames for one peer, and sends them over one connection.  Each
+ * peer has two links, one for control messages and one for bulk data (enum lane).
  *
  * A link connects when it first has something to send, and keeps the connection open.  No frames
  * come back on that connection: the peer replies through its own links.  If this node cannot

@@ -107,8 +107,8 @@ static bool leader_is_alive(const struct raft *r)
 }
 
 /* Returns true if the "candidate's log is at least as up-to-date as receiver's log" (paper §5.4.1).
- * If this server is a witness (a voter without a log), raft_last_position returns the latest index
- * and term that a leader has reported (rule 1 in docs/internals/WITNESS.md). */
+ * If this server is a witness, raft_last_position returns the latest index and term that a leader
+ * has reported (rule 1 in docs/internals/WITNESS.md). */
 static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };

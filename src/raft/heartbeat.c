@@ -96,8 +96,7 @@ raft_msec leader_deadline(const struct raft *r)
 }
 
 /* Resends whatever may have been lost on the way to a follower that has just answered a heartbeat:
- *   - A witness (a voter without a log) is asked again to acknowledge the last log index that
- *     was sent to it (`mark_sent`).
+ *   - A witness is asked again to acknowledge the last log index that was sent to it (`mark_sent`).
  *   - A follower that needs a snapshot is offered the snapshot again.
  *   - A follower with unanswered appends gets an empty append, which it rejects if it lacks the
  *     preceding entries.  The leader thus resends large batches only if they were really lost.

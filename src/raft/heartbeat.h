@@ -4,8 +4,7 @@
 
 #include <raft/raft.h>
 
-/* Sends a heartbeat to every other server.  Witnesses (voters without a log) are skipped unless
- * `to_witnesses` is true. */
+/* Sends a heartbeat to every other server.  Witnesses are skipped unless `to_witnesses` is true. */
 void heartbeat_all(struct raft *r, bool to_witnesses);
 
 /* Returns the time at which the leader will consider a member to have been silent for too long.

@@ -117,8 +117,8 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
     return true;
 }
 
-/* Returns true if the configuration `new` turns a witness (a member without a log) into a full
- * member, or the reverse.  The caller refuses such a change. */
+/* Returns true if the configuration `new` turns a witness into a full member, or the reverse.  The
+ * caller refuses such a change. */
 static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {

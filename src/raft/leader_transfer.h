@@ -5,8 +5,7 @@
 #include <raft/raft.h>
 
 /* Handles the event RAFT_TRANSFER.  Returns RAFT_BUSY if a transfer is already in progress.
- * Returns RAFT_INVALID if the target is this server, is not a voter, or is a witness (a voter
- * without a log). */
+ * Returns RAFT_INVALID if the target is this server, is not a voter, or is a witness. */
 enum raft_status on_transfer(struct raft *r, raft_id to);
 
 /* Among the voters other than this server, finds the one whose log matches this server's log the

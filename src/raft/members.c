@@ -198,9 +198,9 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
         uint32_t slot = raft_slot(r, id[i]);
         bool is_removed = slot == r->n_slots;
         /* The leader keeps a slot for a removed server and keeps sending it the log, so that the
-         * server learns of its removal.  A removed witness (a voter without a log) loses its slot
-         * at once, because it must never be sent entries.  If it kept the slot, it would get
-         * entries, because slot_is_witness recognizes only current members. */
+         * server learns of its removal.  A removed witness loses its slot at once, because it must
+         * never be sent entries.  If it kept the slot, it would get entries, because
+         * slot_is_witness recognizes only current members. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (is_removed && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);

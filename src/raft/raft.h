@@ -59,9 +59,8 @@ enum {
     /* The most messages that one call of raft_step can produce. */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
     RAFT_VOTERS_MAX = 7, /* This limit must equal VOTERS_MAX in limits.h. */
-    /* The interval at which a witness (a voter without a log) saves the commit index that
-     * heartbeats report.  The witness refuses to vote for a candidate whose log ends before the
-     * saved position (the "mark").
+    /* The interval at which a witness saves the commit index that heartbeats report.  The witness
+     * refuses to vote for a candidate whose log ends before the saved position (the "mark").
      *
      * If the leader needs the witness for its majority, it asks the witness to acknowledge an
      * entry.  The witness then saves that entry's position as its mark at once. */
@@ -194,9 +193,9 @@ enum raft_msg_type {
      * (paper §7).  The message contains no snapshot data.  The follower sends an append reply once
      * it has caught up. */
     RAFT_SNAPSHOT,
-    /* The leader sends this instead of RAFT_APPEND to a witness, a voter that stores no log.  The
-     * witness saves only the index and term of the given entry, and then sends an append reply as
-     * if it had stored the log up to that entry. */
+    /* The leader sends this instead of RAFT_APPEND to a witness.  The witness saves only the index
+     * and term of the given entry, and then sends an append reply as if it had stored the log up to
+     * that entry. */
     RAFT_MARK,
     RAFT_MSG_TYPES
 };
@@ -279,12 +278,12 @@ struct raft_msg {
              * confirmation.  For example, if the follower sent the ping at 1000 and `behind_ms` is
              * 30, then `commit` covers every entry committed by 970.  Unused if `pong` is 0. */
             uint32_t behind_ms;
-            /* True while a witness (a voter without a log) stands in for a missing voter.  New
-             * entries are then stored on fewer servers than usual. */
+            /* True while a witness stands in for a missing voter.  New entries are then stored on
+             * fewer servers than usual. */
             bool fewer_copies;
-            /* True if the leader counts the witness (a voter without a log) toward its majority in
-             * place of this follower.  The follower must then assume that some committed entries
-             * are missing from its log. */
+            /* True if the leader counts the witness toward its majority in place of this follower.
+             * The follower must then assume that some committed entries are missing from its
+             * log. */
             bool bypassed;
         } heartbeat;
         struct {
@@ -304,10 +303,9 @@ struct raft_msg {
             raft_term base_term;
         } snapshot;
         struct {
-            /* The leader asks a witness (a voter without a log) to acknowledge the log up to this
-             * index, which must belong to an entry of the leader's current term.  The witness
-             * stores only the index and the term (its "mark"), but replies as if it had stored the
-             * entries. */
+            /* The leader asks a witness to acknowledge the log up to this index, which must belong
+             * to an entry of the leader's current term.  The witness stores only the index and the
+             * term (its "mark"), but replies as if it had stored the entries. */
             raft_index index;
         } mark;
     };
@@ -338,9 +336,9 @@ enum raft_event_type {
     RAFT_DISK,
     /* Changes the configuration (paper §6, thesis 4.3).
      *
-     * The core fills in each member's incarnation (the id of its data directory), which it knows
-     * from the current configuration or from the member's replies.  If the core does not know a
-     * learner's incarnation, it leaves that field as the caller set it.
+     * The core fills in each member's incarnation, which it knows from the current configuration or
+     * from the member's replies.  If the core does not know a learner's incarnation, it leaves that
+     * field as the caller set it.
      *
      * The result is RAFT_BUSY if:
      *   - another change is under way,
@@ -492,11 +490,11 @@ struct raft_update {
     raft_id vote, leader;
     enum raft_role role;
     raft_index commit;
-    /* True while the leader needs a witness (a voter without a log) to commit entries.  New entries
-     * are then on fewer disks than usual.  A follower learns this from heartbeats. */
+    /* True while the leader needs a witness to commit entries.  New entries are then on fewer disks
+     * than usual.  A follower learns this from heartbeats. */
     bool fewer_copies;
-    /* True if the leader counts a witness (a voter without a log) toward its majority in place of
-     * this follower.  The caller should then treat this server's state as out of date. */
+    /* True if the leader counts a witness toward its majority in place of this follower.  The
+     * caller should then treat this server's state as out of date. */
     bool bypassed;
     raft_msec deadline; /* The caller must deliver RAFT_TICK no later than this time. */
 
@@ -552,8 +550,8 @@ struct raft_boot {
      * then ignores all Raft messages and never campaigns, until the caller has fetched a snapshot
      * and reported it with RAFT_INSTALLED. */
     bool stateless;
-    /* Used only by a witness, a voter without a log.  The witness votes only for candidates whose
-     * log reaches this position.  Pass the position that you last saved when an update had the flag
+    /* Used only by a witness.  The witness votes only for candidates whose log reaches this
+     * position.  Pass the position that you last saved when an update had the flag
      * RAFT_SAVE_MARK. */
     struct raft_position mark;
     /* The duration of the longest promise not to vote for others that the server may have given a

@@ -145,9 +145,8 @@ struct raft {
     raft_msec fresh_as_of;
     raft_index fresh_commit;
 
-    /* `fewer_copies` is true while the leader commits entries with the help of a witness (a voter
-     * without a log), so that the entries have fewer copies than usual.  Followers learn the flag
-     * from heartbeats.
+    /* `fewer_copies` is true while the leader commits entries with the help of a witness, so that
+     * the entries have fewer copies than usual.  Followers learn the flag from heartbeats.
      *
      * `bypassed` is true on a follower if the witness takes that follower's place in the leader's
      * majority.  A bypassed follower may lack committed entries. */
@@ -164,12 +163,11 @@ struct raft {
     /* During an election, whether each server has granted this server its pre-vote or its vote, as
      * bits of enum grant. */
     uint8_t granted[SLOTS_MAX];
-    /* The winner of a new cluster's first election must record each voter's incarnation (the id of
-     * its data directory) in the configuration.  It collects them here, from the vote replies. */
+    /* The winner of a new cluster's first election must record each voter's incarnation in the
+     * configuration.  It collects them here, from the vote replies. */
     raft_incarnation granted_incarnation[SLOTS_MAX];
-    /* The id of the witness (a voter without a log) that has granted its vote in a new cluster's
-     * first election, or 0.  The winner marks that voter as a witness in the first
-     * configuration. */
+    /* The id of the witness that has granted its vote in a new cluster's first election, or 0.  The
+     * winner marks that voter as a witness in the first configuration. */
     raft_id granted_witness;
     /* The lowest cluster version (cluster_version.h) that this server writes into the first
      * configuration, if it becomes a new cluster's first leader.  Any event may make it the leader,
@@ -185,8 +183,8 @@ struct raft {
     raft_msec quorum_timer_start;
     /* The index of the last no-op or configuration entry that this server appended as leader. */
     raft_index last_noop_or_config;
-    /* The leader uses these fields to decide whether it needs a witness (a voter that stores no
-     * log) to commit entries.  decide_witness_use in witness.c explains the decision. */
+    /* The leader uses these fields to decide whether it needs a witness to commit entries.
+     * decide_witness_use in witness.c explains the decision. */
     struct witness_use {
         /* True while commits need a witness, because the other voters are unreachable or too slow
          * to form a majority by themselves. */

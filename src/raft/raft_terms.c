@@ -17,8 +17,8 @@ static const struct raft_run *run_read(const struct raft_terms *terms, uint32_t 
     return &terms->runs[(terms->head + i) % RAFT_RUNS_MAX];
 }
 
-/* A run is a sequence of log entries with the same term.  Returns the number of the run that
- * contains the entry `index`, where 0 is the oldest run.  Requires base < index <= last. */
+/* Returns the number of the run that contains the entry `index`, where 0 is the oldest run.
+ * Requires base < index <= last. */
 static uint32_t run_of(const struct raft_terms *terms, raft_index index)
 {
     uint32_t low = 0, high = terms->n - 1;

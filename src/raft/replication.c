@@ -135,10 +135,9 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 /* Notes that the follower that sent `msg` is alive, and returns the leader's progress record for
  * it.
  *
- * A follower with a new incarnation (the id of its data directory) has lost the entries that it
- * acknowledged, so its record is reset.  This happens to a learner for which the configuration
- * records no incarnation yet.  Once one is recorded, on_message drops replies from any other
- * incarnation. */
+ * A follower with a new incarnation has lost the entries that it acknowledged, so its record is
+ * reset.  This happens to a learner for which the configuration records no incarnation yet.  Once
+ * one is recorded, on_message drops replies from any other incarnation. */
 struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg)
 {
     uint32_t slot = raft_slot(r, msg->from);
@@ -298,9 +297,9 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
     }
-    /* This reply may have completed the removal of a witness (a voter without a log).  Unlike other
-     * removed servers, a witness loses its slot at once, so `slot` may now be out of range.  If
-     * `slot` now belongs to another server, replicating to that server does no harm. */
+    /* This reply may have completed the removal of a witness.  Unlike other removed servers, a
+     * witness loses its slot at once, so `slot` may now be out of range.  If `slot` now belongs to
+     * another server, replicating to that server does no harm. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);

@@ -42,9 +42,9 @@ static void save_mark(struct raft *r)
     r->next_mark_save_at = r->now + RAFT_MARK_SAVE_MS;
 }
 
-/* Handles the leader's request that this witness (a voter without a log) acknowledge the log up to
- * an index.  Where a follower would store the entries, the witness stores only their last index and
- * term, called its mark.  raft_step holds the reply back until the mark is durable (rule 2 in
+/* Handles the leader's request that this witness acknowledge the log up to an index.  Where a
+ * follower would store the entries, the witness stores only their last index and term, called its
+ * mark.  raft_step holds the reply back until the mark is durable (rule 2 in
  * docs/internals/WITNESS.md). */
 void on_mark(struct raft *r, const struct raft_msg *msg)
 {
@@ -103,8 +103,8 @@ static bool can_store_entries(const struct raft *r, uint32_t slot)
                                r->now < contact_deadline(r, p->contact));
 }
 
-/* Returns the highest index that a majority has acknowledged, assuming that every witness (a voter
- * without a log) has acknowledged the index `witnessed`. */
+/* Returns the highest index that a majority has acknowledged, assuming that every witness has
+ * acknowledged the index `witnessed`. */
 static raft_index quorum_match_assuming(const struct raft *r, raft_index witnessed)
 {
     uint64_t match[RAFT_MEMBERS_MAX];
@@ -136,9 +136,9 @@ static void start_catch_up_round(struct raft *r, raft_index stored, raft_index t
     use->progress_at = r->now;
 }
 
-/* Sets `r->witness.is_needed`, which says whether commits rely on the witness (a voter without a
- * log).  It becomes true when too few voters with a log respond in time to form a majority, and
- * false when they have caught up (docs/internals/WITNESS.md, rule 4).
+/* Sets `r->witness.is_needed`, which says whether commits rely on the witness.  It becomes true
+ * when too few voters with a log respond in time to form a majority, and false when they have
+ * caught up (docs/internals/WITNESS.md, rule 4).
  *
  * `stored` is the highest index that has a majority without the witness.  `committable` is the
  * highest index that would have a majority with the witness. */
@@ -207,8 +207,8 @@ static raft_index choose_mark(const struct raft *r, raft_index committable)
     return test_index <= r->commit ? test_index : 0;
 }
 
-/* Decides whether commits need a witness (a voter without a log), and sets `fewer_copies` while
- * entries may be committed with its help.
+/* Decides whether commits need a witness, and sets `fewer_copies` while entries may be committed
+ * with its help.
  *
  * Also sends each witness its next "mark", a log index.  The witness saves only that index, but
  * acknowledges it as if it had stored the entries.  From then on, the witness refuses to vote for a

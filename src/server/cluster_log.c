@@ -58,7 +58,7 @@ struct cluster_log {
     uint64_t waiting_logged_ms;
     /* True if we have warned that the majority is lost, and no leader has appeared since. */
     bool quorum_lost;
-    /* When we last logged that a witness (a voter without data) prevents an election, or 0. */
+    /* When we last logged that a witness prevents an election, or 0. */
     uint64_t witness_logged_ms;
     /* When we last logged that other nodes have formed the cluster without this node, or 0. */
     uint64_t late_logged_ms;
@@ -286,10 +286,9 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
     server_advise_on_first_start(log->process, count.lowest_addr, status->applied > 0);
 }
 
-/* Logs an error if a witness (a voter without data) prevents an election although enough voters are
- * running.  There are two cases.  Either the witness refuses to vote for this node, because this
- * node lacks writes that another node has.  Or a new cluster has more than one witness, which is
- * not allowed. */
+/* Logs an error if a witness prevents an election although enough voters are running.  There are
+ * two cases.  Either the witness refuses to vote for this node, because this node lacks writes that
+ * another node has.  Or a new cluster has more than one witness, which is not allowed. */
 static void log_witness(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;

@@ -91,8 +91,7 @@ struct process {
     /* True if the node started without a data directory, and is an initial member of a new
      * cluster. */
     bool is_founder;
-    /* True if the node is a new witness (a voter without data) that must get the cluster's id
-     * from one of its --peers. */
+    /* True if the node is a new witness that must get the cluster's id from one of its --peers. */
     bool must_ask_cluster_id;
     /* True if SIGTERM or SIGINT has interrupted a wait during startup, such as the wait for other
      * nodes, or if a tool has the data directory.  The remaining steps of the startup are then

@@ -39,7 +39,7 @@ enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
  * upper bound on how much that buffer grows per unit of work.  The bound also holds while old
  * history is being deleted, because deletes are buffered too. */
 enum { WORK_BUFFER_BYTES = 32 };
-/* Changing one table row costs at least this many units of work (about 50 ns each). */
+/* Changing one table row costs at least this many units of work. */
 enum { WORK_ROW_MIN = 8 };
 
 /* Creates a state machine on top of `store`, which must outlive it.  Loads the parts of the state
@@ -116,8 +116,8 @@ MUST_CHECK enum err statemachine_verify(struct statemachine *sm);
  * are checked when statemachine_new loads them. */
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row);
 
-/* The outcome of comparing this node's state digest (a checksum of its data) with those of the
- * other nodes.  The outcome is stored in the state, so snapshots and backups include it. */
+/* The outcome of comparing this node's state digest with those of the other nodes.  The outcome is
+ * stored in the state, so snapshots and backups include it. */
 enum state_divergence {
     DIVERGENCE_NONE,
     DIVERGENCE_UNDECIDED, /* The digests differ, and no digest has a majority. */

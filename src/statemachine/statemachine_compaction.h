@@ -46,8 +46,8 @@ MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64
  * `revision` is capped at the compaction revision (statemachine_compacted).  The previous sweep
  * must have finished. */
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
-/* Returns true if a sweep (the deletion of compacted versions) has begun and not finished.  This
- * includes a sweep that a restart has interrupted. */
+/* Returns true if a sweep has begun and not finished.  This includes a sweep that a restart has
+ * interrupted. */
 bool statemachine_is_sweeping(const struct statemachine *sm);
 /* Continues to delete compacted versions, until none is left or the time budget `*work` is
  * spent. */

@@ -150,7 +150,7 @@ struct due_cursor {
 };
 /* Adds to `keys` the keys that were put with a time to live and seem to have expired by `clock_ms`,
  * a time on statemachine_lease_clock.  Starts after `cursor`, and advances it.  Deducts its cost
- * from the budget `*work` (units of about 50 ns) and stops at 0, but always makes progress.
+ * from the budget `*work` and stops at 0, but always makes progress.
  *
  * The list is only a hint.  A listed key may be deleted already, or may not be due yet: restoring a
  * backup restarts every time to live, but does not update the stored deadlines that this function
@@ -177,7 +177,7 @@ void statemachine_set_lease_due(struct statemachine *sm, struct lease *lease, ra
                                 uint64_t due_ms);
 /* Lists one page of the keys that are bound to lease `id`, starting after the key `after`, or at
  * the first key if `after` is empty.  The items have only their `key` set.  Stops when the budget
- * `*work` (units of about 50 ns) is spent, so call it again until result->complete is set.
+ * `*work` is spent, so call it again until result->complete is set.
  *
  * The list is not a consistent snapshot: it may show just some of the changes of a log entry that
  * is still being applied. */

@@ -34,13 +34,13 @@ bool statemachine_configuration(const struct statemachine *sm, struct configurat
  * Call this only if no configuration is known yet. */
 void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
 /* Encodes the cluster configuration, with the members' names and addresses, as a `struct roster`
- * (configuration.h).  The result is sent to a witness (a voter without data), which cannot learn
- * the members from a log.  The caller must release the result.  Returns NULL before the first
- * configuration entry is applied, and while the configuration is joint. */
+ * (configuration.h).  The result is sent to a witness, which cannot learn the members from a log.
+ * The caller must release the result.  Returns NULL before the first configuration entry is
+ * applied, and while the configuration is joint. */
 struct blob *statemachine_roster(const struct statemachine *sm);
 /* Stores `roster`, a list of members that statemachine_roster has encoded on another node.  This is
- * how a witness (a voter without data) learns the members, since it applies no log entries.
- * Returns false if the list is invalid, or older than the stored configuration. */
+ * how a witness learns the members, since it applies no log entries.  Returns false if the list is
+ * invalid, or older than the stored configuration. */
 bool statemachine_adopt_roster(struct statemachine *sm, struct slice roster);
 /* Copies to *out the configuration with which the cluster was first started.  Returns false if this
  * state does not have it. */
@@ -61,9 +61,8 @@ const struct member_info *statemachine_member(const struct statemachine *sm, raf
  * next entry is applied. */
 uint32_t statemachine_members(const struct statemachine *sm, struct member_info *out);
 
-/* Returns the cluster version (the feature level that all members use) at the applied index.  It
- * selects the rules for applying the next entry, so that nodes that run different releases of
- * Holdfast get the same result. */
+/* Returns the cluster version at the applied index.  It selects the rules for applying the next
+ * entry, so that nodes that run different releases of Holdfast get the same result. */
 uint16_t statemachine_version(const struct statemachine *sm);
 
 /* Returns the timeline, a number that identifies this cluster's sequence of revisions.  A cluster

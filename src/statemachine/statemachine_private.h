@@ -61,8 +61,8 @@ static inline bool exceeds_result_limit(enum write_cost cost, size_t bytes)
  * header is larger than this. */
 enum { RESULT_HEAD_BYTES = 64 };
 
-/* The estimated processor time, in units of about 50 ns, to change one record: a lease, a token, or
- * a result that is saved for retries.  Such a record is kept both in a table and in memory, so a
+/* The estimated processor time, in units of work, to change one record: a lease, a token, or a
+ * result that is saved for retries.  Such a record is kept both in a table and in memory, so a
  * change takes two lookups. */
 enum { WORK_RECORD = 2 * WORK_LOOKUP };
 
@@ -110,8 +110,8 @@ struct statemachine {
     bool configured;
     raft_index configuration_index;
     struct configuration configuration;
-    /* The checksum of the stored `configuration`.  It is part of the digest, the hash by which
-     * nodes compare their states.  It is 0 until a log entry has set the configuration. */
+    /* The checksum of the stored `configuration`.  It is part of the digest.  It is 0 until a log
+     * entry has set the configuration. */
     uint64_t configuration_checksum;
     bool has_first;
     struct configuration first; /* The cluster's first configuration.  Valid if `has_first`. */

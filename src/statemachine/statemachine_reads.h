@@ -46,7 +46,7 @@ void statemachine_prefetch(struct statemachine *sm, const struct record *entry, 
 MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
                                      struct slice key, size_t value_max, struct kv_item *out,
                                      struct blob **buffer);
-/* Returns the total cost of reading rows so far, in units of about 50 ns of processor time.
+/* Returns the total cost of reading rows so far, in units of work of processor time.
  * statemachine_get and statemachine_resolve do not report their cost.  To learn it, compare this
  * total before and after the call. */
 uint64_t statemachine_rows_work(const struct statemachine *sm);
@@ -250,9 +250,8 @@ void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL
  * `clock_ms` is on the same clock as statemachine_lease_clock.  The default is that clock's value
  * at the last applied entry.  `overdue_ms` is as in struct list_query. */
 void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms, uint64_t overdue_ms);
-/* Runs the read-only transaction `command` until it finishes or the time budget `*work` is spent
- * (in units of about 50 ns).  Until *done is set, call the function again with a new budget and
- * otherwise the same arguments.
+/* Runs the read-only transaction `command` until it finishes or the time budget `*work` is spent.
+ * Until *done is set, call the function again with a new budget and otherwise the same arguments.
  *
  * Once *done is set, `result` holds what applying `command` from the log would have produced.
  * `result` points into `run`.

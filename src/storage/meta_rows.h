@@ -25,7 +25,7 @@
  *   - The state's row exists so that backups include the id. */
 #define META_LINEAGE "lineage"
 
-/* This row exists only in the log of a witness, a member that votes but stores no data. */
+/* This row exists only in the log of a witness. */
 #define META_WITNESS "witness"
 
 enum {

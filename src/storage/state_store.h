@@ -17,7 +17,7 @@ enum state_table {
     TABLE_META, /* Rows of readable text, such as the applied index and the current revision. */
 
     /* The next six tables are equal on all nodes that have applied the same entries.  They are part
-     * of the digest, the checksum by which nodes compare their states. */
+     * of the digest. */
     TABLE_KEYS,    /* Maps each live key to its latest change in TABLE_REVISIONS. */
     TABLE_MEMBERS, /* Maps a member's id to the name and addresses that it announced. */
     TABLE_AUTH,    /* Holds roles, tokens, and the clock by which tokens expire. */
@@ -35,8 +35,8 @@ enum state_table {
      * recreates the key after a delete.  It is sorted by key and then by revision.  A read of an
      * old revision uses it to skip most of a long history. */
     TABLE_VERSIONS,
-    /* Maps a position (a revision, and a number within it) to the change made there, with its
-     * value.  New rows go to the end of this table. */
+    /* Maps a position to the change made there, with its value.  New rows go to the end of this
+     * table. */
     TABLE_REVISIONS,
     STATE_TABLES
 };

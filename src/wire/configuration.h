@@ -51,13 +51,13 @@ bool configuration_valid(const struct configuration *configuration);
 struct blob *configuration_encode(const struct configuration *configuration);
 enum { CONFIGURATION_SIZE_MAX = 16 * 1024 };
 /* Decodes a configuration.  Returns ERR_CORRUPT if the bytes are malformed, if configuration_valid
- * fails, or if a voter has no incarnation (the id of its data directory).  Returns ERR_FOREIGN if
- * the configuration has a newer cluster version than this release supports. */
+ * fails, or if a voter has no incarnation.  Returns ERR_FOREIGN if the configuration has a newer
+ * cluster version than this release supports. */
 MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuration *out);
 
-/* A witness (a voter that stores no log) cannot learn the members from log entries.  So the leader
- * sends it a roster: the current configuration, and each member's name and addresses.  The slices
- * hold bytes that are still encoded. */
+/* A witness cannot learn the members from log entries.  So the leader sends it a roster: the
+ * current configuration, and each member's name and addresses.  The slices hold bytes that are
+ * still encoded. */
 struct roster {
     raft_index index; /* The log index of the entry that holds the configuration. */
     struct slice configuration;

@@ -35,7 +35,7 @@ struct member_change {
      * the joining node itself. */
     raft_incarnation incarnation;
     bool stay_learner;
-    bool witness; /* True if the new member is a witness, a voter that stores no data. */
+    bool witness; /* True if the new member is a witness. */
     bool force;   /* If set, a learner is promoted even though it lags or is unhealthy. */
     /* If set, MEMBER_REMOVE records REMOVAL_UNTIL_RESTART as the cause. */
     bool until_restart;

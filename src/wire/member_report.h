@@ -89,8 +89,8 @@ struct member_report {
     raft_term chosen_leader_term;
     /* True if the sender has a leader, and has had one for longer than an election takes. */
     bool has_lasting_leader;
-    /* True if the sender is a witness (a voter that stores no log).  The fields `mark` and
-     * `roster_checksum` below are set only by a witness. */
+    /* True if the sender is a witness.  The fields `mark` and `roster_checksum` below are set only
+     * by a witness. */
     bool witness;
     /* The index and term of the last log entry that the witness has acknowledged. */
     struct raft_position mark;

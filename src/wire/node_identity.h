@@ -6,7 +6,7 @@
 #include <base/slice.h>
 #include <raft/raft.h>
 
-/* The size in bytes of an incarnation, the random id that each new data directory gets. */
+/* The size in bytes of an incarnation. */
 enum { INCARNATION_SIZE = 16 };
 /* The size of a data directory's secret key.  The node signs messages with this key for two
  * purposes:

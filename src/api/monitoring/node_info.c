@@ -264,8 +264,7 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
                   cluster->other.raft_addr);
 }
 
-/* Lists the "survivors" that this node knows of.  A survivor is a member that still has its data
- * after most other members have lost their disks and restarted as a new, empty cluster. */
+/* Lists the "survivors" that this node knows of. */
 static void write_survivors(struct json *out, const struct node_cluster *cluster)
 {
     if (cluster->n_survivors == 0)
@@ -391,8 +390,8 @@ static void write_set_aside(struct json *out, const char *path)
 }
 
 /* Writes what an operator needs to judge whether the cluster can lose a node now.  That includes
- * whether writes currently reach their quorum only through a witness (a voter without data), and
- * which members could take over as leader. */
+ * whether writes currently reach their quorum only through a witness, and which members could take
+ * over as leader. */
 static void write_redundancy(struct json *out, const struct node_status *status,
                              const struct node_cluster *cluster)
 {

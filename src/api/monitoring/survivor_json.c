@@ -1,6 +1,4 @@
-/* survivor_json.c - converts a struct survivor to and from JSON.  A *survivor* is a node that still
- * has the data of an old cluster, but finds a new cluster running at the addresses of the old
- * members.
+/* survivor_json.c - converts a struct survivor to and from JSON.
  *
  * The survivor sends this JSON to the new cluster, which then lists the survivor in /status.
  * `holdfast doctor` reads that list, and shows the operator how to save the old data. */

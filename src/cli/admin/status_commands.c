@@ -36,9 +36,8 @@ struct status_table {
     /* The Raft addresses of the initial members that a new cluster is still waiting for, as
      * reported by one node.  NULL if the cluster has already started. */
     cJSON *waiting_for;
-    /* True if a witness (a member that votes but stores no data) refused our status request,
-     * because it cannot check our token.  The table then shows its state as "witness" instead of
-     * "unreachable". */
+    /* True if a witness refused our status request, because it cannot check our token.  The table
+     * then shows its state as "witness" instead of "unreachable". */
     bool witness_refused;
     bool knows_leader;
     unsigned answered, written;

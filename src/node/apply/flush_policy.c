@@ -11,17 +11,17 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    /* The most flush memory that one unit of work (about 50 ns of applying entries) can add.  One
-     * unit buffers up to WORK_BUFFER_BYTES of changes.  The changes and the LMDB pages for flushing
-     * them together need up to 4 times that much memory. */
+    /* The most flush memory that one unit of work can add.  One unit buffers up to
+     * WORK_BUFFER_BYTES of changes.  The changes and the LMDB pages for flushing them together need
+     * up to 4 times that much memory. */
     FLUSH_BYTES_PER_WORK = 4 * WORK_BUFFER_BYTES,
 };
 
 /* Thresholds for the memory that the next flush would need, in eighths of --write-buffer.  That
  * memory is the sum of the buffered changes and the LMDB pages that the flush works on. */
 enum {
-    /* A sweep (the deletion of old key versions) pauses at this threshold if a flush is running.
-     * That leaves the rest of the write buffer for clients' writes. */
+    /* A sweep pauses at this threshold if a flush is running.  That leaves the rest of the write
+     * buffer for clients' writes. */
     SWEEP_DURING_FLUSH_EIGHTHS = 3,
     /* The node starts a flush here, early enough that it can keep applying entries meanwhile. */
     FLUSH_DUE_EIGHTHS = 5,

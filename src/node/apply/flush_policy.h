@@ -9,9 +9,9 @@
 
 #include <node/shared/node_private.h>
 
-/* Returns `work`, a budget of processor time in units of about 50 ns, capped so that applying
- * entries for that long cannot overfill the write buffer.  The cap assumes that each unit adds the
- * most bytes possible.  Returns 0 if the caller must wait for a flush. */
+/* Returns `work`, a budget of processor time in units of work, capped so that applying entries for
+ * that long cannot overfill the write buffer.  The cap assumes that each unit adds the most bytes
+ * possible.  Returns 0 if the caller must wait for a flush. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work);
 /* Returns how much of `work` (processor time, in the units of node->work) may be spent on deleting
  * old versions of keys.  These deletes take up space in the write buffer, so they are limited to

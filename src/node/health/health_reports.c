@@ -135,9 +135,8 @@ void reports_peer_lost(struct node *node, raft_id id)
     bool has_witness =
         configs_data_voters(configs_current(node)) < configs_voters(configs_current(node));
     /* Raft's timeouts depend on how long this node needs to reach a majority of the voters.  With
-     * `peer` lost, a majority may need the witness (a voter without data), which can be much
-     * farther away.  So stop using the measured round trip to `peer`, or the timeouts would stay
-     * too short. */
+     * `peer` lost, a majority may need the witness, which can be much farther away.  So stop using
+     * the measured round trip to `peer`, or the timeouts would stay too short. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
     /* The peer has reported that its disk may block it for `pause_ms`, and this node has added that
@@ -352,8 +351,7 @@ void reports_run(struct node *node)
     uint64_t now_ms = node->now_ms;
     struct reports *reports = node->reports;
     uint32_t degraded_after_ms = node->config.degraded_after_ms;
-    /* A witness (a voter without data) may be far away by design, so it is never diagnosed as
-     * degraded. */
+    /* A witness may be far away by design, so it is never diagnosed as degraded. */
     bool diagnoses = degraded_after_ms > 0 && !node_is_witness(node);
     /* If a configuration reload has just switched off the detection of slow members, forget the
      * earlier results. */
@@ -389,9 +387,9 @@ void reports_run(struct node *node)
         diagnose(node, (uint32_t)max_u64(degraded_after_ms / every_ms, ONSET_CHECKS));
     }
     report_to_all(node, true);
-    /* report_to_all sends only to the members in this node's configuration.  A witness (a voter
-     * without a log) learns the configuration from the leader's replies, so its copy may be too old
-     * to include the current leader.  In that case, send the leader a report separately. */
+    /* report_to_all sends only to the members in this node's configuration.  A witness learns the
+     * configuration from the leader's replies, so its copy may be too old to include the current
+     * leader.  In that case, send the leader a report separately. */
     if (node_is_witness(node) && configuration_slot(current, node->leader) < 0)
         send_report(node, node->leader, true);
 }

@@ -155,10 +155,10 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = trips[i] = UNKNOWN;
         }
     }
-    /* Treat each witness (a voter without data) as being as far away as the most distant voter.
-     * The Raft timeouts are based on the round-trip time within which a majority answers.  This
-     * node and a nearby witness could form that majority, and the timeouts would then be too short
-     * for a distant node that has the data. */
+    /* Treat each witness as being as far away as the most distant voter.  The Raft timeouts are
+     * based on the round-trip time within which a majority answers.  This node and a nearby witness
+     * could form that majority, and the timeouts would then be too short for a distant node that
+     * has the data. */
     for (uint32_t i = 0; i < members->n; i++) {
         if (!members->at[i].witness)
             continue;

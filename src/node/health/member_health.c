@@ -42,9 +42,9 @@ static bool is_recent(const struct node *node, const struct peer *peer, uint64_t
     return contact_ms > node_ms_ago(node, timeout_ms);
 }
 
-/* Returns the log index that the peer must have acknowledged to be up to date.  For a witness (a
- * voter without a log), that is the last no-op or configuration entry, because the leader asks a
- * witness to acknowledge other entries only when a commit depends on it. */
+/* Returns the log index that the peer must have acknowledged to be up to date.  For a witness, that
+ * is the last no-op or configuration entry, because the leader asks a witness to acknowledge other
+ * entries only when a commit depends on it. */
 static raft_index expected_index(const struct node *node, const struct peer *peer)
 {
     return peer->witness ? raft_last_noop_or_config(node->raft) : raft_last_index(node->raft);

@@ -1,5 +1,5 @@
-/* repair.c - tracks the repair of a damaged state (the key-value data), which is done by fetching a
- * snapshot from another member.
+/* repair.c - tracks the repair of a damaged state, which is done by fetching a snapshot from
+ * another member.
  *
  * After log compaction, the member list exists only in the state.  A node that has lost its state
  * must not fall back to the cluster's initial members: a majority of the initial members could

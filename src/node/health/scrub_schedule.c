@@ -15,22 +15,22 @@
 #include <inttypes.h>
 
 enum {
-    /* The first scrub (a full check of the state for damage) begins at a random time after the
-     * node's start, between FIRST_AFTER_MS and twice that. */
+    /* The first scrub begins at a random time after the node's start, between FIRST_AFTER_MS and
+     * twice that. */
     FIRST_AFTER_MS = 10 * 60 * 1000,
-    /* The delay before a cancelled scrub (a full check of the state) is retried.  A scrub is
-     * cancelled when a snapshot is needed, or when writes need disk space. */
+    /* The delay before a cancelled scrub is retried.  A scrub is cancelled when a snapshot is
+     * needed, or when writes need disk space. */
     RETRY_MS = 60 * 1000,
 };
 
 struct scrub {
     struct snapshot_job job, end_job;
     bool running, ending;
-    /* The time at which a scrub (a full check of the state) last started or ended.  Before the
-     * first scrub, this is the time at which the node started. */
+    /* The time at which a scrub last started or ended.  Before the first scrub, this is the time at
+     * which the node started. */
     uint64_t since_ms;
-    /* The next scrub (a full check of the state) begins at most this long after `since_ms`, even if
-     * the configured interval is longer. */
+    /* The next scrub begins at most this long after `since_ms`, even if the configured interval is
+     * longer. */
     uint64_t wait_max_ms;
     uint64_t ended_wall_ms;
 };

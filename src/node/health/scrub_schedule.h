@@ -9,8 +9,8 @@
 #include <storage/snapshot_store.h>
 
 void scrub_start(struct node *node);
-/* Starts a scrub (a verification of the whole state) when one is due.  A running scrub keeps freed
- * pages from being reused, so this function cancels it if writes need that space. */
+/* Starts a scrub when one is due.  A running scrub keeps freed pages from being reused, so this
+ * function cancels it if writes need that space. */
 void scrub_run(struct node *node);
 uint64_t scrub_deadline(const struct node *node);
 /* Handles a finished scrub, the background check of the state file.  Calls node_damaged if the

@@ -77,8 +77,8 @@ struct digests {
     uint64_t due_ms; /* On the leader, when to ask the members for their digests again. */
     /* On the leader, true if a majority has reported the same digest in this round. */
     bool decided;
-    /* On the leader, true if a majority of the nodes has reported a digest (a checksum of the
-     * state), but no majority agrees on the same digest. */
+    /* On the leader, true if a majority of the nodes has reported a digest, but no majority agrees
+     * on the same digest. */
     bool undecided;
     /* On the leader, true if a member was asked for its digest in this round, and replied that it
      * cannot supply one.  This round may then never reach a result, so the leader may start the
@@ -244,9 +244,8 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* On the leader, asks the members for their digests (hashes of the state).  Once the current round
- * of comparison has ended, each request also carries the result: the majority's digest, or that
- * there is none.
+/* On the leader, asks the members for their digests.  Once the current round of comparison has
+ * ended, each request also carries the result: the majority's digest, or that there is none.
  *
  * If `is_periodic` is true, repeats earlier requests, in case they were lost.  Otherwise sends a
  * request only to deliver the result to a member that has not been sent it. */

@@ -166,8 +166,8 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* On the leader, sends a follower the latest receipt (signed acknowledgement) that came from that
- * follower.  The follower then checks that it still has the acknowledged entries.
+/* On the leader, sends a follower the latest receipt that came from that follower.  The follower
+ * then checks that it still has the acknowledged entries.
  *
  * `known_index` is the index that the follower says its log reaches, or 0 if unknown.  Only a
  * receipt beyond that index is worth sending. */

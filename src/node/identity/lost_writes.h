@@ -18,8 +18,8 @@ void lost_start(struct node *node);
  * so must not be used. */
 bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
 /* Call with each append reply that this node sends.  If the reply acknowledges entries, also sends
- * the leader a receipt: a signed copy of the acknowledgement.  If this node ever loses those
- * entries, the leader can prove the loss by sending the receipt back. */
+ * the leader a receipt.  If this node ever loses those entries, the leader can prove the loss by
+ * sending the receipt back. */
 void receipt_send(struct node *node, const struct raft_msg *reply);
 /* Call at startup.  Stops the node if an earlier run found that the node has lost acknowledged log
  * entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
@@ -30,8 +30,7 @@ void lost_load(struct node *node);
  *   - The job has saved the data directory's secret key.  The node now starts to sign its
  *     acknowledgements with that key. */
 void lost_saved(struct node *node, const struct log_job *job);
-/* Handles a receipt that the node `from` has sent.  A receipt is a follower's signed
- * acknowledgement of log entries.
+/* Handles a receipt that the node `from` has sent.
  *
  * The leader stores the receipt, and later sends it back to the follower, for example when the
  * follower has restarted.  The follower then checks that its log still has the acknowledged

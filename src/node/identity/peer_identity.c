@@ -58,8 +58,8 @@ static void list_members(const struct node *node, char *out, size_t size)
                                  current->raft_addr[i]);
 }
 
-/* Returns true if the sender's incarnation (the random id of its data directory) differs from the
- * one that the log records for the sender. */
+/* Returns true if the sender's incarnation differs from the one that the log records for the
+ * sender. */
 static bool has_other_incarnation(const struct node *node, const struct envelope *envelope)
 {
     raft_incarnation recorded = configs_incarnation(node, envelope->from);

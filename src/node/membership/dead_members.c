@@ -20,7 +20,7 @@ static bool is_being_replaced(const struct dead_facts *facts, raft_id id)
 }
 
 /* Returns a learner that can take the place of `voter` now, or 0.  Either both or neither must be a
- * witness (a member without data), so that the number of copies of the data stays the same. */
+ * witness, so that the number of copies of the data stays the same. */
 static raft_id find_successor(const struct dead_facts *facts, const struct member_facts *voter)
 {
     for (const struct member_facts *at = facts->at; at < facts->at + facts->n; at++)

@@ -325,7 +325,6 @@ static int find_learner_for_joiner(const struct node *node, const struct configu
         const struct raft_member *at = &c->members.at[i];
         if (at->voter || at->id == replaces || strcmp(c->raft_addr[i], change->raft_addr) != 0)
             continue;
-        /* An incarnation is the random id of a data directory. */
         bool was_added_by_earlier_attempt = at->incarnation == change->incarnation;
         if (was_added_by_earlier_attempt)
             return (int)i;
@@ -444,8 +443,7 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
 }
 
 /* Returns a dead voter that conflicts with the member that `change` adds, or 0.  The two conflict
- * if both store data and have the same address, or if both are witnesses (a cluster has at most one
- * witness). */
+ * if both store data and have the same address, or if both are witnesses. */
 static raft_id find_conflicting_dead_voter(const struct node *node,
                                            const struct member_change *change)
 {
@@ -462,7 +460,7 @@ static raft_id find_conflicting_dead_voter(const struct node *node,
 }
 
 /* Adds a new member.  The new member replaces a dead voter if both store data and have the same
- * address, or if both are witnesses (a cluster has at most one witness). */
+ * address, or if both are witnesses. */
 static enum err add_or_replace_dead(struct node *node, struct plan *plan,
                                     const struct member_change *change)
 {
@@ -507,10 +505,10 @@ static enum err plan_request(struct node *node, struct plan *plan,
 
 /* Plans a membership change.
  *
- * A new witness (a voter without data) first joins as a learner, and is promoted later.  That
- * promotion may be impossible, for example because the cluster already has a witness.  The learner
- * would then wait forever.  So this function also tries the promotion on a copy of the plan, and
- * refuses the request if the promotion fails. */
+ * A new witness first joins as a learner, and is promoted later.  That promotion may be impossible,
+ * for example because the cluster already has a witness.  The learner would then wait forever.  So
+ * this function also tries the promotion on a copy of the plan, and refuses the request if the
+ * promotion fails. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)
 {
     static struct plan trial;

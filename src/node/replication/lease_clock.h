@@ -1,4 +1,4 @@
-/* lease_clock.h - keeps the *lease clock*, the replicated clock by which leases expire.
+/* lease_clock.h - keeps the *lease clock*.
  *
  * The leader writes into each log entry how much time has passed since it appended the previous
  * entry (record.elapsed_ms).  The lease clock is the sum of these intervals
@@ -27,8 +27,8 @@ void lease_clock_on_received(struct node *node);
 void lease_clock_on_new_state(struct node *node);
 void lease_clock_on_applied(struct node *node, const struct record *record);
 
-/* Converts the monotonic time `now_ms` to the lease clock, the replicated clock by which leases
- * expire.  On a follower, the result lags behind the leader's by the network delay. */
+/* Converts the monotonic time `now_ms` to the lease clock.  On a follower, the result lags behind
+ * the leader's by the network delay. */
 uint64_t lease_clock_at(const struct node *node, uint64_t now_ms);
 /* Returns the monotonic time at which the lease clock reaches `clock_ms`. */
 uint64_t lease_clock_reaches(const struct node *node, uint64_t clock_ms);

@@ -367,8 +367,8 @@ static void step(struct node *node, struct raft_event event)
 }
 
 /* Call when this node has become the leader.  Reports to the Raft core which peers are presumed
- * down.  If the cluster has a witness (a voter without data), the core can then commit with the
- * witness's help at once, instead of waiting for those peers to time out. */
+ * down.  If the cluster has a witness, the core can then commit with the witness's help at once,
+ * instead of waiting for those peers to time out. */
 static void report_silent_peers(struct node *node)
 {
     node->core->silent_reported_term = node->term;

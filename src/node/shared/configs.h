@@ -73,8 +73,8 @@ bool configs_is_sole_voter(const struct node *node);
  * cannot apply that entry again until there is a leader.  This function lets the node show the
  * member's name in the meantime. */
 bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out);
-/* Returns the incarnation, the random id of a data directory, that the log records for the member
- * `id`. Returns 0 if none is recorded. */
+/* Returns the incarnation that the log records for the member `id`. Returns 0 if none is
+ * recorded. */
 raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 
 /* Call when the log's entries from the index `first` on are erased. Drops their configurations. */
@@ -96,8 +96,8 @@ void configs_applied(struct node *node, raft_index index);
 void configs_install(struct node *node, raft_index index, const struct configuration *configuration,
                      bool keep);
 /* Reloads the applied configuration from the state machine.  Call this after a snapshot has
- * replaced the state.  Also call it after a witness (a voter without a log) has stored the leader's
- * list of members in its state machine. */
+ * replaced the state.  Also call it after a witness has stored the leader's list of members in its
+ * state machine. */
 void configs_installed(struct node *node);
 void configs_log(const struct node *node);
 

@@ -51,9 +51,9 @@ struct mode_flags {
      * away.  Set by health/serving.c. */
     bool has_lasting_fault;
 
-    /* True if the leader is committing entries without this node: the witness (a voter without
-     * data) takes this node's place in the majority.  This node may then lack committed entries.
-     * replication/raft_core.c copies this flag from the Raft core. */
+    /* True if the leader is committing entries without this node: the witness takes this node's
+     * place in the majority.  This node may then lack committed entries.  replication/raft_core.c
+     * copies this flag from the Raft core. */
     bool bypassed;
 
     /* True if this node has been in contact with a newer cluster that was recovered or restored

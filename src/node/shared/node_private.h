@@ -66,9 +66,8 @@ struct node {
     /* ---- the current iteration of the event loop */
 
     uint64_t now_ms; /* The time at which the iteration began. */
-    /* The remaining work budget of the running task (an element of TASKS in node.c).  One unit of
-     * work is about 50 ns of processor time.  node_run sets the budget before it calls the task,
-     * and the task subtracts what it uses. */
+    /* The remaining work budget of the running task (an element of TASKS in node.c).  node_run sets
+     * the budget before it calls the task, and the task subtracts what it uses. */
     uint64_t work;
     /* The processor time that this iteration has spent on lookups such as "which revision was
      * current at 12:00?", in the units of `work`.  Once the total reaches PAST_LOOKUPS_WORK_MAX,
@@ -93,9 +92,9 @@ struct node {
     /* The term in which an operator has made this node the leader.  During that term, this node
      * does not hand the leadership to a voter with a higher --leader-priority. */
     raft_term chosen_leader_term;
-    /* While a node is missing, the leader may commit entries with the help of the witness (a voter
-     * without a log).  New entries are then stored on fewer nodes than usual.  This is the time at
-     * which that began, or 0 if it is not happening. */
+    /* While a node is missing, the leader may commit entries with the help of the witness.  New
+     * entries are then stored on fewer nodes than usual.  This is the time at which that began, or
+     * 0 if it is not happening. */
     uint64_t fewer_copies_since_ms;
 
     /* ---- what this node knows of the leader */

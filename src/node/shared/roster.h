@@ -1,5 +1,4 @@
-/* roster.h - sends the list of members to a witness (a voter without a log).  Other nodes read that
- * list from their log.
+/* roster.h - sends the list of members to a witness.  Other nodes read that list from their log.
  *
  * The *roster* is the encoded list of members.  Each status report that a witness sends to the
  * leader carries the checksum of the witness's roster.  If the leader's roster differs, the leader
@@ -18,9 +17,9 @@
 
 /* Returns the checksum of this node's list of members, or 0 if it has no such list. */
 uint64_t roster_checksum(const struct node *node);
-/* Call on the leader when a witness (a voter without a log) sends its status `report`.  Returns the
- * encoded list of members to send in reply.  The caller owns the blob.  Returns NULL if there is
- * nothing to send, for example because the witness's list is up to date. */
+/* Call on the leader when a witness sends its status `report`.  Returns the encoded list of members
+ * to send in reply.  The caller owns the blob.  Returns NULL if there is nothing to send, for
+ * example because the witness's list is up to date. */
 struct blob *roster_for(const struct node *node, const struct member_report *report);
 /* On a witness, stores the list of members that the node `from` has sent, if that node is the
  * leader. */

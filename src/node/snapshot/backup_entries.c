@@ -20,8 +20,8 @@
 
 enum {
     BLOCK_BYTES = 2 * 1024 * 1024, /* A block ends with the entry that takes it to this size. */
-    /* Reading, verifying and copying an entry costs WORK_PER_ENTRY units of processor time (about
-     * 50 ns each), and one more unit for each BYTES_PER_WORK of its bytes. */
+    /* Reading, verifying and copying an entry costs WORK_PER_ENTRY units of processor time, and one
+     * more unit for each BYTES_PER_WORK of its bytes. */
     WORK_PER_ENTRY = 4,
     BYTES_PER_WORK = 64,
 };
@@ -30,7 +30,7 @@ struct reading {
     struct node *node;
     struct entries_op *op;
     size_t capacity; /* The allocated size of op->buffer. */
-    uint64_t work;   /* The request's remaining processor budget, in units of about 50 ns. */
+    uint64_t work;   /* The request's remaining processor budget, in units of work. */
     /* The client has already saved every write made before this time.  The value is the
      * time stamp of the first entry that the client lacks, or the current time if it lacks none. */
     uint64_t complete_ms;

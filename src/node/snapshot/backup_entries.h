@@ -12,9 +12,9 @@
 /* Copies the applied log entries that follow the index op->after into the response, op->block.
  * Returns ERR_COMPACTED if the log no longer has the first requested entry.
  *
- * Stops early if the block is full, or after WORK_SLICE units of processor time (about 50 ns each).
- * Afterwards subtracts the units used from `*work`, stopping at 0.  A small `*work` does not
- * shorten the call. */
+ * Stops early if the block is full, or after WORK_SLICE units of processor time.  Afterwards
+ * subtracts the units used from `*work`, stopping at 0.  A small `*work` does not shorten the
+ * call. */
 MUST_CHECK enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t *work);
 
 #endif

@@ -61,9 +61,9 @@ void space_note_refusal(struct node *node);
 
 /* ---- the state */
 
-/* Returns `work`, the state machine's budget of processor time (in units of about 50 ns), lowered
- * if disk space is short.  Changing a row costs at least WORK_ROW_MIN units, so a lower budget also
- * limits the changed rows to what the disk can take.
+/* Returns `work`, the state machine's budget of processor time, lowered if disk space is short.
+ * Changing a row costs at least WORK_ROW_MIN units, so a lower budget also limits the changed rows
+ * to what the disk can take.
  *
  * `entry_bytes` is the size of the log entry to be applied, whose values need disk space too.  Pass
  * 0 if the work is not to apply an entry, but to delete old versions of keys after a compaction. */

@@ -175,8 +175,8 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 /* ---- the history */
 
 /* Recomputes `need.free_bytes` from the voters' latest disk space, and returns the updated `need`.
- * The leader compacts the history (old versions of keys) until a majority of the voters has
- * `need.free_bytes` free.  `compacted` is the revision up to which it has already compacted. */
+ * The leader compacts the history until a majority of the voters has `need.free_bytes` free.
+ * `compacted` is the revision up to which it has already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted)
 {
@@ -222,8 +222,7 @@ enum {
      * real size is usually smaller, so a flush releases part of the reserved space.  The node
      * therefore flushes once the reserved space exceeds an eighth of its free space. */
     UNFLUSHED_DIVISOR = 8,
-    /* The history (the old versions of keys) counts as large once its size reaches a quarter of the
-     * free disk space. */
+    /* The history counts as large once its size reaches a quarter of the free disk space. */
     HISTORY_DIVISOR = 4,
 };
 

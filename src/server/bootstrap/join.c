@@ -322,7 +322,7 @@ bool server_join(struct process *process, struct error_text *why)
     return result != JOINING_REFUSED;
 }
 
-/* ---- a witness (a voter without data) that is an initial member asks for its cluster's id */
+/* ---- a witness that is an initial member asks for its cluster's id */
 
 /* Returns true if `whois`, a peer's response to GET /raft/whois, shows that the peer is still
  * bootstrapping, with the same initial members as this node. */

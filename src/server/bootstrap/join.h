@@ -19,9 +19,9 @@ struct process;
  *   - The node is refused for good.  Returns false with a message in `why`. */
 bool server_join(struct process *process, struct error_text *why);
 
-/* Gets the cluster id for a witness (a voter without data) that is an initial member of a new
- * cluster.  The witness cannot always compute the id itself: if the other members were restored
- * from a backup, the id depends on that backup.
+/* Gets the cluster id for a witness that is an initial member of a new cluster.  The witness cannot
+ * always compute the id itself: if the other members were restored from a backup, the id depends on
+ * that backup.
  *
  * Waits until a node in --peers reports a cluster id.  The witness adopts that id if the node is
  * still bootstrapping, with the same initial members as the witness.  Otherwise the id may belong

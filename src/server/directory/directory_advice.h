@@ -23,12 +23,12 @@ void server_print_word(FILE *out, const char *word);
 enum { PEER_LIST_MAX = MEMBERS_MAX * (ADDRESS_MAX + 1) };
 
 /* Writes the raft addresses of the other members to `out`, separated by commas as --join takes
- * them.  The list may omit witnesses (members without data).  The addresses are read from the data
- * directory `path`, whose files may be damaged.  Writes "" if the node has no other members, and
- * the placeholder "ADDRESS" if the files are unreadable. */
+ * them.  The list may omit witnesses.  The addresses are read from the data directory `path`, whose
+ * files may be damaged.  Writes "" if the node has no other members, and the placeholder "ADDRESS"
+ * if the files are unreadable. */
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
-/* Like server_stored_peers, but also lists the witnesses (members without data).  They are named in
- * the state's file but not in the log's, so this function always reads both files. */
+/* Like server_stored_peers, but also lists the witnesses.  They are named in the state's file but
+ * not in the log's, so this function always reads both files. */
 void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
  * a new node can start in `path`.  The caller frees the command. */

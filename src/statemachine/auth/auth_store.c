@@ -101,7 +101,7 @@ static uint64_t clock_row_checksum(const struct identities *all)
 }
 
 /* Adds a row to TABLE_AUTH.  If `key` already has a row, the caller must first call delete_row,
- * which removes the old row from the state's digest (the checksum over all rows). */
+ * which removes the old row from the state's digest. */
 static void put_row(struct statemachine *sm, struct slice key, struct slice row)
 {
     sm->identities->changes++;

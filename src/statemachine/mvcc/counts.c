@@ -32,7 +32,7 @@
 enum {
     /* Two methods take turns until either has counted the keys: one scans the range, and the other
      * derives the count from the cached count of a similar range.  This is the budget for each
-     * method's first turn, in work units of about 50 ns.  It is enough to scan a small range. */
+     * method's first turn, in units of work.  It is enough to scan a small range. */
     FIRST_TURN_WORK = 256,
     /* Each turn must reopen its cursors, so turns grow longer to keep that overhead small.  A
      * counting method that has spent T work units so far gets FIRST_TURN_WORK + T /
@@ -228,8 +228,8 @@ typedef enum err method_fn(const struct counting *counting, uint64_t *work);
 /* Runs `method`, which is scan or count_from_cache, for one short turn.  The two alternate because
  * either may be the faster way to count a range's keys.
  *
- * The turn's cost, in units of about 50 ns, is added to the method's total `*method_work`, and
- * subtracted from the caller's budget `*work`. */
+ * The turn's cost, in units of work, is added to the method's total `*method_work`, and subtracted
+ * from the caller's budget `*work`. */
 static enum err take_turn(const struct counting *counting, method_fn *method, uint64_t *method_work,
                           uint64_t *work)
 {

@@ -39,8 +39,7 @@ static void remove_gap(struct key_gaps *gaps, struct key_gap *gap)
     free(gap);
 }
 
-/* Returns the gap (a range of keys without rows) for which gap->after <= `key` < gap->end, or NULL
- * if there is none. */
+/* Returns the gap for which gap->after <= `key` < gap->end, or NULL if there is none. */
 static struct key_gap *find_gap(struct key_gaps *gaps, struct slice key)
 {
     struct key_gap *last = NULL;

@@ -24,12 +24,11 @@ RB_HEAD(key_gaps, key_gap); /* A zeroed struct key_gaps is a valid empty set. */
 /* Records that no row lies strictly between the keys `after` and `end`.  Merges overlapping
  * gaps. */
 void key_gaps_add(struct key_gaps *gaps, struct slice after, struct slice end);
-/* Must be called when a row with `key` is created.  If the key lies in a gap (a range recorded as
- * empty), splits the gap there, so that scans do not jump over the new row. */
+/* Must be called when a row with `key` is created.  If the key lies in a gap, splits the gap there,
+ * so that scans do not jump over the new row. */
 void key_gaps_split(struct key_gaps *gaps, struct slice key);
-/* If `key` lies inside a gap (a range recorded as empty), or is the key at which a gap starts,
- * returns the key at the end of the gap.  Otherwise returns NULL.  The result is valid until `gaps`
- * changes. */
+/* If `key` lies inside a gap, or is the key at which a gap starts, returns the key at the end of
+ * the gap.  Otherwise returns NULL.  The result is valid until `gaps` changes. */
 struct blob *key_gaps_end(struct key_gaps *gaps, struct slice key);
 /* If `key` lies inside a gap, returns the key at which the gap starts, so that a backward scan can
  * jump there.  Otherwise returns NULL. */

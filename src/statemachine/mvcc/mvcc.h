@@ -101,21 +101,19 @@ struct mvcc {
     /* The revision up to which the sweep has finished deleting old versions.  It is below `horizon`
      * while a sweep runs, and equal to `horizon` otherwise. */
     uint64_t swept;
-    /* The position of the next change that the sweep (the deletion of compacted versions)
-     * examines. */
+    /* The position of the next change that the sweep examines. */
     struct kv_position sweep_at;
     /* The changes that compaction has made obsolete, and that are queued for deletion. */
     struct sweep_queue obsolete;
-    /* The size of the history that is compacted, but that no sweep (the background deletion of old
-     * versions) has started on yet.  Each compaction adds to this number, and the start of a sweep
-     * resets it to 0. */
+    /* The size of the history that is compacted, but that no sweep has started on yet.  Each
+     * compaction adds to this number, and the start of a sweep resets it to 0. */
     uint64_t unswept_bytes;
-    /* The estimated time, in units of about 50 ns, that reads have spent skipping deleted keys in
-     * the write buffer since it was last flushed to disk.  A high value triggers a flush, which
-     * removes those keys from the buffer. */
+    /* The estimated time, in units of work, that reads have spent skipping deleted keys in the
+     * write buffer since it was last flushed to disk.  A high value triggers a flush, which removes
+     * those keys from the buffer. */
     uint64_t tombstone_scan_work;
-    /* A running total of the work (estimated time, in units of about 50 ns) of all row reads.  The
-     * cost of one read is the amount by which this total grows during the read. */
+    /* A running total of the work of all row reads.  The cost of one read is the amount by which
+     * this total grows during the read. */
     uint64_t rows_work;
     /* The result of store_work() at the last call of mvcc_spend (work.h).  store_work() is a
      * running total of the time spent on disk waits and key checksums.  Each mvcc_spend charges its

@@ -11,8 +11,8 @@
 /* Advances the iterator `walk` past any tombstones: deleted keys that are kept in memory until the
  * next flush to LMDB.  `walk` must be over TABLE_KEYS or a table of leases.
  *
- * Subtracts the time spent from the budget `*work`, in units of about 50 ns.  If the budget reaches
- * 0, `walk` may still be on a tombstone. */
+ * Subtracts the time spent from the budget `*work`, in units of work.  If the budget reaches 0,
+ * `walk` may still be on a tombstone. */
 MUST_CHECK enum err mvcc_skip_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *work);
 
 #endif

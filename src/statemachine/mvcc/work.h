@@ -44,7 +44,7 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
 }
 
 /* Returns the total time that the store has spent waiting for the disk and verifying the checksums
- * of long keys, in units of about 50 ns. */
+ * of long keys, in units of work. */
 static inline uint64_t store_work(const struct state_store *store)
 {
     uint64_t disk_wait = WORK_PER_US * store->waited_us;
@@ -52,11 +52,10 @@ static inline uint64_t store_work(const struct state_store *store)
     return disk_wait + key_checksums;
 }
 
-/* Subtracts `amount` from the budget `*work`, which counts units of about 50 ns.  Also subtracts
- * the time that the store has spent since the last call on two things that only the store can
- * measure: waiting for the disk, and verifying the checksums of long keys.  Every loop that reads
- * rows must call this function.  Otherwise a slow disk would make the loop run far beyond its
- * budget. */
+/* Subtracts `amount` from the budget `*work`, which counts units of work.  Also subtracts the time
+ * that the store has spent since the last call on two things that only the store can measure:
+ * waiting for the disk, and verifying the checksums of long keys.  Every loop that reads rows must
+ * call this function.  Otherwise a slow disk would make the loop run far beyond its budget. */
 static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
 {
     uint64_t total = store_work(mvcc->tables.store);

@@ -3,7 +3,7 @@
  *
  * A program is run in up to three passes:
  *
- *   1. The guards (its conditions) are evaluated, which decides what operations are skipped.
+ *   1. The guards are evaluated, which decides what operations are skipped.
  *   2. Some programs get a trial run, which is rolled back (see needs_trial).
  *   3. The remaining operations are applied.
  *

@@ -48,8 +48,8 @@ struct program_run {
      * halfway. */
     struct growth growth;
     /* True once the first pass over the operations has ended.  That pass changes no keys.  It
-     * evaluates the guards (the transaction's conditions), which select the branches to run.  The
-     * operations in the other branches are marked as KV_SKIP in `outcome.results`. */
+     * evaluates the guards, which select the branches to run.  The operations in the other branches
+     * are marked as KV_SKIP in `outcome.results`. */
     bool has_run_guards;
     /* True during a trial run: a cheap run of the transaction that finds out whether it would fail,
      * and is then rolled back.  needs_trial in program.c explains which transactions get a trial
@@ -80,7 +80,7 @@ struct program_run {
      * if this exceeds PROGRAM_RANGES_MAX. */
     uint64_t ranges;
     /* `read_max` is the estimated processor time that the transaction may spend on reading, in
-     * units of about 50 ns (work.h).  `read_left` is what remains of it.  The transaction fails if
+     * units of work (work.h).  `read_left` is what remains of it.  The transaction fails if
      * `read_left` becomes negative. */
     int64_t read_max, read_left;
     /* `hidden` lists the `n_hidden` range deletes of a trial run, as indexes into the command's

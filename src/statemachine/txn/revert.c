@@ -31,8 +31,8 @@
 #include <wire/kv.h>
 
 enum {
-    /* The estimated time to revert one key, in units of about 50 ns.  It is high because the key's
-     * old version may have to be read from disk. */
+    /* The estimated time to revert one key, in units of work.  It is high because the key's old
+     * version may have to be read from disk. */
     WORK_OLD_VERSION = 160,
 };
 

@@ -1,5 +1,5 @@
 /* steps.c - runs the individual operations of a transaction, on a key or a range: set, add, delete,
- * get, guard (a condition), touch, append and pop.
+ * get, guard, touch, append and pop.
  *
  * Reading is charged to two separate budgets, both in work units (work.h):
  *
@@ -43,8 +43,7 @@ enum {
      * which is one unit of the time budget (work.h). */
     OPS_PER_WORK_UNIT = 2,
     /* A put with `keep_value` copies the key's stored value into the new version of the key.
-     * Copying this many bytes, and later writing them to disk, costs one unit of work (about 50
-     * ns). */
+     * Copying this many bytes, and later writing them to disk, costs one unit of work. */
     WORK_COPY_BYTES = 16,
 };
 

@@ -368,8 +368,8 @@ static void choose_identity(struct plan *plan)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
-    /* `old` got its incarnation (the directory's random id) from the log's `meta` table or from the
-     * state.  If both are damaged, the id is lost, so choose a new one. */
+    /* `old` got its incarnation from the log's `meta` table or from the state.  If both are
+     * damaged, the id is lost, so choose a new one. */
     if (plan->has_damaged_meta && has_fault(plan->found->state_fault.text))
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);

@@ -10,7 +10,7 @@ struct identity;
 /* Checks that the log of the data directory `path` belongs to the node that `identity` describes.
  * If not, returns ERR_FOREIGN, and `why` shows the stored and the expected value.
  *
- * identity->incarnation (the directory's id) is not compared, but filled in from the log. */
+ * identity->incarnation is not compared, but filled in from the log. */
 MUST_CHECK enum err identity_check_log(const char *path, struct identity *identity,
                                        struct error_text *why);
 /* Checks that the state in the data directory `path` has a readable format, and belongs to the same

@@ -76,15 +76,13 @@ static struct snapshot_lmdb *self(struct snapshot_store *store)
  * pages, and the file grows.  So the total time of the pauses is limited. */
 
 enum {
-    /* The scrub (the background check of the state's file) works for at least this long between two
-     * pauses. */
+    /* The scrub works for at least this long between two pauses. */
     WORK_MIN_US = 2000,
     PAUSE_TO_WORK_RATIO = 4,
     /* The longest single pause of the scrub.  The scrub runs on the snapshot thread, so a long
      * pause would delay the sending and receiving of snapshots. */
     PAUSE_MAX_US = 200 * 1000,
-    /* Once its pauses add up to this time, the scrub (the background check of the state) continues
-     * at full speed. */
+    /* Once its pauses add up to this time, the scrub continues at full speed. */
     TOTAL_PAUSE_MAX_US = 60 * 1000 * 1000,
 };
 

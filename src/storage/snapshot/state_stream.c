@@ -14,8 +14,8 @@
 _Static_assert((int)ROW_STREAM_TABLES == STATE_TABLES && (int)ROW_STREAM_KEY_MAX == STATE_KEY_MAX,
                "a change of the tables needs a new version of the row stream (formats.h)");
 
-/* The `meta` rows `format` and `incarnation` (the data directory's random id) describe one node's
- * file, and not the replicated data.  So snapshots leave them out. */
+/* The `meta` rows `format` and `incarnation` describe one node's file, and not the replicated data.
+ * So snapshots leave them out. */
 static bool is_local(const struct stream_row *row)
 {
     return row->table == TABLE_META && (slice_equal(row->key, slice_text("format")) ||

@@ -1,8 +1,8 @@
 /* verify.h - decides whether a snapshot, a backup or a node's state is complete and undamaged.
  *
  * The verifier checks the structure of every page, the checksum of every row, the format, the
- * number of keys, and the digest (a checksum of the whole state).  Through `struct state_checks`,
- * it also checks that the state machine can read the contents.  It may run on any thread. */
+ * number of keys, and the digest.  Through `struct state_checks`, it also checks that the state
+ * machine can read the contents.  It may run on any thread. */
 #ifndef STORAGE_SNAPSHOT_VERIFY_H
 #define STORAGE_SNAPSHOT_VERIFY_H
 

@@ -326,8 +326,8 @@ static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t 
 }
 
 /* Verifies the copy.  Reads all of etcd's keys again, at the revision that the copy has reached,
- * and computes their digest (a checksum).  Then compares it with the digest of the keys in the
- * Holdfast cluster. */
+ * and computes their digest.  Then compares it with the digest of the keys in the Holdfast
+ * cluster. */
 static int compare(struct copy *copy, struct survey *survey)
 {
     survey->scan.revision = copy->position;

@@ -109,8 +109,7 @@ struct blob *command_encode_jump(uint64_t min_revision);
 /* A decoded command.  Fields that its type does not use are zero. */
 struct command {
     enum command_type type;
-    /* The lowest cluster version (the feature level that all members use) at which this command may
-     * be written to the log. */
+    /* The lowest cluster version at which this command may be written to the log. */
     uint16_t version;
     /* The id of the token with whose permissions the command runs, or 0 if it has no token. */
     uint64_t as;

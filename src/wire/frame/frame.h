@@ -192,7 +192,7 @@ struct frame {
             uint64_t wall_ms;
             uint64_t cluster_ms; /* The cluster's clock, or 0 if the sender does not know it. */
             /* The list of members, as an encoded struct roster.  Empty unless the receiver is a
-             * witness (a member without data) whose own list is out of date. */
+             * witness whose own list is out of date. */
             struct slice roster;
         } report_reply;
     };

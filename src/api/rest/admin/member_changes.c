@@ -109,8 +109,7 @@ static void write_configuration(struct json *out, const char *name,
 /* Returns the id of the member that the request `change` has added or affected.  The id in the
  * request may be missing or outdated: the leader can choose the id, or give a joining node the id
  * of an existing learner.  In order of preference, the result is:
- *   1. the id of the member in the new configuration `now` that has the request's incarnation (the
- *      random id of a data directory);
+ *   1. the id of the member in the new configuration `now` that has the request's incarnation;
  *   2. the id in the request;
  *   3. the id of the member in `now` that has the request's address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)

@@ -22,7 +22,7 @@ enum {
      * 30 bytes. */
     WRITE_BUFFER_DIVISOR = 2,
     /* Sorting one key, or adding it to a COMMAND_EXPIRE, costs WORK_KEY + size / BYTES_PER_WORK
-     * units of work.  A unit is about 50 ns of processor time. */
+     * units of work. */
     WORK_KEY = 8,
     BYTES_PER_WORK = 64,
     LENGTH_PREFIX_SIZE = 2,

@@ -281,8 +281,8 @@ bool leases_confirmed(struct node *node, struct op *op)
 /* ---- expiry: the leader proposes the revocation of expired leases */
 
 enum {
-    /* Estimates of processor time, in units of about 50 ns.  WORK_CHECK is for recomputing one
-     * lease's deadline, and WORK_EXPIRY is for proposing one lease's revocation. */
+    /* Estimates of processor time, in units of work.  WORK_CHECK is for recomputing one lease's
+     * deadline, and WORK_EXPIRY is for proposing one lease's revocation. */
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
     /* The node answers no keepalives while it applies an entry, so a slow entry could make a

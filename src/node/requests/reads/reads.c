@@ -50,8 +50,8 @@ enum {
      * RESULT_BYTES_MAX, the next read to exceed that size stops taking turns with the others.  It
      * goes ahead of all queued reads until it is complete. */
     LARGE_RESULTS_MAX = 4,
-    /* A large read runs in slices.  This is the estimated overhead of one slice, in units of about
-     * 50 ns.  It is subtracted from `node->work`, the event loop's budget of processor time. */
+    /* A large read runs in slices.  This is the estimated overhead of one slice, in units of work.
+     * It is subtracted from `node->work`, the event loop's budget of processor time. */
     WORK_TURN_OVERHEAD = 2048,
     /* While more than REVISION_WAITS_MAX reads wait for a future revision, a periodic check fails
      * the oldest ones with ERR_OVERLOADED.  One check fails at most this many. */

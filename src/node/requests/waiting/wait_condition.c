@@ -30,8 +30,8 @@ static bool overlaps_claims_of(const struct kv_op *op, const struct kv_op *pop)
 /* Returns true if the operation `earlier` might make a job (a key in a queue) available to `pop`,
  * either by creating a key in the queue or by deleting a claim.
  *
- * A claim is a key that marks a job as taken.  A pop with `to` = "taken/" leaves the job "mail/1"
- * in place, and creates the claim "taken/mail/1".  So a pop, too, can create a key. */
+ * A pop with `to` = "taken/" leaves the job "mail/1" in place, and creates the claim
+ * "taken/mail/1".  So a pop, too, can create a key. */
 static bool may_supply(const struct kv_op *earlier, const struct kv_op *pop)
 {
     if (earlier->type == KV_POP && earlier->to.size > 0)

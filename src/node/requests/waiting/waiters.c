@@ -55,7 +55,7 @@ enum {
     IN_FLIGHT_MAX = PROPOSALS_MAX / 16,
     IN_FLIGHT_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
 
-    /* The following are estimates of processor time, in the units of node->work (about 50 ns). */
+    /* The following are estimates of processor time, in the units of node->work. */
     WORK_SCAN = 16,   /* The cost of checking one waiter, without decoding its command. */
     WORK_STEP = 256,  /* The cost of submitting or completing one request. */
     WORK_PER_OP = 32, /* The cost of decoding and examining one operation of a command. */

@@ -47,7 +47,7 @@ struct watch_reads {
  * there are none or the read fails.  Release the page with change_page_unref.
  *
  * The processor time for the read is subtracted from the budget node->work.  Once the read has used
- * `work_max` units (of about 50 ns), it finishes the current revision and stops. */
+ * `work_max` units, it finishes the current revision and stops. */
 MUST_CHECK enum err watch_reads_next(struct watch_reads *recent, struct node *node,
                                      struct watch_cursor *cursor, uint64_t work_max,
                                      struct change_page **page);

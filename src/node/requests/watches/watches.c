@@ -41,15 +41,13 @@ enum {
      * periodic scans, watches_scan_soon schedules a scan to remove cancelled watches.  It delays
      * that scan by the estimated duration of one scan, so that scans do not run back to back. */
     SCANNED_PER_MS = 1000,
-    /* The processor time (in units of about 50 ns) that a new or newly woken watch may spend on
-     * searching the history.  A longer search continues later, so that it does not hold up other
-     * watches. */
+    /* The processor time that a new or newly woken watch may spend on searching the history.  A
+     * longer search continues later, so that it does not hold up other watches. */
     WORK_FIRST_SEARCH = WORK_SLICE / 8,
-    /* The processor time that completing one watch request costs, in the units of `node->work`
-     * (about 50 ns). */
+    /* The processor time that completing one watch request costs, in the units of `node->work`. */
     WORK_COMPLETE = 256,
-    /* Formatting and sending this many bytes of changes costs one unit (about 50 ns) of the
-     * processor time budget `node->work`. */
+    /* Formatting and sending this many bytes of changes costs one unit of the processor time budget
+     * `node->work`. */
     SENT_BYTES_PER_WORK = 8,
     /* The first revision that can have a change. Revision 1 is the empty store. */
     FIRST_CHANGE = 2,

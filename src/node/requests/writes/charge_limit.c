@@ -28,9 +28,9 @@ struct charge_limit {
     struct space_quorum quorum;
     /* True if every voter has reported its disk space, or is known to be down. */
     bool has_all_reports;
-    /* How many more bytes both data nodes can store, in a cluster of two data nodes and a witness
-     * (a voter without data).  Further writes would have a copy on only one node.  The value is
-     * UINT64_MAX in other clusters. */
+    /* How many more bytes both data nodes can store, in a cluster of two data nodes and a witness.
+     * Further writes would have a copy on only one node.  The value is UINT64_MAX in other
+     * clusters. */
     uint64_t copies_free_bytes;
     /* The time at which `quorum`, `has_all_reports` and `copies_free_bytes` must be recomputed.  It
      * is reset to 0 when a member sends a new report of its disk space. */

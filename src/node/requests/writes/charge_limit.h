@@ -58,8 +58,8 @@ enum space_outcome charge_limit_request_space(struct node *node, const struct op
 uint64_t charge_limit_lacking_bytes(const struct node *node);
 
 /* Returns how many more bytes can be written with a copy on both data nodes, in a cluster of two
- * data nodes and a witness (a voter without data).  While this number is low, the caller compacts
- * the history to keep the history from growing.
+ * data nodes and a witness.  While this number is low, the caller compacts the history to keep the
+ * history from growing.
  *
  * Returns UINT64_MAX in any other cluster.  Also returns UINT64_MAX while the follower with data is
  * down or lags, because new writes then have only one copy anyway. */

@@ -89,9 +89,8 @@ struct retention {
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
     /* A temporary cap on the history's size, or 0 for none.  It applies while a disk is filling up
-     * in a cluster of two data nodes and a witness (a voter without data).  If one data node ran
-     * out of space, the other would commit writes with just the witness, and have their only
-     * copy. */
+     * in a cluster of two data nodes and a witness.  If one data node ran out of space, the other
+     * would commit writes with just the witness, and have their only copy. */
     uint64_t witness_cluster_cap_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: oldest_held[0] is for the current period, and oldest_held[1] for the
@@ -204,9 +203,9 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
     return retention->limit_bytes;
 }
 
-/* Keeps the history (the old versions of keys) from filling either data node's disk, in a cluster
- * of two data nodes and a witness (a voter without data).  If one data node's disk were full, the
- * other data node would commit writes with just the witness, and so would hold their only copy.
+/* Keeps the history from filling either data node's disk, in a cluster of two data nodes and a
+ * witness.  If one data node's disk were full, the other data node would commit writes with just
+ * the witness, and so would hold their only copy.
  *
  * `history` is the history's current size in bytes.  Returns the size to compact it to, or
  * UINT64_MAX if no compaction is needed. */

@@ -55,7 +55,7 @@ enum {
      * has. */
     SMALL_BATCH_BYTES = 128 * 1024,
     /* The estimated processor time to decide whether one waiting write can be admitted, in units of
-     * about 50 ns.  The decision may have to read from the state. */
+     * work.  The decision may have to read from the state. */
     WORK_ADMISSION = 1024,
 };
 

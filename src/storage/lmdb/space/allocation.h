@@ -28,8 +28,8 @@
 #include <stdint.h>
 
 struct allocation {
-    /* True on a witness (a voter that stores no data).  Its files grow in smaller steps: 32 pages
-     * (128 KiB with 4 KiB pages) instead of 1 MiB. */
+    /* True on a witness.  Its files grow in smaller steps: 32 pages (128 KiB with 4 KiB pages)
+     * instead of 1 MiB. */
     bool is_witness;
 
     /* True once the file system has turned out to be copy-on-write, like btrfs.  The field
@@ -61,12 +61,11 @@ struct allocation {
 /* Call for a newly opened data file.  Checks whether the file system is copy-on-write, and measures
  * how much disk space is already reserved for the store. */
 void allocation_start(struct allocation *allocation, MDB_env *env);
-/* Empties the ballast (a separate file that reserves disk space), if the store has one.  Call this
- * when the data file is about to be replaced. */
+/* Empties the ballast, if the store has one.  Call this when the data file is about to be
+ * replaced. */
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
-/* Returns how many bytes the data file grows by at a time: 1 MiB, or less on a witness (a voter
- * that stores no data).
+/* Returns how many bytes the data file grows by at a time: 1 MiB, or less on a witness.
  *
  * One such step is kept in reserve for deletes, and is never reported as available space.  LMDB
  * needs new pages even to delete rows, so without that reserve a full store could never free

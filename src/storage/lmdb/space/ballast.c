@@ -65,8 +65,8 @@ uint64_t ballast_bytes(const char *path)
     return size_of(path).length;
 }
 
-/* Appends `piece_bytes` of allocated blocks to the ballast, a filler file that reserves disk space.
- * Returns 0 or an errno.  After a failure, some of the blocks may have been appended. */
+/* Appends `piece_bytes` of allocated blocks to the ballast.  Returns 0 or an errno.  After a
+ * failure, some of the blocks may have been appended. */
 static int append_piece(const char *path, uint64_t piece_bytes)
 {
     int fd = open_or_create(path);
@@ -97,8 +97,8 @@ int ballast_grow(const char *path, uint64_t piece_bytes)
     return code;
 }
 
-/* Truncates the ballast, the filler file that reserves disk space, to `length`.  Returns 0 or an
- * errno.  Opens no file, so it also works in a process that has run out of descriptors. */
+/* Truncates the ballast to `length`.  Returns 0 or an errno.  Opens no file, so it also works in a
+ * process that has run out of descriptors. */
 static int shorten(const char *path, uint64_t length)
 {
     char name[ENV_PATH_MAX];

@@ -88,8 +88,7 @@ static void publish_ballast(struct copy_on_write *blocks, MDB_env *env)
     blocks->spare_bytes = MIN(ballast_bytes(lmdb_path(env)), blocks->target_bytes);
 }
 
-/* Shrinks the ballast (the filler file that reserves disk space) in steps of `step_bytes`, until
- * its size is at most `bytes`. */
+/* Shrinks the ballast in steps of `step_bytes`, until its size is at most `bytes`. */
 static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
 {
     blocks->unsynced_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->step_bytes);
@@ -104,9 +103,8 @@ static uint64_t release_ballast_piece(const char *path, uint64_t piece_bytes)
     return ballast_shrink(path, last_piece_offset, piece_bytes);
 }
 
-/* Grows the ballast (the file that reserves disk space) to `target_bytes`, in pieces of
- * `step_bytes`.  Leaves at least `step_bytes` of the disk free for upcoming writes.  Returns 0 or
- * an errno.
+/* Grows the ballast to `target_bytes`, in pieces of `step_bytes`.  Leaves at least `step_bytes` of
+ * the disk free for upcoming writes.  Returns 0 or an errno.
  *
  * The disk may have a quota that disk_size_of cannot see.  The ballast then grows until an
  * allocation fails with EDQUOT, which leaves no space for writes.  So after EDQUOT this function
@@ -137,8 +135,8 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     return code;
 }
 
-/* Shrinks or grows the ballast (the filler file that reserves disk space) to
- * `blocks->target_bytes`, rounded up to a multiple of `step_bytes`. */
+/* Shrinks or grows the ballast to `blocks->target_bytes`, rounded up to a multiple of
+ * `step_bytes`. */
 static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     blocks->target_bytes = MAX(blocks->target_bytes, blocks->min_bytes);
@@ -222,10 +220,9 @@ bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t byt
     uint64_t wanted_before = blocks->target_bytes;
     blocks->target_bytes = MAX(wanted_before, bytes);
     resize_ballast(blocks, env);
-    /* The ballast, a filler file that reserves disk space, may have failed to grow to `bytes`.  Set
-     * `target_bytes` to the size actually obtained, but not below the previous target.  With a
-     * target of `bytes`, the file would grab disk space that is freed later, even if no write needs
-     * it. */
+    /* The ballast may have failed to grow to `bytes`.  Set `target_bytes` to the size actually
+     * obtained, but not below the previous target.  With a target of `bytes`, the file would grab
+     * disk space that is freed later, even if no write needs it. */
     uint64_t obtained = blocks->spare_bytes;
     blocks->target_bytes = MAX(wanted_before, obtained);
     return_free_pages_if_due(blocks, env);
@@ -296,9 +293,9 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     uint64_t wanted_free_bytes = DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES;
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
     uint64_t deficit = saturating_sub(wanted_free_bytes, free_bytes);
-    /* Cover the deficit by shrinking the ballast, a filler file that reserves disk space.  But
-     * cover only the part that this commit has caused, at most `grown_bytes`.  Otherwise the store
-     * would lose its ballast whenever something else fills the disk. */
+    /* Cover the deficit by shrinking the ballast.  But cover only the part that this commit has
+     * caused, at most `grown_bytes`.  Otherwise the store would lose its ballast whenever something
+     * else fills the disk. */
     blocks->target_bytes = saturating_sub(blocks->target_bytes, MIN(grown_bytes, deficit));
     resize_ballast(blocks, env);
     return_free_pages_if_due(blocks, env);

@@ -22,8 +22,7 @@
 #include <stdint.h>
 
 struct copy_on_write {
-    /* The ballast, a filler file that reserves disk space, grows and shrinks in pieces of this
-     * size. */
+    /* The ballast grows and shrinks in pieces of this size. */
     uint64_t step_bytes;
     /* The minimum size of the ballast file.  It reserves enough space to store a vote and to apply
      * deletes on a full disk. */
@@ -33,8 +32,7 @@ struct copy_on_write {
     /* After EDQUOT, the ballast file does not grow again before this monotonic time. */
     uint64_t regrow_after_ms;
 
-    /* The size of the ballast (the file that reserves spare disk blocks), capped at `target_bytes`.
-     * The event loop reads this field. */
+    /* The size of the ballast, capped at `target_bytes`.  The event loop reads this field. */
     atomic_uint_fast64_t spare_bytes;
     /* The errno with which the last attempt to allocate disk blocks failed, or 0 if it did not
      * fail.  The event loop reads this field. */
@@ -73,16 +71,16 @@ bool copy_on_write_begin_write(const struct copy_on_write *blocks, MDB_env *env,
 void copy_on_write_end_write(void);
 
 /* Call when a write of `bytes` lacks disk space.  Frees space by returning LMDB's free pages to the
- * file system and, if necessary, by shrinking the ballast (the file that holds spare disk space).
- * Returns true if the caller should try the write again.
+ * file system and, if necessary, by shrinking the ballast.  Returns true if the caller should try
+ * the write again.
  *
  * `code` is the errno of the failed write, or 0 if copy_on_write_begin_write refused the write. */
 bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes, int code);
 
 /* Call after each commit.  `grown_bytes` is the increase in the total size of the pages in use, and
  * `freed_bytes` is the size of the pages that the commit has freed.  The function does two things:
- *   - It resizes the ballast, a filler file that reserves disk space.  Normally it refills the
- *     ballast.  If the disk is getting full, it shrinks the ballast by up to `grown_bytes`.
+ *   - It resizes the ballast.  Normally it refills the ballast.  If the disk is getting full, it
+ *     shrinks the ballast by up to `grown_bytes`.
  *   - It adds up the grown and the freed bytes.  Once the total is large enough, it returns the
  *     data file's free pages to the file system. */
 void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_t grown_bytes,
@@ -96,9 +94,9 @@ bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env 
  * a write raises SIGBUS.  The signal handler then calls this function, on any thread, with the path
  * of the lock file.
  *
- * The function frees disk space by shrinking the ballast, a filler file in the same directory.  If
- * that frees nothing, it waits a second.  Returns true if the write should be retried, or false if
- * the ballast cannot be opened or created for a reason other than a full disk. */
+ * The function frees disk space by shrinking the ballast.  If that frees nothing, it waits a
+ * second.  Returns true if the write should be retried, or false if the ballast cannot be opened or
+ * created for a reason other than a full disk. */
 bool copy_on_write_wait_for_lock_page(const char *file);
 
 #endif

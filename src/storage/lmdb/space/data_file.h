@@ -6,8 +6,7 @@
 #include <lmdb.h>
 #include <stdint.h>
 
-/* Disk blocks are allocated and released in steps of this size.  A witness (a voter without data)
- * uses smaller steps. */
+/* Disk blocks are allocated and released in steps of this size.  A witness uses smaller steps. */
 enum { DATA_FILE_STEP_BYTES = 1024 * 1024 };
 
 struct data_file {

@@ -232,9 +232,9 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
         if (node == NULL)
             return false;
         bool is_freshly_restored = node->bootstrapping && node->lineage.founded_ms != 0;
-        /* After a restore, a witness (a voter without data) should start with an empty log.  The
-         * restored cluster is still forming, and has sent the witness no entries.  So a witness
-         * that has entries is left over from the old cluster. */
+        /* After a restore, a witness should start with an empty log.  The restored cluster is still
+         * forming, and has sent the witness no entries.  So a witness that has entries is left over
+         * from the old cluster. */
         bool is_old_witness = node->witness && node->last.index > 0;
         if (is_old_witness) {
             out->witness = true;

@@ -1,4 +1,4 @@
-/* doctor_witness.c - checks a cluster that has a witness, a voter that stores no data.
+/* doctor_witness.c - checks a cluster that has a witness.
  *
  * The checks report three situations:
  *   - A node is down, and the witness acknowledges writes in its place.  Those writes are stored on

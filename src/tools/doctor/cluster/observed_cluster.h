@@ -192,8 +192,8 @@ struct observed_member {
     /* The member's Raft match index, and the number of entries by which it is behind the leader.
      * Both are UINT64_MAX if they are unknown. */
     uint64_t match, lag;
-    /* The highest cluster version (the cluster-wide feature level) that the member's Holdfast
-     * binary supports.  Both 0 and UINT64_MAX mean unknown. */
+    /* The highest cluster version that the member's Holdfast binary supports.  Both 0 and
+     * UINT64_MAX mean unknown. */
     uint64_t supported;
     /* True if the member lags behind the leader, and its `match` did not advance between two of
      * doctor's queries. */

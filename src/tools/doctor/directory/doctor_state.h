@@ -1,5 +1,4 @@
-/* doctor_state.h - checks a node's state (the keys and the other replicated data) for `holdfast
- * doctor --data-dir`. */
+/* doctor_state.h - checks a node's state for `holdfast doctor --data-dir`. */
 #ifndef TOOLS_DOCTOR_DIRECTORY_DOCTOR_STATE_H
 #define TOOLS_DOCTOR_DIRECTORY_DOCTOR_STATE_H
 
