@@ -14,8 +14,6 @@
 #include <admission/sealed_token.h>
 #include <base/arithmetic.h>
 #include <base/budget.h>
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/random.h>
 

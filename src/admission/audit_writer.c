@@ -7,9 +7,7 @@
 
 #include <base/blob.h>
 #include <base/clock.h>
-#include <base/config/values.h>
 #include <base/descriptors.h>
-#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/job_queue.h>
 #include <base/log.h>

@@ -10,11 +10,9 @@
 #include <admission/credential.h>
 
 #include <admission/new_credentials.h>
-#include <base/config/values.h>
 #include <base/encoding/base64.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/random.h>
 

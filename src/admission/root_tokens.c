@@ -8,8 +8,6 @@
 
 #include <admission/credential.h>
 #include <base/blob.h>
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/log.h>
 #include <base/secret_file.h>

@@ -11,7 +11,6 @@
 #include <api/task_queue.h>
 #include <base/blob.h>
 #include <base/budget.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <http/http.h>

@@ -11,7 +11,6 @@
 #include <api/routes.h>
 #include <auth/auth.h>
 #include <base/blob.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <base/tcp.h>

@@ -5,7 +5,6 @@
  * is never silently ignored. */
 #include <api/parameters.h>
 
-#include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>

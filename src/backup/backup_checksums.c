@@ -4,10 +4,8 @@
 #include <backup/backup_checksums.h>
 
 #include <base/blob.h>
-#include <base/config/values.h>
 #include <base/descriptors.h>
 #include <base/encoding/hex.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/secret_file.h>
 #include <base/slice.h>

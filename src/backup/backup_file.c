@@ -8,9 +8,7 @@
 #include <backup/backup_label.h>
 #include <base/clock.h>
 #include <base/config/command_line.h>
-#include <base/config/values.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <base/thread.h>

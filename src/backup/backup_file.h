@@ -10,7 +10,6 @@
 #include <base/error_text.h>
 #include <statemachine/statemachine.h>
 #include <storage/snapshot/snapshot_file.h>
-#include <storage/storage.h>
 #include <wire/snapshot_info.h>
 
 /* Says how far a backup's data has advanced.  `holdfast backup --keep` compares two positions to

@@ -21,7 +21,6 @@
 #include <storage/datadir/directory_remove.h>
 #include <storage/snapshot/snapshot_file.h>
 #include <storage/state_store.h>
-#include <storage/storage.h>
 #include <wire/command/command_result.h>
 #include <wire/entry_block.h>
 #include <wire/log_record.h>

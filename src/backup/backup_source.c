@@ -12,7 +12,6 @@
 #include <backup/source_message.h>
 #include <base/arithmetic.h>
 #include <base/clock.h>
-#include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/slice.h>

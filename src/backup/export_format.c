@@ -10,7 +10,6 @@
 #include <base/encoding/base64.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 
 #include <cjson/cJSON.h>

@@ -10,7 +10,6 @@
 #define BACKUP_EXPORT_FORMAT_H
 
 #include <backup/backup_checksums.h>
-#include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/slice.h>
 

@@ -4,7 +4,6 @@
 #include <backup/backup_segment.h>
 #include <base/blob.h>
 #include <base/descriptors.h>
-#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <errno.h>

@@ -9,7 +9,6 @@
 #include <backup/run_writer.h>
 
 #include <backup/backup_checksums.h>
-#include <backup/backup_file.h>
 #include <backup/run_reader.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>

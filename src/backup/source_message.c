@@ -1,7 +1,6 @@
 /* source_message.c - each refusal ends with flags that name exactly one state. */
 #include <backup/source_message.h>
 
-#include <backup/backup_file.h>
 #include <backup/backup_listing.h>
 #include <backup/backup_segment.h>
 #include <base/encoding/text.h>

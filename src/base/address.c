@@ -3,7 +3,6 @@
  * address. */
 #include <base/address.h>
 
-#include <base/error_text.h>
 #include <base/slice.h>
 #include <base/tcp.h>
 

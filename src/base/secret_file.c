@@ -2,9 +2,7 @@
  * can access.  It also writes files atomically, through a temporary file. */
 #include <base/secret_file.h>
 
-#include <base/config/values.h>
 #include <base/descriptors.h>
-#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/log.h>
 #include <base/shortage.h>

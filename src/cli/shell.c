@@ -2,7 +2,6 @@
  * On a terminal, libedit provides line editing, a history and completion.  Otherwise the lines are
  * read from standard input as a script. */
 #include <base/config/command_line.h>
-#include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/secret_file.h>
 #include <cli/commands.h>

@@ -5,7 +5,6 @@
 #include <http/listen.h>
 
 #include <base/address.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/tcp.h>
 #include <http/http.h>

@@ -8,6 +8,7 @@
 #include <base/slice.h>
 #include <node/shared/node_private.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <wire/frame/envelope.h>
 

@@ -9,7 +9,6 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -60,7 +59,6 @@
 #include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_reads.h>
 #include <storage/snapshot_store.h>
-#include <storage/storage.h>
 #include <wire/command/command.h>
 #include <wire/command/command_result.h>
 #include <wire/log_record.h>

@@ -23,6 +23,7 @@
 #include <node/obstacle.h>
 #include <node/op.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <storage/directory_identity.h>

@@ -20,6 +20,7 @@
 #include <peer/frame_queue.h>
 #include <peer/own_attestation.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 
 #include <bsd/sys/queue.h>

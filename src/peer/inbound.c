@@ -14,6 +14,7 @@
 #include <base/address.h>
 #include <base/blob.h>
 #include <base/clock.h>
+#include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
@@ -28,6 +29,7 @@
 #include <peer/outbound_link.h>
 #include <peer/own_attestation.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <tls/tls.h>
 #include <wire/frame/envelope.h>

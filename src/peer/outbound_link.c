@@ -28,6 +28,7 @@
 #include <peer/attestation.h>
 #include <peer/greeting.h>
 #include <peer/own_attestation.h>
+#include <peer/refusal.h>
 #include <tls/tls.h>
 #include <wire/frame/envelope.h>
 

@@ -9,7 +9,6 @@
 #include <base/log.h>
 #include <base/panic.h>
 #include <dial/http_client.h>
-#include <http/http.h>
 
 #include <inttypes.h>
 #include <stdio.h>

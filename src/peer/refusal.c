@@ -2,8 +2,6 @@
 #include <peer/refusal.h>
 
 #include <base/encoding/json_tree.h>
-#include <base/error_text.h>
-#include <raft/raft.h>
 
 #include <cjson/cJSON.h>
 #include <stdarg.h>

@@ -16,6 +16,7 @@
 #include <base/slice.h>
 #include <node/node.h>
 #include <node/obstacle.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <server/bootstrap/rejoin_advice.h>
 #include <server/loop.h>

@@ -9,7 +9,6 @@
 
 #include <base/address.h>
 #include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <http/http.h>
 #include <server/options/options.h>

@@ -7,8 +7,6 @@
  * On SIGTERM, a leader first hands its leadership to another member.  The node then refuses new
  * requests, and a timer ends the event loop once the pending requests have been answered.
  * docs/internals/PROCESS.md describes these steps. */
-#include <server/process.h>
-
 #include <admission/admission.h>
 #include <api/api.h>
 #include <auth/auth.h>
@@ -16,7 +14,6 @@
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/config/command_line.h>
-#include <base/config/values.h>
 #include <base/descriptors.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
@@ -30,6 +27,7 @@
 #include <node/node.h>
 #include <node/op.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <server/bootstrap/first_start.h>
 #include <server/bootstrap/former_data.h>
@@ -48,6 +46,7 @@
 #include <server/loop.h>
 #include <server/options/etcd_settings.h>
 #include <server/options/options.h>
+#include <server/process.h>
 #include <server/reload.h>
 #include <server/server.h>
 #include <server/stand_in.h>

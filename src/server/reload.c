@@ -7,9 +7,7 @@
 
 #include <base/blob.h>
 #include <base/config/flags.h>
-#include <base/config/values.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <node/node.h>
 #include <server/bootstrap/first_start.h>

@@ -11,7 +11,6 @@
 #include <base/clock.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <server/loop.h>

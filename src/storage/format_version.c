@@ -3,7 +3,6 @@
 #include <storage/format_version.h>
 
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <wire/cluster_version.h>

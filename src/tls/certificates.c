@@ -6,8 +6,6 @@
 #include <tls/certificates.h>
 
 #include <base/blob.h>
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/secret_file.h>
 #include <tls/context.h>

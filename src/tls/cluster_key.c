@@ -8,9 +8,7 @@
  * is derived from a SHA-256 digest of the key, so it does not reveal the key. */
 #include <tls/cluster_key.h>
 
-#include <base/config/values.h>
 #include <base/encoding/base64.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/secret_file.h>
 #include <base/slice.h>

@@ -6,9 +6,6 @@
  * raises the minimum version, and rejects individual ciphers and groups. */
 #include <tls/context.h>
 
-#include <base/config/values.h>
-#include <base/error_text.h>
-
 #include <openssl/err.h>
 #include <sys/param.h>
 

@@ -7,8 +7,6 @@
 #include <tls/tls.h>
 
 #include <base/blob.h>
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/file_user.h>
 #include <tls/certificates.h>
 #include <tls/cluster_key.h>

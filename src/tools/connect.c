@@ -6,7 +6,6 @@
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/settings.h>
-#include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/secret_file.h>
 

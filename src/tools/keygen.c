@@ -4,7 +4,6 @@
  * both, so that the key of a running cluster can be changed. */
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
-#include <base/config/values.h>
 #include <base/encoding/base64.h>
 #include <base/error_text.h>
 #include <base/random.h>

@@ -11,7 +11,6 @@
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <storage/datadir/data_directory.h>
-#include <storage/storage.h>
 
 #include <dirent.h>
 #include <errno.h>

@@ -25,6 +25,7 @@
 #include <node/node.h>
 #include <node/obstacle.h>
 #include <node/op.h>
+#include <peer/refusal.h>
 #include <statemachine/statemachine.h>
 #include <storage/directory_identity.h>
 #include <storage/set_aside.h>

@@ -14,7 +14,6 @@
 #include <api/rest/kv.h>
 #include <api/rest/watch_format.h>
 #include <base/blob.h>
-#include <base/config/values.h>
 #include <base/config/when.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>

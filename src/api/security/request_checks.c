@@ -19,9 +19,7 @@
 #include <api/security/audit_line.h>
 #include <api/security/unprotected_calls.h>
 #include <api/security/watch_cookie.h>
-#include <base/config/values.h>
 #include <base/err.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/overload.h>
 #include <base/slice.h>

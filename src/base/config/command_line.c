@@ -2,7 +2,6 @@
  * checking the number of arguments, and choosing the exit status. */
 #include <base/config/command_line.h>
 
-#include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/log.h>
 

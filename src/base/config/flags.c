@@ -6,8 +6,8 @@
 
 #include <base/config/values.h>
 #include <base/config/when.h>
-#include <base/error_text.h>
 #include <base/panic.h>
+#include <base/slice.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -7,8 +7,9 @@
 #define BASE_CONFIG_FLAGS_H
 
 #include <base/error_text.h>
-#include <base/slice.h>
 
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 
 struct flag;

@@ -2,9 +2,6 @@
  * callback.  The callback decides which names and values are valid. */
 #include <base/config/settings.h>
 
-#include <base/config/values.h>
-#include <base/error_text.h>
-
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,6 @@
 
 #include <base/address.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/slice.h>
 
 #include <ctype.h>

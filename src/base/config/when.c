@@ -5,9 +5,7 @@
  * returns false if the part is malformed. */
 #include <base/config/when.h>
 
-#include <base/config/values.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -15,7 +15,6 @@
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/config/command_line.h>
-#include <base/config/values.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>

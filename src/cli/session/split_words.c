@@ -2,9 +2,6 @@
  * written back into the line, which works because removing quotes only makes text shorter. */
 #include <cli/session/split_words.h>
 
-#include <base/config/values.h>
-#include <base/error_text.h>
-
 #include <stdio.h>
 #include <string.h>
 

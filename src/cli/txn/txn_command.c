@@ -3,7 +3,6 @@
  * file, standard input or Holdfast's interactive shell. */
 #include <base/blob.h>
 #include <base/config/command_line.h>
-#include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <cli/commands.h>

@@ -24,7 +24,6 @@
 #include <node/health/repair.h>
 
 #include <base/blob.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/slice.h>
 #include <node/log/log_writer.h>
@@ -34,7 +33,6 @@
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <storage/meta_table.h>
-#include <storage/storage.h>
 #include <wire/checksum.h>
 #include <wire/node_identity.h>
 

@@ -23,6 +23,7 @@
 #include <node/log/log_writer.h>
 #include <node/shared/peers.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <storage/meta_table.h>
 
 #include <inttypes.h>

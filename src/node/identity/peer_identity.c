@@ -10,7 +10,6 @@
  * the refused node reacts. */
 #include <node/identity/peer_identity.h>
 
-#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/log.h>
 #include <node/identity/refusals.h>

@@ -5,6 +5,7 @@
 
 #include <node/shared/node_private.h>
 #include <peer/peer.h>
+#include <peer/refusal.h>
 #include <wire/frame/envelope.h>
 
 /* Decides whether to accept a message, judging by its header `envelope`. Unless the result is

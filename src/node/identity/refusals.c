@@ -2,7 +2,6 @@
  * replaced.  This file decides whether to believe that claim.  refusals.h has the rules. */
 #include <node/identity/refusals.h>
 
-#include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/slice.h>
@@ -10,7 +9,6 @@
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
-#include <peer/peer.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
 #include <storage/directory_identity.h>

@@ -16,7 +16,6 @@
 #include <node/shared/configs.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
-#include <peer/peer.h>
 #include <statemachine/statemachine_members.h>
 #include <storage/directory_identity.h>
 #include <storage/meta_table.h>

@@ -8,7 +8,6 @@
 #include <node/shared/configs.h>
 
 #include <base/arithmetic.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -16,7 +15,6 @@
 #include <node/shared/peers.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_members.h>
-#include <storage/storage.h>
 #include <wire/cluster_version.h>
 #include <wire/command/command_header.h>
 #include <wire/log_record.h>

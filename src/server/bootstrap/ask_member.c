@@ -10,7 +10,6 @@
 #include <base/blob.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/random.h>

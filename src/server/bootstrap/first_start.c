@@ -11,7 +11,6 @@
 #include <server/bootstrap/first_start.h>
 
 #include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/memory_limit.h>
@@ -29,7 +28,6 @@
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
 #include <storage/meta_table.h>
-#include <storage/storage.h>
 #include <wire/node_identity.h>
 
 #include <stdio.h>

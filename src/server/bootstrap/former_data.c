@@ -18,17 +18,12 @@
  * should not take the place of a node that has data on disk. */
 #include <server/bootstrap/former_data.h>
 
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/panic.h>
-#include <base/slice.h>
 #include <server/directory/directory_advice.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_scan.h>
-#include <storage/readonly.h>
-#include <storage/storage.h>
 
 #include <dirent.h>
 #include <libgen.h>

@@ -17,7 +17,6 @@
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/random.h>

@@ -11,12 +11,9 @@
 #include <server/bootstrap/rejoin.h>
 
 #include <base/config/values.h>
-#include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
-#include <base/slice.h>
 #include <node/node.h>
 #include <server/bootstrap/join.h>
 #include <server/directory/damage.h>
@@ -24,19 +21,14 @@
 #include <server/directory/mount_check.h>
 #include <server/options/options.h>
 #include <server/process.h>
-#include <server/server.h>
 #include <server/stand_in.h>
 #include <server/supervisor.h>
 #include <statemachine/statemachine_members.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_remove.h>
-#include <storage/datadir/directory_scan.h>
 #include <storage/directory_identity.h>
-#include <storage/meta_table.h>
-#include <storage/readonly.h>
 #include <storage/set_aside.h>
-#include <storage/storage.h>
 #include <wire/configuration.h>
 
 #include <stdio.h>

@@ -12,9 +12,7 @@
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
-#include <base/slice.h>
 #include <node/node.h>
-#include <peer/peer.h>
 #include <server/bootstrap/join.h>
 #include <server/directory/directory_advice.h>
 #include <server/options/options.h>

@@ -10,12 +10,8 @@
 #include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/panic.h>
-#include <base/slice.h>
 #include <server/directory/mount_check.h>
 #include <storage/datadir/directory_facts.h>
-#include <storage/datadir/directory_scan.h>
-#include <storage/meta_table.h>
-#include <storage/readonly.h>
 
 #include <inttypes.h>
 #include <libgen.h>

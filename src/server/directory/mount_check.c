@@ -7,8 +7,6 @@
  * look in /etc/fstab for a disk that belongs there and is not mounted. */
 #include <server/directory/mount_check.h>
 
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <server/directory/directory_advice.h>
 #include <server/process.h>
 

@@ -7,8 +7,6 @@
  * --insecure. */
 #include <server/directory/protections.h>
 
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <statemachine/statemachine_auth.h>
 
 uint64_t server_protections(const struct options *options)

@@ -12,7 +12,6 @@
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
 #include <base/err.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
@@ -32,7 +31,6 @@
 #include <server/process.h>
 #include <server/supervisor.h>
 #include <storage/datadir/handover_request.h>
-#include <storage/storage.h>
 #include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>

@@ -7,7 +7,6 @@
 
 #include <base/address.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 
 #include <arpa/inet.h>

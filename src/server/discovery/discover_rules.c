@@ -28,7 +28,6 @@
 #include <server/discovery/discover_rules.h>
 
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <raft/raft.h>
 #include <wire/node_identity.h>
 

@@ -10,8 +10,6 @@
 #include <base/blob.h>
 #include <base/cgroup.h>
 #include <base/config/settings.h>
-#include <base/error_text.h>
-#include <base/slice.h>
 #include <server/options/etcd_settings.h>
 #include <tls/tls.h>
 

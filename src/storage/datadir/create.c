@@ -9,7 +9,6 @@
 
 #include <base/encoding/hex.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/progress_report.h>
 #include <base/random.h>
 #include <base/shortage.h>

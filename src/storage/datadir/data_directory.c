@@ -5,7 +5,6 @@
 #include <storage/datadir/data_directory.h>
 
 #include <base/blob.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/mapped_files.h>
 #include <base/panic.h>
@@ -27,6 +26,7 @@
 #include <storage/snapshot/snapshot_file.h>
 #include <storage/snapshot/snapshot_progress.h>
 #include <storage/snapshot/snapshot_swap.h>
+#include <storage/storage.h>
 #include <wire/node_identity.h>
 
 #include <dirent.h>

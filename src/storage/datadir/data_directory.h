@@ -11,7 +11,6 @@
 #include <raft/raft.h>
 #include <storage/directory_identity.h>
 #include <storage/state_store.h>
-#include <storage/storage.h>
 
 struct snapshot_file;
 

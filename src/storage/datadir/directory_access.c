@@ -13,7 +13,6 @@
 #include <storage/datadir/directory_access.h>
 
 #include <base/blob.h>
-#include <base/error_text.h>
 #include <base/file_user.h>
 #include <base/log.h>
 #include <base/panic.h>

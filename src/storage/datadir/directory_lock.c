@@ -3,7 +3,6 @@
  * that other processes can test (see the enum below). */
 #include <storage/datadir/directory_lock.h>
 
-#include <base/error_text.h>
 #include <storage/crash_point.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/handover_request.h>

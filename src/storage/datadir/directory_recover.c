@@ -18,7 +18,6 @@
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/random.h>
 #include <base/slice.h>

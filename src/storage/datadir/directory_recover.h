@@ -7,7 +7,6 @@
 #include <base/error_text.h>
 #include <raft/raft.h>
 #include <storage/directory_identity.h>
-#include <storage/storage.h>
 
 struct state_checks;
 

@@ -1,7 +1,6 @@
 /* directory_remove.c - deletes or empties a data directory, or deletes a temporary directory. */
 #include <storage/datadir/directory_remove.h>
 
-#include <base/error_text.h>
 #include <storage/datadir/directory_access.h>
 #include <storage/datadir/directory_lock.h>
 #include <storage/files.h>

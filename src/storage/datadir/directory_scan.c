@@ -2,7 +2,6 @@
  * lock, without changing or locking anything. */
 #include <storage/datadir/directory_scan.h>
 
-#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/datadir/create.h>
 #include <storage/datadir/data_directory.h>

@@ -12,7 +12,6 @@
 #ifndef STORAGE_DATADIR_HANDOVER_REQUEST_H
 #define STORAGE_DATADIR_HANDOVER_REQUEST_H
 
-#include <base/config/values.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/limits.h>

@@ -4,7 +4,6 @@
 #include <storage/datadir/identity_check.h>
 
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <storage/datadir/create.h>

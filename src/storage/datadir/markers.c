@@ -1,7 +1,6 @@
 /* markers.c - the empty files that record an unfinished restore or join in a data directory. */
 #include <storage/datadir/markers.h>
 
-#include <base/error_text.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>

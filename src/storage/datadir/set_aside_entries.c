@@ -8,7 +8,6 @@
  * and `holdfast recover` work on it. */
 #include <storage/datadir/set_aside_entries.h>
 
-#include <base/error_text.h>
 #include <base/log.h>
 #include <raft/raft.h>
 #include <storage/datadir/create.h>

@@ -7,7 +7,6 @@
  * The code that opens the files reports those errors. */
 #include <storage/datadir/startup_check.h>
 
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <raft/raft.h>

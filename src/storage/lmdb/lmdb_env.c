@@ -2,7 +2,6 @@
  * translates LMDB's error codes into ours, with advice for the operator. */
 #include <storage/lmdb/lmdb_env.h>
 
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/memory_limit.h>
 #include <base/panic.h>

@@ -6,8 +6,6 @@
  * compares the number of rows with LMDB's count. */
 #include <storage/lmdb/meta_read.h>
 
-#include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <storage/format_version.h>
@@ -16,7 +14,6 @@
 #include <storage/lmdb_internals/parts.h>
 #include <storage/lmdb_internals/reader_table.h>
 #include <storage/state_store.h>
-#include <storage/storage.h>
 #include <storage/value_checksum.h>
 #include <wire/formats.h>
 

@@ -27,7 +27,6 @@
 #include <storage/snapshot/snapshot_swap.h>
 #include <storage/snapshot_store.h>
 #include <storage/state_store.h>
-#include <storage/storage.h>
 #include <storage/writer_thread.h>
 #include <wire/row_stream.h>
 #include <wire/snapshot_info.h>

@@ -11,7 +11,6 @@
 #include <storage/snapshot/snapshot_swap.h>
 
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/shortage.h>

@@ -10,7 +10,6 @@
 #include <storage/snapshot/verify.h>
 
 #include <base/encoding/text.h>
-#include <base/error_text.h>
 #include <storage/format_version.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/state/long_keys.h>

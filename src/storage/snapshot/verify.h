@@ -11,7 +11,6 @@
 #include <base/slice.h>
 #include <storage/meta_table.h>
 #include <storage/state_store.h>
-#include <storage/storage.h>
 #include <wire/row_stream.h>
 #include <wire/snapshot_info.h>
 

@@ -2,9 +2,6 @@
  * or from an existing certificate. */
 #include <tools/cert/cert_names.h>
 
-#include <base/config/values.h>
-#include <base/error_text.h>
-
 #include <arpa/inet.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>

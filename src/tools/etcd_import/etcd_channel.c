@@ -8,7 +8,6 @@
 #include <base/address.h>
 #include <base/blob.h>
 #include <base/encoding/percent.h>
-#include <base/error_text.h>
 #include <base/panic.h>
 #include <http/grpc.h>
 #include <wire/kv.h>

@@ -9,7 +9,6 @@
 #ifndef TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 #define TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 
-#include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/slice.h>
 

@@ -3,8 +3,6 @@
 #include <tools/etcd_import/etcd_client.h>
 
 #include <base/clock.h>
-#include <base/config/values.h>
-#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/secret_file.h>
 #include <base/slice.h>

@@ -16,7 +16,6 @@
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
-#include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/slice.h>
 #include <holdfast/client.h>

@@ -5,7 +5,6 @@
 #include <auth/auth.h>
 #include <auth/role_edits.h>
 #include <base/encoding/text.h>
-#include <tools/inspect/inspect.h>
 #include <wire/command/command_auth.h>
 #include <wire/command/command_lease.h>
 

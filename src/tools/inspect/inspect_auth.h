@@ -2,7 +2,6 @@
 #ifndef TOOLS_INSPECT_INSPECT_AUTH_H
 #define TOOLS_INSPECT_INSPECT_AUTH_H
 
-#include <base/encoding/json.h>
 #include <tools/inspect/inspect_line.h>
 #include <wire/command/command.h>
 

@@ -6,7 +6,6 @@
 
 #include <backup/export_format.h>
 #include <base/blob.h>
-#include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/slice.h>
@@ -15,6 +14,7 @@
 #include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>
 #include <tools/inspect/inspect_auth.h>
+#include <tools/inspect/inspect_line.h>
 #include <tools/inspect/inspect_output.h>
 #include <tools/readonly_walk.h>
 #include <wire/command/command.h>

@@ -4,13 +4,13 @@
 
 #include <base/blob.h>
 #include <base/config/command_line.h>
-#include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <tools/inspect/inspect_auth.h>
+#include <tools/inspect/inspect_line.h>
 #include <tools/inspect/inspect_output.h>
 #include <tools/inspect/inspect_state.h>
 #include <tools/readonly_walk.h>

@@ -13,7 +13,6 @@
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
 #include <storage/state_store.h>
-#include <storage/storage.h>
 #include <tools/inspect/inspect_output.h>
 
 #include <inttypes.h>

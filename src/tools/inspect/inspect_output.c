@@ -8,7 +8,6 @@
 #include <base/config/command_line.h>
 #include <base/error_text.h>
 #include <base/panic.h>
-#include <storage/storage.h>
 #include <tools/offline.h>
 
 #include <stdio.h>

@@ -2,7 +2,6 @@
 #ifndef TOOLS_INSPECT_INSPECT_STATE_H
 #define TOOLS_INSPECT_INSPECT_STATE_H
 
-#include <base/encoding/json.h>
 #include <storage/readonly.h>
 #include <tools/inspect/inspect.h>
 #include <tools/inspect/inspect_line.h>

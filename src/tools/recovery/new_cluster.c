@@ -8,7 +8,6 @@
 
 #include <base/clock.h>
 #include <base/config/flags.h>
-#include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/limits.h>

@@ -11,7 +11,6 @@
 #include <holdfast/client.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
-#include <storage/storage.h>
 #include <tools/connect.h>
 #include <tools/doctor/cluster/doctor_cluster.h>
 #include <tools/doctor/cluster/doctor_identity.h>

@@ -19,9 +19,6 @@
 #include <storage/datadir/directory_recover.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/datadir/handover_request.h>
-#include <storage/meta_table.h>
-#include <storage/readonly.h>
-#include <storage/storage.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
 #include <tools/recovery/new_cluster.h>
 #include <tools/recovery/old_members.h>

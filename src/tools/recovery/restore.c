@@ -34,7 +34,6 @@
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
 #include <storage/state_store.h>
-#include <storage/storage.h>
 #include <tools/recovery/new_cluster.h>
 #include <tools/recovery/restore_running.h>
 #include <tools/tools.h>

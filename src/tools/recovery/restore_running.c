@@ -12,7 +12,6 @@
 #include <statemachine/statemachine.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/handover_request.h>
-#include <storage/storage.h>
 
 #include <errno.h>
 #include <fcntl.h>

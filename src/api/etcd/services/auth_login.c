@@ -22,7 +22,6 @@
 #include <api/security/request_checks.h>
 #include <auth/auth.h>
 #include <base/blob.h>
-#include <base/config/values.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/limits.h>

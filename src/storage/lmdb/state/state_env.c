@@ -4,7 +4,6 @@
 #include <storage/lmdb/state/state_env.h>
 
 #include <base/blob.h>
-#include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/lmdb/loop_reader.h>
 #include <storage/lmdb_internals/reader_table.h>

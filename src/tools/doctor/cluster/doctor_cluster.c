@@ -16,7 +16,8 @@
 #include <base/limits.h>
 #include <base/overload.h>
 #include <node/node.h>
-#include <server/server.h>
+#include <peer/refusal.h>
+#include <server/stand_in.h>
 #include <tools/doctor/cluster/doctor_bundle.h>
 #include <tools/doctor/cluster/doctor_diagnose.h>
 #include <tools/doctor/cluster/doctor_identity.h>

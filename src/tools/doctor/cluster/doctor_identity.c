@@ -4,7 +4,7 @@
  * refuse it. */
 #include <tools/doctor/cluster/doctor_identity.h>
 
-#include <peer/peer.h>
+#include <peer/refusal.h>
 
 #include <string.h>
 

@@ -14,6 +14,7 @@
 #include <base/overload.h>
 #include <holdfast/client.h>
 #include <node/node.h>
+#include <peer/refusal.h>
 #include <raft/raft.h>
 #include <server/stand_in.h>
 #include <wire/member_report.h>

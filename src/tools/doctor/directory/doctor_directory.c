@@ -11,14 +11,12 @@
 #include <base/error_text.h>
 #include <base/panic.h>
 #include <base/shortage.h>
-#include <base/slice.h>
 #include <server/directory/directory_advice.h>
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
 #include <storage/set_aside.h>
-#include <storage/storage.h>
 #include <tools/doctor/directory/directory_check.h>
 #include <tools/doctor/directory/doctor_log.h>
 #include <tools/doctor/directory/doctor_meta.h>
