@@ -15,8 +15,8 @@ noinst_LIBRARIES =
 noinst_LTLIBRARIES =
 
 # The fragments list only .c files.  A build in the source folder adds a generated header, which is left out.
-SOURCE_HEADERS = $(shell cd $(srcdir) && find src -name '*.h' ! -name '*.pb-c.h')
-EXTRA_DIST += $(SOURCE_HEADERS)
+HEADER_FILES = $(shell cd $(srcdir) && find src -name '*.h' ! -name '*.pb-c.h')
+EXTRA_DIST += $(HEADER_FILES)
 
 # Top to bottom: each archive links only what is behind it.
 PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libbackup.a libadmission.a libnode.a libstatemachine.a libstorage.a \
