@@ -3,7 +3,7 @@
 
 # ---- The files
 
-SOURCE_ENDINGS = c h py sh bash mk txt script go js mjs lua xz backup
+SOURCE_ENDINGS = c h py sh bash mk txt script go js mjs xz backup
 TEST_SOURCES := $(sort $(filter $(addprefix %.,$(SOURCE_ENDINGS)),$(shell cd $(srcdir) && \
     find tests \( -name planted -o -name npm -o -name corpus \) -prune -o -type f -print)))
 FUZZ_TARGETS := $(filter tests/fuzz/fuzz_%.c,$(TEST_SOURCES))

@@ -152,7 +152,7 @@ def main():
     parser.add_argument("--only", choices=PARTS)
     parser.add_argument("--json", metavar="FILE", help="every single run")
     args = parser.parse_args()
-    made, results = systems(args, client="etcdctl"), {}
+    made, results = systems(args, needs=["etcdctl"]), {}
     for part in [args.only] if args.only else PARTS:
         for name, make in list(made.items()) * args.rounds:
             for chore, result in PARTS[part](make, args):

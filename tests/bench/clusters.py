@@ -46,15 +46,6 @@ def post_json(url, what, timeout=10.0):
     return get_json(url, json.dumps(what).encode(), timeout)
 
 
-def run_wrk(url, target, load, connections, seconds, **environment):
-    """The RESULT line of load.lua, as numbers."""
-    words = {"TARGET": target, "LOAD": load, **{k.upper(): str(v) for k, v in environment.items()}}
-    ran = subprocess.run(["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout", "10s", "-s",
-                          os.path.join(HERE, "load.lua"), url], env={**os.environ, **words}, capture_output=True,
-                         text=True, check=False)
-    return parse_result(ran.stdout, ran.stderr)
-
-
 def parse_result(text, why=""):
     match = re.search(r"RESULT (.*)", text)
     if match is None:
@@ -384,28 +375,6 @@ class Etcd(Cluster):
             return response.status == 200
 
 
-class Echo(Cluster):
-    """One evhttp that answers 30 bytes to any request (limits.c): the most that a server on it can do."""
-    name = dialect = "echo"
-
-    def __init__(self, directory, program):
-        self.program = os.path.abspath(program)
-        super().__init__(1, directory)
-
-    def command(self, i):
-        return [self.program, "echo", self.urls[i].rsplit(":", 1)[1]]
-
-    def leader(self):
-        try:
-            urllib.request.urlopen(self.urls[0], timeout=1).close()
-            return 0
-        except OSError:
-            return None
-
-    def term(self):
-        return 0
-
-
 def add_flags(parser, rounds=3):
     """What the measurements have in common."""
     parser.add_argument("--holdfast", default="./holdfast", metavar="PROGRAM")
@@ -427,16 +396,16 @@ def choose(rows, names):
     return chosen
 
 
-def systems(args, *, etcd=True, client="wrk"):
+def systems(args, *, needs=()):
     """Name to what makes its cluster, given its locations."""
     made = {"holdfast": lambda locations: Holdfast(locations, args.directory, args.holdfast, args.holdfast_flags)}
     if args.against:
         made["against"] = lambda locations: Holdfast(locations, args.directory, args.against, args.against_flags, "against")
-    if etcd and not args.no_etcd:
+    if not args.no_etcd:
         made["etcd"] = lambda locations: Etcd(locations, args.directory)
-    for program in [client] + (["etcd"] if "etcd" in made else []):
+    for program in list(needs) + (["etcd"] if "etcd" in made else []):
         if shutil.which(program) is None:
-            raise BenchError(f"{program} is missing; scripts/bench installs it (Debian: wrk, etcd-server, etcd-client)")
+            raise BenchError(f"{program} is missing; scripts/bench installs it (Debian: etcd-server, etcd-client)")
     return made
 
 

@@ -84,7 +84,7 @@ CHORES = {"a compaction": compaction, "a backup": backup, "a new member": new_me
 
 def disk_alone(cluster, args):
     path = glob.glob(f"{cluster.directory}/data/*/state/data.mdb")[0]
-    lines = subprocess.check_output([args.limits, "reads", path, str(args.seconds), "64"], text=True)
+    lines = subprocess.check_output([args.disk_reads, path, str(args.seconds), "64"], text=True)
     return [f"{args.seconds}", f"{sum(map(float, re.findall('rate=(.*)', lines))):,.0f}", *[""] * 5]
 
 
@@ -139,7 +139,7 @@ def measure(make, args, size):
             for name, row in rows.items():
                 if is_chosen(name):
                     yield [name, *measure_row(cluster, args, size, *row)]
-            if args.limits and cluster.name == "holdfast" and is_chosen("the disk alone"):
+            if args.disk_reads and cluster.name == "holdfast" and is_chosen("the disk alone"):
                 yield ["the disk alone", *disk_alone(cluster, args)]
             name = "failover"
             if is_chosen(name):
@@ -156,14 +156,14 @@ def main():
     parser.add_argument("--megabytes", type=int, default=2000, help="of each node's state")
     parser.add_argument("--memory", type=int, default=512, help="MiB for each node")
     parser.add_argument("--sizes", default="256,4096", help="of the values")
-    parser.add_argument("--limits", help="the program of limits.c")
+    parser.add_argument("--disk-reads", help="the program of disk_reads.c")
     parser.add_argument("--rows", default="*", help="titles, with commas, may hold *; for example 'Get*,failover'")
     parser.add_argument("--no-chores", action="store_true")
     args = parser.parse_args()
     for size in map(int, args.sizes.split(",")):
         table = [[f"values of {size} bytes", "", "seconds", "per s", "longest ms", "warm p99 ms", "loop waits", "CPU",
                   "elections"]]
-        for system, make in systems(args, client="sh").items():
+        for system, make in systems(args).items():
             for name, *figures in measure(make, args, size):
                 table.append([name, system, *figures])
                 progress("  " + "  ".join(table[-1]))

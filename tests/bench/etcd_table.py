@@ -177,7 +177,7 @@ def main():
         args.rounds, args.seconds = 1, 3
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
-    made, results, failures = systems(args, client="sh"), {}, []
+    made, results, failures = systems(args), {}, []
     for _, group in itertools.groupby(choose(ROWS, args.rows), lambda row: (row.fill or row.name, row.is_secure)):
         group = list(group)
         for number, (system, make) in itertools.product(range(args.rounds), made.items()):

@@ -85,7 +85,7 @@ def main():
     parser.add_argument("--rates", default="500,1000,2000,3000,4000,6000,8000,10000,12000,14000,16000,20000", help="in ascending order")
     parser.add_argument("--plots", metavar="FOLDER", help="for latency.png and failover.png; needs gnuplot")
     args = parser.parse_args()
-    made = systems(args, client="sh")
+    made = systems(args)
     rates, failovers = by_rate(made, args), {system: through_failover(make, args) for system, make in made.items()}
     print(render([["", "puts per s", "p50 ms", "p99 ms"],
                   *([system, f"{rate:,}", f"{at['p50']:.1f}", f"{at['p99']:.1f}"] for system, by in rates.items() for rate, at in by.items())],

@@ -38,7 +38,7 @@ def main():
     parser.add_argument("--json", metavar="FILE")
     args = parser.parse_args()
     sizes, results = [int(word) for word in args.pods.split(",")], {}
-    for system, make in systems(args, client="sh").items():
+    for system, make in systems(args).items():
         with make(3) as cluster:
             results[system] = dict(measure(cluster, args, sizes))
     table = [[f"{pods:,}", *(f"{series[pods]:.2f}" if pods in series else "" for series in results.values())] for pods in sizes]

@@ -2,50 +2,10 @@
 import statistics
 import subprocess
 
-from rows import title
-
 
 def median(results, what):
     values = [r[what] for r in results if what in r]
     return statistics.median(values) if values else None
-
-
-def ms(us):
-    return "-" if us is None else f"{us / 1000:.2f}"
-
-
-def line(name, system, results):
-    """One cell row: its texts."""
-    rate, loop = median(results, "rate"), median(results, "loop_us")
-    wrong = [f"{what}: {sum(r.get(what, 0) for r in results):.0f}" for what in ("errors", "refused", "elections")
-             if sum(r.get(what, 0) for r in results) > 0]
-    return [title(name), system, "-" if rate is None else f"{rate:,.0f}", ms(median(results, "p50_us")),
-            ms(median(results, "p99_us")), ms(median(results, "p999_us")),
-            "-" if "cpu_ms" not in results[0] else f"{median(results, 'cpu_ms'):.3f}",
-            "-" if loop is None else f"{loop:.1f}", ", ".join(wrong)]
-
-
-def ratio(results, first, second, what):
-    a, b = median(results[first], what), median(results[second], what)
-    return f"{a / b:.2f}" if a is not None and b else "-"
-
-
-def ratio_line(name, results, first, second):
-    return [title(name), f"{first} / {second}", *(ratio(results, first, second, what)
-                                                 for what in ("rate", "p50_us", "p99_us", "p999_us", "cpu_ms")), "", ""]
-
-
-HEAD = ["", "system", "per s", "p50 ms", "p99 ms", "p99.9 ms", "CPU s/1000", "loop µs", "wrong"]
-
-
-def table(all_results, markdown=False):
-    """`all_results`: by row, then by system, a list of runs."""
-    lines = []
-    for name, by_system in all_results.items():
-        systems = list(by_system)
-        lines += [line(name, system, by_system[system]) for system in systems]
-        lines += [ratio_line(name, by_system, systems[0], other) for other in systems[1:]]
-    return render([HEAD] + lines, markdown)
 
 
 def render(lines, markdown):
