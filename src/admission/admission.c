@@ -49,27 +49,23 @@ struct admission {
     /* `failures` limits the rate of failed authentications.  `refusals` limits how often a client's
      * refused requests are written to the audit log. */
     struct rate_limiter *failures, *refusals;
-    /* The tokens that the node has recently found valid.  Each of these tokens is rate-limited
-     * separately.  A request with any other token counts against the limits of its IP address. */
+    /* The tokens that the node has recently found valid. */
     struct recent_keys verified;
     /* Like `verified`, but for tokens that browsers send encrypted in a cookie.  This is a separate
      * cache, because one client can create any number of cookies, which would evict other clients'
      * tokens from `verified`. */
     struct recent_keys verified_cookies;
-    /* The login tokens (issued for a password) that were used here, with the time of the last
-     * use. */
+    /* The login tokens that were used here, with the time of the last use. */
     struct recent_keys logins;
     /* The combinations of user, address and wrong password that were recently tried, as hashes from
-     * admission_guess_key.  A repeated attempt can then be refused without the slow password
-     * check. */
+     * admission_guess_key. */
     struct recent_keys bad_guesses;
-    /* The time after which no address is locked out any more.  (An address is locked out for a
-     * while after too many failed authentications.)  Once this time has passed, requests skip the
-     * check for a lockout. */
+    /* The time after which no address is locked out any more.  Once this time has passed, requests
+     * skip the check for a lockout. */
     atomic_uint_fast64_t lockouts_end_ms;
-    /* Not every refused request is written to the audit log.  `omitted` counts those that were left
-     * out since admission_take_omitted last reported the count.  `omitted_reported_ms` is the time
-     * of that report. */
+    /* `omitted` counts the refused requests that were left out of the audit log since
+     * admission_take_omitted last reported the count.  `omitted_reported_ms` is the time of that
+     * report. */
     atomic_uint_fast64_t omitted, omitted_reported_ms;
 };
 

@@ -67,8 +67,7 @@ bool admission_identify(struct admission *admission, const char *authorization,
 bool admission_is_root(struct admission *admission, const struct credential *credential,
                        uint64_t now_ms);
 
-/* A login token is the token that a user gets for a password.  It expires on this node
- * `login_ttl_ms` after it was issued or last renewed here.
+/* A login token expires on this node `login_ttl_ms` after it was issued or last renewed here.
  *
  * admission_login_expired returns true if `credential` is a login token that has expired.
  * admission_renew_login renews the token.  Call it on each use of the token, once the node has

@@ -5,8 +5,8 @@
  * find the token in the replicated state, which stores only the SHA-256 of SECRET.  SECRET is 32
  * random bytes and cannot be guessed, so it needs neither a salt nor a slow hash.
  *
- * A login token is a temporary token that a user gets in exchange for a password.  It contains an
- * Ed25519 signature instead of a random secret (see "login tokens" below). */
+ * A login token contains an Ed25519 signature instead of a random secret (see "login tokens"
+ * below). */
 #include <admission/credential.h>
 
 #include <admission/new_credentials.h>

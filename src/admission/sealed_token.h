@@ -9,8 +9,8 @@
 #include <base/blob.h>
 #include <base/slice.h>
 
-/* A browser keeps its token in a cookie, in encrypted form.  The encryption key is derived from
- * these two values.  Every node stores them for each token, so any node can decrypt the cookie. */
+/* The encryption key is derived from these two values.  Every node stores them for each token, so
+ * any node can decrypt the cookie. */
 struct seal {
     const unsigned char *digest; /* Points to the token's digest, of AUTH_DIGEST_SIZE bytes. */
     /* Points to AUTH_SALT_SIZE bytes.  If a user got the token by logging in with a password, they
@@ -19,11 +19,10 @@ struct seal {
 };
 
 /* Encrypts `token` with the key derived from `seal`.  Returns a new blob that also has the token's
- * `id` in the clear, or NULL if OpenSSL fails.  Pass 0 as `id` for a root token (an administrator's
- * token from the node's token file). */
+ * `id` in the clear, or NULL if OpenSSL fails.  Pass 0 as `id` for a root token. */
 struct blob *sealed_token_new(uint64_t id, struct seal seal, struct slice token);
-/* Reads the token id from an encrypted token.  The id is not encrypted, so no key is needed.
- * Returns false if `sealed` is too short or too long to be an encrypted token. */
+/* Reads the token id from an encrypted token.  Returns false if `sealed` is too short or too long
+ * to be an encrypted token. */
 bool sealed_token_id(struct slice sealed, uint64_t *id);
 /* Decrypts the token into out->secret.  Returns false if the token was encrypted with a different
  * key, or has been modified. */

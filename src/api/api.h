@@ -127,8 +127,7 @@ void api_detach(struct api *api);
  * requests. */
 void api_free(struct api *api);
 
-/* The two functions below convert a struct survivor to and from a JSON object.  A survivor (node.h)
- * is a node of an old cluster that was left out when that cluster was restored or recovered.
+/* The two functions below convert a struct survivor (node.h) to and from a JSON object.
  * api_read_survivor returns false if the object is invalid. */
 struct cJSON;
 struct json;

@@ -1,8 +1,8 @@
 /* call.c - creates and frees a `struct call` for each client request, and passes its work to the
  * node and back.
  *
- * A handler asks the node for something by submitting an *op* (op.h).  All ops in src/api are
- * submitted through this file, which calls the handler back when the op is complete.
+ * All ops (op.h) in src/api are submitted through this file, which calls the handler back when the
+ * op is complete.
  *
  * If HTTP is served on the node's own event loop, submission and completion are plain function
  * calls.  If it is served on a worker thread, that thread posts the call to the node's thread,
@@ -174,9 +174,8 @@ static void mark_ready(struct api *api, struct call *call)
     api->copying.ready = call;
 }
 
-/* Finishes a copying write: a revert, or a put that keeps the key's stored value.  Counts the bytes
- * that the write copied against the client's rate limit.  A client's copying writes run one at a
- * time, so this function also marks the client's next one as ready to be submitted. */
+/* Finishes a copying write.  Counts the bytes that the write copied against the client's rate
+ * limit, and marks the client's next copying write as ready to be submitted. */
 static void copying_end(struct call *call, uint64_t now_ms)
 {
     struct api *api = call->worker->api;
@@ -235,9 +234,8 @@ static void confirm_token(struct op *op)
      * password must stop such a call at once. */
     if ((op->need.areas & AREA_AUTH) != 0)
         return;
-    /* `is_confirmed` lets the call's later ops skip verifying the token's secret.  Set it if `op`
-     * saw the latest state.  A node with stale state might have accepted a token that is no longer
-     * valid. */
+    /* Set `is_confirmed` if `op` saw the latest state.  A node with stale state might have accepted
+     * a token that is no longer valid. */
     if (saw_latest_state(op))
         op->credential.is_confirmed = true;
     /* A watch never waits for the latest state, because it must be able to start during an
@@ -329,9 +327,7 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
 
 /* Submits the writes in the list api->copying.ready.
  *
- * A "copying" write copies stored values: it is a revert, or a put that keeps the key's value.
- * Only its result shows how many bytes to count against the client's rate limit.  So each client's
- * copying writes run one at a time, and the list has those whose turn has come. */
+ * The list has the copying writes whose turn has come. */
 static void submit_ready_copying_writes(struct api *api)
 {
     /* Avoid recursion: node_submit may complete a write at once, and the completion callback runs

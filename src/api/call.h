@@ -177,10 +177,9 @@ struct call {
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
-    /* State for a write that copies values within the store, such as a revert of keys to an old
-     * revision.  The number of bytes copied is known only afterwards, so parallel writes of this
-     * kind could all evade the client's rate limit.  They are therefore queued, and run one at a
-     * time per client. */
+    /* State for a write that copies values within the store, such as a revert.  The number of bytes
+     * copied is known only afterwards, so parallel writes of this kind could all evade the client's
+     * rate limit.  They are therefore queued, and run one at a time per client. */
     struct {
         bool must_queue;
         TAILQ_ENTRY(call) link;
@@ -250,8 +249,8 @@ struct http_request *call_take_request(struct call *call);
 /* Frees the call.  If the node is still working on call->op, the call is freed when the node has
  * finished, and the op's completion callback does not run. */
 void call_end(struct call *call);
-/* Resets call->op, the call's reusable request to the node, and sets its type.  The previous result
- * in call->op is freed.  The handler then fills in the arguments. */
+/* Resets call->op and sets its type.  The previous result in call->op is freed.  The handler then
+ * fills in the arguments. */
 struct op *call_prepare(struct call *call, enum op_type type);
 /* Submits call->op to the node, with the timeout and the consistency from the request's query
  * parameters.  `finish` runs on the call's thread when the node has the result, which may be before

@@ -31,8 +31,8 @@ void call_release_op(struct call *call);
 
 /* Returns true if the budget for memory or for watches is exceeded.  Any thread may call this. */
 bool budgets_need_eviction(struct api *api);
-/* If the budget for memory or for watches is exceeded, starts the worker's eviction timer.  That
- * timer ends calls of the client that uses the most (evict_calls.c). */
+/* If the budget for memory or for watches is exceeded, starts the worker's eviction timer
+ * (evict_calls.c). */
 void budgets_check(struct worker *worker);
 /* Records, for the log and the metrics, that a request was refused or ended because of the budget
  * `which`. */

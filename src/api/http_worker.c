@@ -1,6 +1,5 @@
-/* http_worker.c - a worker is one event loop that serves HTTP.  This file sets up its listeners and
- * their limits, starts its thread, and shuts it down.  Each complete request becomes a struct call
- * here, and is passed to routes.c. */
+/* http_worker.c - sets up a worker's listeners and their limits, starts its thread, and shuts it
+ * down.  Each complete request becomes a struct call here, and is passed to routes.c. */
 #include <api/http_worker.h>
 
 #include <admission/admission.h>

@@ -150,10 +150,8 @@ struct api {
     struct budget budgets[API_BUDGETS];
     /* The budget for the request and response buffers of all workers' connections. */
     struct budget buffers;
-    /* The queue of writes that copy values within the store, such as a revert to old versions
-     * (call.c).  Their size is known only after they have run, so many parallel ones could all slip
-     * past a limit on bytes per second.  Under such a limit, each client's copying writes run one
-     * at a time. */
+    /* The queue of writes that copy values within the store, such as a revert.  Under a limit on
+     * bytes per second, each client's copying writes run one at a time (call.c). */
     struct {
         /* All waiting and running writes, in order of arrival.  A write may run only if no earlier
          * write of the same client is in this list. */

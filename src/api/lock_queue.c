@@ -1,8 +1,7 @@
 /* lock_queue.c - implements how a client waits for a lock.  lock_queue.h explains the design.
  *
- * Each waiter writes a key of its own, and the lock's keys form a queue.  The waiter lists these
- * keys to find its predecessor, the key directly ahead of its own.  It watches the predecessor, and
- * lists the keys again when the predecessor changes.
+ * A waiter lists the lock's keys to find its predecessor, the key directly ahead of its own.  It
+ * watches the predecessor, and lists the keys again when the predecessor changes.
  *
  * The watch starts right after the store revision at which the keys were listed, so no change is
  * missed.  It times out regularly, so that the waiter can renew its lease and check its
@@ -24,10 +23,9 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
-    /* A client that waits for a lock watches the key of the client ahead of it in the queue.  If
-     * that key was detached from its lease, the end of the lease does not delete the key, so the
-     * watch does not fire.  In that case the waiting client polls: it lists the queue at this
-     * interval. */
+    /* If the predecessor's key was detached from its lease, the end of the lease does not delete
+     * the key, so the watch does not fire.  In that case the waiter polls: it lists the queue at
+     * this interval. */
     DETACHED_POLL_MS = 1000,
     /* The timeout of a write that removes an abandoned key or lease.  No client waits for that
      * write, so the timeout can be long enough to outlast an election. */
@@ -223,7 +221,7 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
 }
 
 /* Returns true if the waiter knows of at least `limit` keys that are ahead of its own key in the
- * lock's queue.  `limit` is the number of clients that may hold the lock at once. */
+ * lock's queue. */
 static bool knows_keys_ahead(const struct lock_waiter *waiter)
 {
     return waiter->limit > 1 ? waiter->n_ahead >= waiter->limit : waiter->predecessor != NULL;
@@ -382,9 +380,9 @@ static void set_predecessor(struct lock_waiter *waiter, const struct kv_item *it
     waiter->watch.upper = blob_slice(waiter->predecessor);
 }
 
-/* Notes that the key `item` is ahead of the waiter's key in the queue.  Used only for a lock that
- * admits several holders (`limit` above 1).  With such a lock, the deletion of any key ahead may
- * admit the waiter, so this also sets waiter->watch to cover the whole queue. */
+/* Notes that the key `item` is ahead of the waiter's key in the queue.  Used only for a semaphore,
+ * where the deletion of any key ahead may admit the waiter, so this also sets waiter->watch to
+ * cover the whole queue. */
 static void add_key_ahead(struct lock_waiter *waiter, const struct kv_item *item)
 {
     if (waiter->ahead == NULL) {

@@ -88,8 +88,7 @@ struct lock_waiter {
     bool found_own_key;
     uint64_t n_ahead;
     /* The first `limit` keys found ahead of this waiter in a semaphore's queue, or NULL for a plain
-     * lock.  A semaphore admits `limit` holders.  So while `limit` keys are ahead, the waiter is
-     * not a holder. */
+     * lock.  While `limit` keys are ahead, the waiter is not a holder. */
     struct key_ahead {
         uint64_t position;
         /* The lease id in the key's name: 0x1f for the key "jobs/1f".  It equals `attached_lease`,

@@ -1,8 +1,8 @@
 /* parameters.c - parses and validates query parameters, and the headers If-Match and If-None-Match.
  *
  * One table gives each parameter's name, its PARAM_ bit, its parser and its field in struct
- * parameters.  A route lists the bits that it accepts.  Any other parameter is an error, so a typo
- * is never silently ignored. */
+ * parameters.  A parameter that the route does not accept is an error, so a typo is never silently
+ * ignored. */
 #include <api/parameters.h>
 
 #include <base/encoding/text.h>

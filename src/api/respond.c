@@ -232,9 +232,8 @@ void call_record_response(struct call *call, int status, uint64_t size)
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
-    /* The common headers are Holdfast-Node, Holdfast-Leader and Holdfast-Revision.  The REST API
-     * (`dialect` is NULL) sends them with every response.  The etcd-compatible API sends them only
-     * on success. */
+    /* The REST API (`dialect` is NULL) sends the common headers with every response.  The
+     * etcd-compatible API sends them only on success. */
     if (call->dialect == NULL || status == 200)
         reply_common_headers(call->worker, call->is_secure, call_node_status(call), headers);
     add_call_headers(call, status, headers);

@@ -32,10 +32,10 @@ static bool needs_no_data(const struct route *route)
     return false;
 }
 
-/* A witness has no data, so it answers ERR_WITNESS and lists the URLs of the members that the
- * client can ask instead.  The client gets the full list if authentication is off
- * (CREDENTIAL_UNCHECKED), or if it has a root token.  Any other client gets only the leader's URL,
- * which the headers of every response reveal anyway. */
+/* A witness answers ERR_WITNESS and lists the URLs of the members that the client can ask instead.
+ * The client gets the full list if authentication is off (CREDENTIAL_UNCHECKED), or if it has a
+ * root token.  Any other client gets only the leader's URL, which the headers of every response
+ * reveal anyway. */
 static void reply_ask_another_node(struct call *call)
 {
     const struct node_cluster *cluster = call->op.cluster;

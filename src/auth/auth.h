@@ -1,10 +1,10 @@
 /* auth.h - credentials, roles and permissions.
  *
- * A credential is what a request presents: a token, a client certificate, or nothing.
- * src/admission extracts it from the request.  The node then looks up the identity that the
- * credential proves, in the replicated state.  An identity has roles, and a role has permissions on
- * keys or on areas of administration, such as backups.  A write is checked when its log entry is
- * applied, so that all nodes reach the same decision.
+ * A credential is a token, a client certificate, or nothing.  src/admission extracts it from the
+ * request.  The node then looks up the identity that the credential proves, in the replicated
+ * state.  An identity has roles, and a role has permissions on keys or on areas of administration,
+ * such as backups.  A write is checked when its log entry is applied, so that all nodes reach the
+ * same decision.
  *
  * The functions here are pure: they do no I/O and read no clock. */
 #ifndef AUTH_AUTH_H

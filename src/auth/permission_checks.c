@@ -52,8 +52,7 @@ static int by_first_key(const void *a, const void *b)
 }
 
 /* Merges key ranges that overlap or are adjacent, in place.  The ranges must be sorted by their
- * first keys.  Afterwards, a request needs to be checked against only one range, even if it spans
- * several permissions. */
+ * first keys. */
 static void join_spans(struct auth_spans *spans)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];

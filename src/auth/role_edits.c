@@ -76,8 +76,8 @@ enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit)
     uint32_t before = token->n_roles;
     if (edit->kind == EDIT_SET_PASSWORD) {
         token->certificate = false;
-        /* `generation` is the version number of the user's password.  Increment it, skipping the
-         * reserved values 0 (no password) and GENERATION_ANY when it wraps around. */
+        /* Increment `generation`, skipping the reserved values 0 (no password) and GENERATION_ANY
+         * when it wraps around. */
         token->generation = token->generation % (GENERATION_ANY - 1) + 1;
         memcpy(token->salt, edit->salt, sizeof token->salt);
         memcpy(token->digest, edit->digest, sizeof token->digest);

@@ -15,8 +15,7 @@
 /* Says how far a backup's data has advanced.  `holdfast backup --keep` compares two positions to
  * see whether a new backup makes an old one obsolete. */
 struct backup_position {
-    /* Identifies the history that `revision` belongs to.  A cluster that is rebuilt from scratch
-     * repeats the revision numbers, but gets a new `timeline`. */
+    /* Identifies the history that `revision` belongs to. */
     uint64_t timeline;
     uint64_t revision;
     uint64_t time_ms; /* The wall-clock time at which `revision` was written. */

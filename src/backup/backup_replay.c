@@ -45,9 +45,7 @@ struct replay {
     struct state_store *state;
     struct statemachine *sm;
     enum err err;
-    /* The backup records digests (checksums) of the cluster's state, and the replay compares its
-     * own state with each.  `last_match` is the revision and time of the last digest that
-     * matched. */
+    /* The revision and time of the last digest that matched. */
     struct moment last_match;
     /* True if the most recently compared digest did not match. */
     bool digest_differs;

@@ -1,7 +1,5 @@
-/* backup_rotation.c - decides which old backups `holdfast backup --keep` deletes.  An old backup
- * may be deleted only if the new backup supersedes it: both come from the same sequence of
- * revisions (timeline), and the new backup's revision is at least as high.  Of the superseded
- * backups, the most recent ones are kept. */
+/* backup_rotation.c - decides which old backups `holdfast backup --keep` deletes.  Of the backups
+ * that the new one makes obsolete, the most recent ones are kept. */
 #include <backup/backup_rotation.h>
 
 #include <string.h>

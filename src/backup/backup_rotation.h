@@ -28,9 +28,8 @@ enum backup_fate {
     BACKUP_UNREADABLE,
 };
 
-/* Returns BACKUP_EXPIRED if the backup `newest` makes the backup `old` obsolete, and otherwise
- * the reason to keep `old`.  `old` is obsolete if both backups come from the same history of
- * revisions (their `timeline`), and its revision is not higher than that of `newest`. */
+/* Returns BACKUP_EXPIRED if the backup `newest` makes the backup `old` obsolete, and otherwise the
+ * reason to keep `old`. */
 enum backup_fate backup_rotation_compare(struct backup_position old, struct backup_position newest);
 
 /* Decides which of the `n` backups to keep and which to delete, and stores the decision for

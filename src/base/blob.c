@@ -1,5 +1,5 @@
-/* blob.c - implements blobs, which are reference-counted bytes, and the allocation functions that
- * exit the process when memory is exhausted. */
+/* blob.c - implements blobs and the allocation functions that exit the process when memory is
+ * exhausted. */
 #include <base/blob.h>
 
 #include <base/panic.h>

@@ -61,9 +61,7 @@ static struct budget_pool *pool_of(struct budget *budget, uint64_t client)
     return client & CLIENT_AUTHENTICATED_BIT ? &budget->identities : &budget->anonymous;
 }
 
-/* Returns the limit of `pool`, which is either the authenticated or the anonymous clients.
- * Authenticated clients may use the whole budget.  Anonymous clients get what the authenticated
- * ones leave, but at least 1/ANONYMOUS_DIVISOR of the budget. */
+/* Returns the limit of `pool`, which is either the authenticated or the anonymous clients. */
 static uint64_t limit_of(const struct budget *budget, const struct budget_pool *pool)
 {
     uint64_t taken = pool == &budget->anonymous ? MIN(budget->identities.used, budget->limit) : 0;
@@ -75,9 +73,8 @@ void budget_init(struct budget *budget, uint64_t limit)
     *budget = (struct budget){ .limit = limit, .mutex = PTHREAD_MUTEX_INITIALIZER };
 }
 
-/* Returns true if a client that holds `held` may take `amount` more, although the pool would
- * then exceed `limit`.  Only a client that holds little may do so.  Without this overdraft, one
- * client could fill the pool and leave nothing for the others. */
+/* Returns true if a client that holds `held` may take `amount` more, although the pool would then
+ * exceed `limit`.  Only a client that holds little may do so. */
 static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held, uint64_t amount)
 {
     uint64_t largest_held = held_by(RB_MAX(budget_amounts, &pool->amounts));

@@ -65,8 +65,7 @@ void budget_add(struct budget *budget, uint64_t client, int64_t amount);
 void budget_move(struct budget *budget, uint64_t from, uint64_t to, uint64_t amount);
 uint64_t budget_held(struct budget *budget, uint64_t client);
 
-/* The client whose resources the caller should take back next, and the amount that it holds.  The
- * client is from one of two pools, authenticated or anonymous, each with its own limit. */
+/* The client whose resources the caller should take back next, and the amount that it holds. */
 struct budget_victim {
     uint64_t client, held;
     /* The amount that the caller must free now to bring the pool of `client` back to its limit, or

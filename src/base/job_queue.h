@@ -82,8 +82,8 @@ void job_queue_take(struct job_queue *queue, struct job_list *taken);
 void *job_queue_next(struct job_queue *queue, struct job_list *taken);
 
 /* Queues a copy of `bytes`, as a struct job_record.  Returns the total size of the queue's records,
- * including the new one.  A record counts toward that total until job_queue_release frees it.  If
- * the total would exceed `bytes_max`, or memory is exhausted, queues nothing and returns 0. */
+ * including the new one.  If the total would exceed `bytes_max`, or memory is exhausted, queues
+ * nothing and returns 0. */
 size_t job_queue_add_record(struct job_queue *queue, struct slice bytes, size_t bytes_max);
 /* Frees a record from job_queue_add_record that the receiver has processed.  The record's size then
  * no longer counts against the queue's limit. */

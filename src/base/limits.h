@@ -8,8 +8,8 @@ enum {
     /* ---- keys, values and requests */
 
     KEY_SIZE_MAX = 8192, /* A key has from 1 to this many bytes. */
-    /* A key longer than this is stored in several pieces (fragments), because LMDB limits the
-     * size of its keys.  Each further fragment makes a lookup more expensive. */
+    /* A key longer than this is stored in fragments, because LMDB limits the size of its keys.
+     * Each further fragment makes a lookup more expensive. */
     KEY_FRAGMENT_SIZE = 448,
     /* Each stored key counts this many bytes against the storage quota, in addition to the sizes of
      * the key and its value. */
@@ -48,17 +48,15 @@ enum {
     MODERATE_GROUP_MAX = 32,
     /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
-    /* A batch or transaction is encoded as a list of operations, called a program.  A transaction's
-     * program has one extra operation, which jumps over the "else" branch. */
+    /* A transaction's program has one extra operation, which jumps over the "else" branch. */
     PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1,
     /* The number of key ranges that one batch or transaction may compare, list or delete. */
     PROGRAM_RANGES_MAX = 256,
     /* How much one batch or transaction may read, in units of work.  One unit is a step to the
      * next row, or 256 bytes read, and takes about 50 ns (docs/internals/WORK.md). */
     PROGRAM_READ_MAX = 10 * 1000 * 1000,
-    /* A revert restores keys to an earlier revision.  Its result has three lists: the keys that it
-     * put, deleted and skipped.  Each list names at most this many keys.  Further keys are only
-     * counted. */
+    /* The result of a revert has three lists: the keys that it put, deleted and skipped.  Each list
+     * names at most this many keys.  Further keys are only counted. */
     REVERT_LISTED_MAX = 100,
     /* The result of a revert lists the affected keys only until their total size reaches this many
      * bytes. */
@@ -72,8 +70,8 @@ enum {
     /* The most leases in a cluster.  Keys with their own time to live do not count. */
     LEASES_MAX = 256 * 1024,
     LEASE_TTL_MIN_MS = 1000,
-    /* A put with a time to live creates a lease for its key.  This many low bits of that lease's id
-     * are random.  The higher bits hold a sequence number (own_lease_id). */
+    /* This many low bits of an own lease's id are random.  The higher bits hold a sequence number
+     * (own_lease_id). */
     OWN_LEASE_RANDOM_BITS = 32,
     /* A lock's keys consist of its name plus a lease id, so the name must leave space for the id.
      */
@@ -85,8 +83,7 @@ enum {
     /* With the header Idempotency-Done, a write lists the idempotency keys of earlier writes
      * that the client will not retry.  The header may list this many keys. */
     IDEMPOTENCY_DONE_MAX = 16,
-    /* The maximum number of idempotency keys that the cluster stores, each with the result of its
-     * write. */
+    /* The maximum number of idempotency keys that the cluster stores. */
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,
     /* The limit on the bytes of stored idempotency keys and their results.  It applies separately
      * to two totals: one for results of up to IDEMPOTENCY_SMALL_DATA_MAX bytes of data, and one for
@@ -111,9 +108,8 @@ enum {
     /* The upper limit for a watch's heartbeat interval, and for the parameter ?wait= of any
      * request. */
     WATCH_WAIT_MAX_MS = 10 * 60 * 1000,
-    /* The most comparisons and operations in a batch or transaction that blocks until it can
-     * succeed (query parameter `wait`).  The limit is low because working out what such a request
-     * waits for takes quadratic time (wait_condition_of). */
+    /* The most comparisons and operations in a waiter.  The limit is low because working out what
+     * such a request waits for takes quadratic time (wait_condition_of). */
     WAITING_OPS_MAX = 256,
 
     /* ---- roles, tokens and logins */
@@ -137,9 +133,8 @@ enum {
      * committed. */
     PROPOSALS_MAX = 16 * 1024,
     PROPOSALS_BYTES_MAX = 64 * 1024 * 1024,
-    /* The leader puts writes that read or return a lot of data into separate queues, and limits
-     * their rate.  These are the limits on the number and the total size of the writes in each of
-     * those queues. */
+    /* The limits on the number and the total size of the writes in each of the leader's queues of
+     * expensive writes. */
     EXPENSIVE_WRITES_MAX = 1024,
     EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
     /* The most reads that may wait for the node to learn the leader's commit index, and to apply

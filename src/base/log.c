@@ -106,7 +106,7 @@ static struct {
     pthread_t thread;
     atomic_bool running;
     /* `waited_us` is the total time that all threads have waited for their log lines to be written,
-     * in the second that began at `window_start_us`.  wait_briefly limits it to WAIT_BUDGET_US. */
+     * in the second that began at `window_start_us`. */
     _Atomic uint64_t window_start_us, waited_us;
     _Atomic uint64_t dropped;
 } queue;
@@ -159,8 +159,7 @@ static bool wait_until_drained(uint64_t timeout_us)
     return queue.running && job_queue_wait(&queue.lines, QUEUE_DRAINED, timeout_us, NULL) != 0;
 }
 
-/* Waits briefly for the queued lines to be written.  All calls within one second together wait at
- * most WAIT_BUDGET_US. */
+/* Waits briefly for the queued lines to be written. */
 static void wait_briefly(void)
 {
     uint64_t now_us = clock_monotonic_us();
@@ -182,8 +181,8 @@ static void queue_line(const char *text, size_t size)
     size_t queued = job_queue_add_record(&queue.lines, slice_of(text, size), QUEUE_BYTES_MAX);
     if (queued == 0)
         queue.dropped++;
-    /* If the queue holds only this line, wait until it is written, so that a crash cannot lose it.
-     * If older lines are still queued, standard error is slow, so do not wait. */
+    /* If the queue holds only this line, wait until it is written.  If older lines are still
+     * queued, standard error is slow, so do not wait. */
     else if (queued == size)
         wait_briefly();
 }

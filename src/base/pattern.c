@@ -1,9 +1,9 @@
 /* pattern.c - matches keys against a glob pattern without backtracking (the Shift-And algorithm).
  *
- * State N means that the pattern's first N literal bytes have matched.  The matcher keeps one bit
- * for each state that the bytes read so far can lead to.  A byte that equals the next literal moves
- * a bit to the next state.  If the pattern has a star after its first N literals, the bit for state
- * N also stays set, whatever the byte is.  So each byte of the key is read only once.
+ * The matcher keeps one bit for each state that the bytes read so far can lead to.  A byte that
+ * equals the next literal moves a bit to the next state.  If the pattern has a star after its first
+ * N literals, the bit for state N also stays set, whatever the byte is.  So each byte of the key is
+ * read only once.
  *
  * For example, the pattern "a*b" has the states 0, 1 and 2, and the star keeps state 1 set.  For
  * the key "abb", the set of states goes from {0} to {1}, {1, 2} and {1, 2}.  The final set contains

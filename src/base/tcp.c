@@ -54,7 +54,6 @@ void tcp_setup_listener(int fd)
 /* Restores the default cap on the interval between zero-window probes, which tcp_setup_listener has
  * lowered.
  *
- * While a client does not read, the kernel probes it, and doubles the interval after each probe.
  * Once the socket is closed, the kernel discards the unsent data as soon as the interval reaches
  * the cap.  So with the low cap, a slow client would lose the end of its response. */
 void tcp_prepare_close(int fd)

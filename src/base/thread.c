@@ -1,5 +1,5 @@
-/* thread.c - starts named threads with signals blocked, so that only the main thread receives
- * signals.  A new thread inherits its creator's mask, so the mask is set around pthread_create. */
+/* thread.c - starts named threads with signals blocked.  A new thread inherits its creator's mask,
+ * so the mask is set around pthread_create. */
 #include <base/thread.h>
 
 #include <signal.h>

@@ -85,9 +85,8 @@ static size_t write_to_sink(struct sending *sending, const char *data, size_t si
 {
     const struct holdfast_sink *sink = sending->sink;
     struct exchange *exchange = sending->exchange;
-    /* Our pthread_atfork handler makes fork() wait until no thread is inside libcurl.  The
-     * application's callbacks below run inside libcurl, so a callback that calls fork() would
-     * deadlock.  Allow forks while the callbacks run. */
+    /* The application's callbacks below run inside libcurl, so a callback that calls fork() would
+     * deadlock (fork.h).  Allow forks while the callbacks run. */
     fork_allow();
     bool more = true;
     if (!exchange->sink_begun)
@@ -333,8 +332,7 @@ static CURLcode perform(const char *node, struct sending *sending)
     return code;
 }
 
-/* Returns the timeout to ask of the node.  The node must time out slightly before we do, so that
- * its response still arrives in time. */
+/* Returns the timeout to ask of the node. */
 static uint32_t node_timeout_ms(uint32_t timeout_ms)
 {
     uint64_t usual_margin_ms = timeout_ms / 10;

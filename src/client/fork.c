@@ -32,13 +32,11 @@ enum { POLL_MS = 1000 };
  * The forking thread holds `gate` while it waits, so that new readers cannot starve it. */
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_INITIALIZER;
-/* The fork depth: a child's value is its parent's plus one.  fork_is_inherited uses it to recognize
- * objects that a parent created.  It needs no lock, because only a new child changes it, while that
- * child has just one thread. */
+/* The fork depth: a child's value is its parent's plus one.  It needs no lock, because only a new
+ * child changes it, while that child has just one thread. */
 static unsigned generation;
-/* In the child of a fork, the idle connections inherited from the parent.  Freeing them would make
- * libcurl end the parent's TLS sessions.  This list keeps them reachable, so that leak checkers do
- * not report them. */
+/* In the child of a fork, the idle connections inherited from the parent.  This list keeps them
+ * reachable, so that leak checkers do not report them. */
 static struct connection *abandoned;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Protects `handles` and `sockets`. */
@@ -70,10 +68,7 @@ static void in_parent(void)
     pthread_rwlock_unlock(&in_curl);
 }
 
-/* In the child of a fork, replaces the inherited socket `fd` by an unconnected socket, so that the
- * child neither uses the parent's connection nor keeps it open.  The number `fd` must stay in use.
- * Otherwise an unrelated file could get it, and a library call that began before the fork could
- * write to that file.
+/* In the child of a fork, replaces the inherited socket `fd` by an unconnected socket.
  *
  * It is safe to set FD_CLOEXEC in a separate step, because the child has no other thread that could
  * call exec in between. */

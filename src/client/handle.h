@@ -11,9 +11,8 @@
 enum {
     TOKEN_MAX = 1024,
     GENERATED_KEY_SIZE = 32, /* The length of the idempotency keys that the library generates. */
-    /* When a write has finished, its idempotency key is queued, and a later write asks the cluster
-     * to forget the key.  The queue holds at most this many keys.  Further keys are left to expire
-     * in the cluster. */
+    /* The most idempotency keys of finished writes that are queued.  Further keys are left to
+     * expire in the cluster. */
     DONE_MAX = 256,
 };
 

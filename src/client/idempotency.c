@@ -56,9 +56,8 @@ static void generate_key(char key[GENERATED_KEY_SIZE + 1])
         snprintf(key, GENERATED_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
 }
 
-/* Builds the value of the Idempotency-Done header.  It lists the idempotency keys of finished
- * writes, so that the cluster can forget them.  Moves up to DONE_PER_WRITE keys from `db->done` to
- * `header`, separated by spaces.  The caller holds `db->lock`. */
+/* Builds the value of the Idempotency-Done header.  Moves up to DONE_PER_WRITE keys from `db->done`
+ * to `header`, separated by spaces.  The caller holds `db->lock`. */
 static void take_done_keys(struct holdfast *db, char *header)
 {
     char *end = header;

@@ -44,8 +44,7 @@ enum idempotency_step idempotency_next_step(struct idempotency *key,
 /* Call this after the last attempt of a write.  Sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier
  * attempt may have been applied, and the last response does not say whether it was.
  *
- * If the idempotency key is no longer needed, adds it to `db->done`.  A later write carries that
- * list to the cluster, which can then forget the keys. */
+ * If the idempotency key is no longer needed, adds it to `db->done`. */
 void idempotency_end(struct holdfast *db, struct idempotency *key, struct holdfast_result *r);
 
 #endif

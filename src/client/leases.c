@@ -138,8 +138,7 @@ static bool stop_threads(struct holdfast_lease *lease)
     return revoked;
 }
 
-/* Returns the lease's safety margin, a quarter of its time to live.  The lease counts as lost when
- * only this much time is left, so that the application can still stop its work. */
+/* Returns the lease's safety margin, a quarter of its time to live. */
 static uint64_t safety_margin_ms(const struct holdfast_lease *lease)
 {
     return lease->options.ttl_ms / RENEWALS_PER_TTL;
@@ -247,8 +246,8 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     return valid;
 }
 
-/* Renews a new lease once, and starts two threads: one keeps renewing the lease, and the other
- * reports if it is lost.  Returns NULL on success, or else an error result. */
+/* Renews a new lease once, and starts its two threads.  Returns NULL on success, or else an error
+ * result. */
 static struct holdfast_result *start_threads(struct holdfast_lease *lease)
 {
     sigset_t all, before;

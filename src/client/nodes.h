@@ -18,7 +18,7 @@ struct known_node {
     char url[HOLDFAST_URL_MAX];
     /* The node has failed, so other nodes are tried first until this time (monotonic_ms). */
     uint64_t avoid_until_ms;
-    /* Until this time, the node gets requests without a readiness check (GET /readyz) first. */
+    /* Until this time, the node gets requests without a readiness check first. */
     uint64_t ready_until_ms;
 };
 
@@ -82,8 +82,8 @@ void round_add(struct round *round, const char *url);
 bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
                 uint64_t now_ms, char out[HOLDFAST_URL_MAX]);
 uint32_t nodes_count(const struct nodes *nodes);
-/* Returns true if the node has served a request so recently that it needs no readiness check (GET
- * /readyz) before the next one. */
+/* Returns true if the node has served a request so recently that it needs no readiness check before
+ * the next one. */
 bool nodes_is_ready(const struct nodes *nodes, const char *url, uint64_t now_ms);
 
 #endif

@@ -33,8 +33,8 @@
 #include <string.h>
 
 enum {
-    /* Before a request, the client may check a node with GET /readyz.  The initial timeout of that
-     * check is a tenth of the call's remaining time, clamped to these bounds. */
+    /* The initial timeout of the readiness check is a tenth of the call's remaining time, clamped
+     * to these bounds. */
     READY_CHECK_MIN_MS = 250,
     READY_CHECK_MAX_MS = 1000,
     /* A TLS connection gets at least this long to be set up, if the deadline allows.  Giving up
@@ -48,9 +48,8 @@ enum {
     /* The longest time that a call spends on refreshing the list of members. */
     REFRESH_TIMEOUT_MS = 500,
     REFRESH_EVERY_MS = 30 * 1000,
-    /* A call tries the nodes in rounds.  After each failed round, the call doubles the pause
-     * between rounds, and the timeout for checking a node's readiness (GET /readyz).  The doubling
-     * stops after this many rounds. */
+    /* After each failed round, the call doubles the pause between rounds, and the timeout for
+     * checking a node's readiness.  The doubling stops after this many rounds. */
     DOUBLINGS_MAX = 5,
     /* One dead node must not use up a call's timeout.  So an attempt that can be repeated elsewhere
      * gets only half of the call's remaining time, provided that the half exceeds this minimum.
@@ -126,9 +125,9 @@ static void extend_deadline_by_lookup(struct client_call *call, uint64_t lookup_
 /* Updates `call->db->nodes` after a request to `node`: whether that node responded, and which node
  * is the leader.  If the response is a redirect, stores its target in `call->next`.
  *
- * Set `shows_readiness` if the HTTP status shows whether the node can serve requests: for
- * GET /readyz, or if the response shows that the node knows a leader.  Any status but 503 then
- * marks the node as ready, and the client skips GET /readyz for that node for a while. */
+ * Set `shows_readiness` if the HTTP status shows whether the node can serve requests: for GET
+ * /readyz, or if the response shows that the node knows a leader.  Any status but 503 then marks
+ * the node as ready. */
 static void learn_from(struct client_call *call, const char *node, const struct exchange *exchange,
                        bool shows_readiness)
 {
@@ -428,9 +427,9 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
     request.poll_ms = call->poll_ms;
     request.resume = call->resume[0] != '\0' ? call->resume : NULL;
     bool can_move_on = !request.is_write || request.key != NULL;
-    /* If there are other nodes to try, one unresponsive node must not use up the whole timeout.  So
-     * connecting gets only a quarter of the remaining time.  If the request can be repeated on
-     * another node (`can_move_on`), the whole attempt gets only half. */
+    /* If there are other nodes to try, connecting gets only a quarter of the remaining time.  If
+     * the request can be repeated on another node (`can_move_on`), the whole attempt gets only
+     * half. */
     if (!alone && can_move_on && remaining / 2 > ATTEMPT_SHARE_MIN_MS)
         timeout = remaining / 2;
     /* Once a client has a place in the queue of a lock, it must move on before its lease ends. */
@@ -610,8 +609,7 @@ void learn_members(struct holdfast *db, struct result *info)
 }
 
 /* Fetches the list of members from one node if a refresh is due, and ignores errors.  Returns the
- * milliseconds spent on DNS lookups.  The caller adds them to its deadline, so that a dead name
- * server cannot use up the call's timeout. */
+ * milliseconds spent on DNS lookups.  The caller adds them to its deadline. */
 static uint64_t refresh_members(struct holdfast *db, struct connection *connection,
                                 uint64_t deadline_ms)
 {

@@ -35,10 +35,9 @@ struct watching {
     /* The revision at which the watch resumes: the first one that has not been received completely.
      * 0 means that the watch starts with the next change that the server makes. */
     uint64_t next_revision;
-    /* The id of the cluster's sequence of revisions, or 0 if the cluster has not sent it yet.  A
-     * cluster that starts again without its data reuses the revision numbers, but gets a new id.
-     * We send the id when we resume the watch, so that such a cluster refuses the watch instead of
-     * sending unrelated changes. */
+    /* The cluster's timeline, or 0 if the cluster has not sent it yet.  We send it when we resume
+     * the watch, so that a cluster that has started again without its data refuses the watch
+     * instead of sending unrelated changes. */
     uint64_t timeline;
     /* True once the initial listing of the existing keys has been delivered, or if the application
      * did not ask for that listing. */
@@ -52,8 +51,7 @@ struct watching {
     /* True if the watch must end with HOLDFAST_NO_MEMORY. */
     bool failed;
     struct buffer line;
-    /* The events of one revision may span several lines of the response.  These are the events
-     * collected so far, or NULL. */
+    /* The events of the current revision that were collected so far, or NULL. */
     cJSON *events;
     /* The error that the node sent as the last line of the response, or NULL. */
     struct result *end_error;
@@ -62,8 +60,8 @@ struct watching {
 
 /* ---- lines */
 
-/* A revision can span several lines of the response.  Moves the events of one parsed line, `json`,
- * to the end of `w->events`, which collects the revision's events. */
+/* Moves the events of one parsed line, `json`, to the end of `w->events`, which collects the
+ * revision's events. */
 static void merge_events(struct watching *w, cJSON *json)
 {
     cJSON *more = tree_get(json, "events");

@@ -32,12 +32,11 @@ enum {
     UNSENT_MAX = 32 * 1024,
     HANDSHAKE_LOG_INTERVAL_MS = 10 * 1000,
     /* After accepting this many sockets, the server stops accepting for one iteration of the event
-     * loop, so that a flood of new connections cannot hold up other work.  Even with TLS, setting
-     * up this many connections takes only a few milliseconds. */
+     * loop.  Even with TLS, setting up this many connections takes only a few milliseconds. */
     ACCEPT_BURST_MAX = 64,
-    /* The most bytes to read at once from a connection that is not yet trusted (stranger_queue.h).
-     * It is enough for a cluster member's first request.  It is also small enough to parse in less
-     * than a millisecond, even if the body consists of one-byte chunks. */
+    /* The most bytes to read at once from a stranger.  It is enough for a cluster member's first
+     * request.  It is also small enough to parse in less than a millisecond, even if the body
+     * consists of one-byte chunks. */
     STRANGER_READ_MAX = 4096,
 };
 

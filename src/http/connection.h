@@ -7,9 +7,9 @@
 /* Request bodies and responses up to this size do not count against the memory limit,
  * config.buffered_max. */
 enum { SMALL_BODY_MAX = 16 * 1024 };
-/* For an untrusted connection's first STRANGER_GRACE_READS socket reads, the time spent waiting in
- * the read queue (stranger_queue.h) does not count as idle time.  Otherwise a long queue could get
- * a cluster member evicted as idle before it has identified itself.
+/* For a stranger's first STRANGER_GRACE_READS socket reads, the time spent waiting in the read
+ * queue (stranger_queue.h) does not count as idle time.  Otherwise a long queue could get a cluster
+ * member evicted as idle before it has identified itself.
  *
  * A member needs three reads for its TLS handshake and first request, or a few more if the packets
  * arrive one by one. */
@@ -33,8 +33,8 @@ void accept_end_burst(struct http_server *server);
  * TLS. */
 struct connection *connection_new(struct http_server *server, int fd, struct sockaddr *address,
                                   int address_size, bool secure);
-/* Reads the connection's socket once.  The queue of connections that are not yet trusted
- * (stranger_queue.h) calls this function when the connection's turn has come. */
+/* Reads the connection's socket once.  The queue of strangers (stranger_queue.h) calls this
+ * function when the connection's turn has come. */
 void connection_read_queued(void *connection);
 /* Returns true if a socket that has not been read yet begins with a TLS handshake. */
 bool connection_begins_with_tls(int fd);

@@ -35,13 +35,11 @@ enum {
     TRIM_RATIO = 4,
 };
 
-/* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).
- * This is the time since the accept, even if the stranger has sent bytes.  Otherwise an attacker
- * could avoid eviction by sending.
+/* Returns the idle time of a stranger.  This is the time since the accept, even if the stranger has
+ * sent bytes.  Otherwise an attacker could avoid eviction by sending.
  *
- * During a flood, a stranger may wait long for its turn to be read.  A cluster member also starts
- * as a stranger, and could be evicted before it can identify itself.  So the time spent waiting for
- * the first STRANGER_GRACE_READS reads does not count as idle. */
+ * The time spent waiting for the first STRANGER_GRACE_READS reads does not count as idle
+ * (connection.h). */
 static uint64_t stranger_idle_ms(const struct connection *c)
 {
     bool is_idle_time_paused = c->stranger.is_waiting && c->stranger_reads < STRANGER_GRACE_READS;
@@ -64,8 +62,7 @@ static void record_overload(struct http_server *server, enum overload limit)
         overload_record(limit);
 }
 
-/* The kinds of connections, in the order in which the server tries to evict (close) them when it
- * needs to free resources. */
+/* The kinds of connections, in the order in which the server tries to evict them. */
 enum candidate_kind {
     IDLE, /* Connections of clients that have made no progress for `evict_after_ms`. */
     /* Any connection, idle or not, unless it belongs to a cluster member or an HTTP/1 handler is
@@ -88,8 +85,7 @@ enum candidate_kind {
 struct shortage {
     /* The resource that has run out: connections or buffer memory. */
     enum overload limit;
-    /* The client to evict first, and how much of the resource it holds.  If another client holds
-     * nearly as much, that client's connections may be closed too. */
+    /* The client to evict first, and how much of the resource it holds. */
     struct budget_victim victim;
     /* The number of connections to close.  0 means to close connections until the memory in use is
      * back within its budget. */
@@ -98,8 +94,7 @@ struct shortage {
 };
 
 /* Returns true if the connection `c` is worth evicting: closing it would free the resource that has
- * run out, and its client is among the heaviest users of that resource.  The heaviest users are the
- * client `shortage->victim` and any client that uses nearly as much. */
+ * run out, and its client is among the heaviest users of that resource. */
 static bool is_worth_evicting(const struct connection *c, const struct shortage *shortage)
 {
     const struct budget_victim *victim = &shortage->victim;
@@ -241,9 +236,9 @@ void evict_for_connections(struct http_server *server)
     if (evict(server, shortage, IDLE) || evict_flood(server, shortage) ||
         evict(server, shortage, STREAMING))
         return;
-    /* Do not evict cluster members' idle connections while any untrusted connection (a stranger) is
-     * open.  The stranger should be closed first.  It will soon qualify as IDLE, because its idle
-     * time keeps growing even if it sends bytes. */
+    /* Do not evict cluster members' idle connections while any stranger is open.  The stranger
+     * should be closed first.  It will soon qualify as IDLE, because its idle time keeps growing
+     * even if it sends bytes. */
     if (!has_strangers(server) && evict(server, shortage, IDLE_MEMBERS))
         return;
     if (server->config.cancel != NULL)

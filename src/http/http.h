@@ -111,9 +111,8 @@ struct http_config {
      * With this callback, the server shares connections and buffer memory fairly between clients,
      * and records each time that one of its limits is reached (overload.h). */
     uint64_t (*client_of)(void *arg, const char *address);
-    /* Asks the handler to give up an unanswered request, because the client has disconnected or the
-     * server is at its connection limit.  If the callback is NULL, the server always waits for the
-     * handler's response. */
+    /* See http_cancel_fn.  If the callback is NULL, the server always waits for the handler's
+     * response. */
     http_cancel_fn *cancel;
     /* An optional callback that supplies extra headers for the error responses that the server
      * sends by itself, without calling the handler.  It fills at most `max` elements of `out` and
@@ -299,8 +298,7 @@ uint64_t http_request_address_client(const struct http_request *request);
  * (budget.h).  Does nothing if `client` is anonymous. */
 void http_request_set_client(struct http_request *request, uint64_t client);
 /* Makes the server report HTTP_HUNG_UP (see http_cancel_fn) as soon as the client closes or
- * half-closes the connection.  By default, an HTTP/1 request gets no such report until it has
- * waited for `evict_after_ms`.
+ * half-closes the connection.
  *
  * Use this for a write that may wait a long time before it runs.  For example, a request that waits
  * for a job in a queue must not take the job after its client has gone. */

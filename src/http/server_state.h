@@ -69,20 +69,16 @@ struct connection {
      * it. */
     char common_name[IDENTITY_NAME_MAX + 1];
 
-    /* True if the connection is not trusted yet: it is still in its TLS handshake, or it is on the
-     * raft port and has not proved that it comes from a member.  To limit the work spent on these
-     * connections, their sockets are read only when the queue `server->strangers` gives them a turn
-     * (stranger_queue.h). */
+    /* True if the connection is a stranger.  Its socket is then read only when the queue
+     * `server->strangers` gives it a turn (stranger_queue.h). */
     bool is_stranger;
     /* True if the last input took long to parse.  The next read then waits in that queue too. */
     bool was_costly;
     struct stranger stranger;
     /* How often this connection has had its turn to be read from the queue `server->strangers`,
-     * capped at STRANGER_GRACE_READS.  Until the count reaches that cap, time spent in the queue
-     * does not count as idle time, for which the server could evict the connection. */
+     * capped at STRANGER_GRACE_READS. */
     unsigned stranger_reads;
-    /* The time at which this connection last joined the queue `server->strangers`, where
-     * connections that are not yet trusted wait for their turn to be read. */
+    /* The time at which this connection last joined the queue `server->strangers`. */
     uint64_t queued_ms;
     /* The time from which eviction measures idleness while `is_stranger` is true.  It starts as the
      * time of the accept.  The client is not to blame for time spent in the queue

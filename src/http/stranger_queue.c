@@ -1,5 +1,5 @@
-/* stranger_queue.c - reads the sockets of connections that are not yet trusted ("strangers"), but
- * only for a short time in each loop iteration.  stranger_queue.h explains why. */
+/* stranger_queue.c - reads the sockets of strangers, but only for a short time in each loop
+ * iteration. */
 #include <http/stranger_queue.h>
 
 #include <base/clock.h>
@@ -98,9 +98,9 @@ void stranger_queue_init(struct stranger_queue *queue, struct event_base *base,
     *queue = (struct stranger_queue){ .step = step };
     for (unsigned i = 0; i < STRANGER_BUCKETS; i++)
         TAILQ_INIT(&queue->buckets[i]);
-    /* Serve the queued (untrusted) connections after the API's clients, but do not let busy clients
-     * starve the queue.  The clients' sockets have the lowest priority too.  libevent runs a timer
-     * with that priority and no delay after the ready sockets, but in the same loop iteration. */
+    /* Serve the queued connections after the API's clients, but do not let busy clients starve the
+     * queue.  The clients' sockets have the lowest priority too.  libevent runs a timer with that
+     * priority and no delay after the ready sockets, but in the same loop iteration. */
     queue->turn = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_turn, queue);
 }
 

@@ -34,9 +34,8 @@ struct stranger {
     bool is_waiting;
 };
 
-/* The callback that serves a *stranger*, a connection that is not trusted yet, when its turn has
- * come.  The callback reads the socket once, and processes the bytes.  It may free the connection,
- * which has already left the queue. */
+/* The callback that serves a stranger when its turn has come.  The callback reads the socket once,
+ * and processes the bytes.  It may free the connection, which has already left the queue. */
 typedef void stranger_step_fn(void *owner);
 
 struct stranger_queue {

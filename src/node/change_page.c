@@ -1,5 +1,4 @@
-/* change_page.c - a reference-counted page of key changes that many watches share.  The page also
- * caches those changes in the formats in which they are sent, such as protobuf.
+/* change_page.c - a reference-counted page of key changes that many watches share.
  *
  * The HTTP threads share a page without a lock.  That is safe because the list of changes is
  * read-only, and each slot of the cache is written only once, atomically. */

@@ -15,9 +15,8 @@
 
 struct change_page;
 
-/* A change_page caches its encodings, such as JSON or protobuf, for other watches to reuse.  No
- * client's memory limit covers this cache, so the number and size of the encodings are limited
- * here.  An encoding that does not fit is made anew for each watch. */
+/* No client's memory limit covers the cached encodings, so their number and size are limited here.
+ * An encoding that does not fit is made anew for each watch. */
 enum {
     CHANGE_PAGE_ENCODINGS_MAX = 8,
     /* All encodings of a page together have at most CHANGE_PAGE_GROWTH_MAX times the size of its

@@ -6,8 +6,7 @@
  *
  * A restart loses those ids, so the node could mistake a repeated request for a new one.  To
  * prevent that, each request names the term of the leader that it is meant for.  The node ignores a
- * request for a term that began before its last restart.  It does not even send a refusal, because
- * it may already have applied the request. */
+ * request for a term that began before its last restart. */
 #include <node/forwarded_requests.h>
 
 #include <auth/auth.h>

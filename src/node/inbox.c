@@ -1,8 +1,7 @@
 /* inbox.c - receives the messages of other nodes.
  *
- * The transport delivers messages in batches, called bodies.  A body holds the sender's identity,
- * followed by the encoded messages, called frames.  This file checks the sender, decodes the
- * frames, and passes each frame to the module that handles it.
+ * This file checks the sender of each body, decodes the frames, and passes each frame to the module
+ * that handles it.
  *
  * If a frame is damaged, the rest of the body is dropped.  That is safe because Raft tolerates lost
  * messages.

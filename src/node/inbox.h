@@ -17,8 +17,7 @@
  * `refusal`. */
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
                         struct slice frames, struct refusal *refusal);
-/* Called when messages to the peer `id` may have been lost.  `lane` says which of the two
- * connections to that peer is affected: the one for control messages, or the one for bulk data. */
+/* Called when messages to the peer `id` may have been lost on `lane`. */
 void inbox_unreachable(void *arg, raft_id id, enum lane lane);
 /* Called with a message for the peer `to` that was dropped before any of it was sent.  If the
  * message held a forwarded request, that request was certainly not applied, so it can be

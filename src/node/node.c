@@ -85,8 +85,7 @@ struct timers {
     /* The earliest time at which a non-voter contacts the members again, to find the leader. */
     uint64_t greet_ms;
     /* The earliest time at which the leader may propose another COMMAND_TIME.  That entry carries
-     * only a time stamp.  Auth tokens expire by the log's time stamps, so an idle cluster needs
-     * such entries. */
+     * only a time stamp. */
     uint64_t clock_ms;
     uint64_t stop_ms; /* A shutdown waits for pending requests until this time. */
     bool out_of_time; /* True once `stop_ms` has passed, and all pending requests were failed. */
@@ -353,8 +352,8 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
  * Those reads become linearizable while the node is catching up after a restart, because its state
  * may be older than what clients have already seen.
  *
- * A restored or recovered cluster begins with a jump to a revision above those of the old cluster.
- * Until the node has applied that jump, every read is linearizable. */
+ * Until the node has applied the jump with which a restored or recovered cluster begins, every read
+ * is linearizable. */
 static enum consistency choose_consistency(const struct node *node, enum consistency requested,
                                            bool catching_up)
 {
@@ -555,9 +554,9 @@ static void tick(struct node *node)
     /* Update the time up to which this node's data is known to be current.  A follower does so on
      * each heartbeat, but a leader receives no heartbeats and needs this periodic call. */
     reads_update_freshness(node);
-    /* Each node announces its addresses to the cluster in a log entry.  An announcement from before
-     * a restart may be applied late, and overwrite the current addresses in the state with former
-     * ones.  If that has happened, announce the current addresses again. */
+    /* An announcement from before a restart may be applied late, and overwrite the current
+     * addresses in the state with former ones.  If that has happened, announce the current
+     * addresses again. */
     if (node->timers->announce_ms == ALREADY_ANNOUNCED && !is_announced(node))
         node->timers->announce_ms = node->now_ms;
 }

@@ -127,9 +127,9 @@ struct node_host {
     /* Called on the leader when it has completed a forwarded write that carries a trace context.
      * The program that embeds the node can then record a tracing span.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
-    /* Called when this node stops serving (it is "fenced"), because it has found a new cluster that
-     * `holdfast recover` or `restore` has created to replace this node's cluster.  `raft_addr` is
-     * the address of a node of the new cluster.
+    /* Called when this node is fenced, because it has found a new cluster that `holdfast recover`
+     * or `restore` has created to replace this node's cluster.  `raft_addr` is the address of a
+     * node of the new cluster.
      *
      * The process keeps running, and split.h says when it resumes serving.  If a fenced node
      * is restarted, node_new calls this function again. */
@@ -221,8 +221,7 @@ struct node_status {
     /* How often this process has found or lost a leader.  A caller that polls can thus notice even
      * a brief change. */
     uint64_t leader_changes;
-    /* Identifies this cluster's sequence of revisions.  A cluster that is rebuilt from scratch
-     * reuses the same revision numbers, but has a different `timeline`. */
+    /* Identifies this cluster's sequence of revisions. */
     uint64_t timeline;
     /* True until the node has applied all entries that were committed before it started.  Meanwhile
      * its state may be older than what clients have already seen, so it serves only reads with
@@ -311,21 +310,19 @@ struct node_status {
     uint16_t cluster_version; /* The feature level that all members use (cluster_version.h). */
     bool bootstrapping;       /* True while a new cluster waits for all its initial members. */
     bool voter, learner;      /* Both are false if the current configuration lacks this node. */
-    /* True if this node is a witness, which votes but stores no data.  A witness has no log.  So
-     * node_status.last, normally the log's last index, is then the newest index that a leader has
-     * reported to the witness. */
+    /* True if this node is a witness.  node_status.last, normally the log's last index, is then the
+     * newest index that a leader has reported to the witness. */
     bool witness;
-    /* For how long the cluster has been storing new entries on fewer nodes than usual, or 0 if
-     * it is not doing so.  That happens while a witness, which stores no data, stands in for a
-     * missing voter.  The field is set on the leader and on followers. */
+    /* For how long the cluster has been storing new entries on fewer nodes than usual, or 0 if it
+     * is not doing so.  That happens while a witness stands in for a missing voter.  The field is
+     * set on the leader and on followers. */
     uint64_t fewer_copies_ms;
     /* True if the leader has stopped waiting for this node's acknowledgements, and forms its
      * majority with the witness.  This node's log may then lack committed entries, so the node
      * fails readiness checks. */
     bool bypassed;
-    /* The log index that this node must reach to get the witness's vote.  The witness stores no
-     * log, only this position (its "mark").  The field is 0 unless the mark is blocking an
-     * election, meaning that all of these hold:
+    /* The witness's mark: the log index that this node must reach to get the witness's vote.  The
+     * field is 0 unless the mark is blocking an election, meaning that all of these hold:
      *   - This node has no leader.
      *   - This node's log is behind the mark.
      *   - Another voter, which may have the missing entry, is unavailable. */
@@ -343,7 +340,7 @@ struct node_status {
 void node_status(const struct node *node, struct node_status *out);
 
 /* Returns true if the status's `revision` and `keys` may be shown to users.  They are outdated on a
- * node that is catching up, and meaningless on a witness, which stores no data. */
+ * node that is catching up, and meaningless on a witness. */
 static inline bool node_status_has_revision(const struct node_status *status)
 {
     return !status->catching_up && !status->witness;
@@ -456,10 +453,7 @@ struct other_cluster {
     bool is_newer; /* True if the other cluster was made from this one. */
 };
 
-/* Suppose that most members of a cluster lose their disks.  When they restart, they may form a new,
- * empty cluster at the same addresses.  A member that still has the old data, and finds the new
- * cluster at the address of one of its former peers, is called a *survivor*.  See
- * src/node/identity/survivors.h. */
+/* For survivors, see src/node/identity/survivors.h. */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];

@@ -54,9 +54,8 @@ static inline bool obstacles_allow_serving(const struct obstacles *obstacles)
     return obstacles->n == 0;
 }
 
-/* Returns the first obstacle (a reason why the node cannot serve clients) that is a fault, or NULL
- * if there is none.  An obstacle with `is_permanent` is no fault, because it is intended: a
- * witness, for example, is configured never to serve clients. */
+/* Returns the first obstacle that is a fault, or NULL if there is none.  An obstacle with
+ * `is_permanent` is no fault. */
 static inline const struct obstacle *obstacles_first_fault(const struct obstacles *obstacles)
 {
     for (uint32_t i = 0; i < obstacles->n; i++)

@@ -258,9 +258,8 @@ struct read_point {
     /* The submitter sets the following fields. */
     enum consistency consistency;
     uint64_t min_revision; /* If not 0, the read waits until the store has this revision. */
-    /* A compaction only marks old key versions as obsolete.  Each node later *sweeps* them out of
-     * its file.  If this field is not 0, the node starts sweeping at once, and the read waits until
-     * the sweep has reached this revision. */
+    /* If this field is not 0, the node starts sweeping at once, and the read waits until the sweep
+     * has reached this revision. */
     uint64_t min_swept_revision;
     /* A read that accepts stale data fails with ERR_TOO_STALE if the node's state may be more than
      * this many milliseconds out of date.  UINT64_MAX accepts any age. */
@@ -308,9 +307,8 @@ struct read_point {
     uint64_t lease_clock_ms;
     /* `lease_clock_ms` while any key is overdue by that clock, and otherwise 0. */
     uint64_t overdue_ms;
-    /* The request's original deadline, saved while `stage` is READ_AUTH_RECHECK.  In that stage, a
-     * request that failed the permission check waits, with a shorter deadline, for this node to
-     * catch up, because an unapplied log entry might grant the permission. */
+    /* The request's original deadline, saved while `stage` is READ_AUTH_RECHECK.  That stage has a
+     * shorter deadline. */
     uint64_t saved_deadline_ms;
     /* If not 0, an OP_GET needs disk pages that are being read in the background. It tries again
      * when the state store's counter `pages_fetched` has reached this value. */
@@ -702,8 +700,8 @@ struct op {
  *
  * A linearizable read, a write and an OP_CHANGE see every change to roles and tokens that was
  * acknowledged before their submission.  Backups, OP_INFO and OP_STATUS are checked only against
- * the local state.  To check them against the latest state, first submit an OP_BARRIER (a read that
- * only waits for the node to catch up) with the same `need`.
+ * the local state.  To check them against the latest state, first submit an OP_BARRIER with the
+ * same `need`.
  *
  * To change roles and tokens, submit an OP_WRITE with a command such as command_encode_role.  That
  * works even if auth is off. */
@@ -737,8 +735,7 @@ static inline bool op_is_write(const struct op *op)
     return op->type == OP_WRITE || op->type == OP_KEEPALIVE;
 }
 
-/* Returns true if the request is a write that the node may delay until it can succeed, such as a
- * pop that waits for an item to arrive in its queue. */
+/* Returns true if the request is a write that the node may delay until it can succeed. */
 static inline bool op_waits_for_condition(const struct op *op)
 {
     return op->type == OP_WRITE && op->write.wait_until_ms != 0;

@@ -1,6 +1,4 @@
-/* attestation.c - encodes, signs and compares attestations.  An attestation is a signed statement
- * that a process is running.  Two processes that run on copies of one data directory exchange
- * attestations to decide which of them must stop (attestation.h). */
+/* attestation.c - encodes, signs and compares attestations. */
 #include <peer/attestation.h>
 
 #include <base/encoding/hex.h>
@@ -82,8 +80,6 @@ bool attestation_proves_copy(const struct attestation *attestation,
            attestation->signature == signature_of(attestation, key);
 }
 
-/* Of two processes that run with the same member id, one must stop.  Returns true if process `a`
- * keeps running and process `b` stops. */
 bool attestation_outranks(const struct attestation *a, const struct attestation *b)
 {
     /* Prefer a process that has already taken part in the cluster to a newly started duplicate.

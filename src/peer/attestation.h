@@ -43,9 +43,9 @@ enum {
 
 /* Computes `attestation->signature` over the other fields, with the data directory's secret key. */
 void attestation_sign(struct attestation *attestation, const unsigned char key[DIRECTORY_KEY_SIZE]);
-/* Returns true if the signed statement `attestation` proves that another process is running on a
- * copy of this data directory.  `key` is this directory's secret key, and `own_process` is the
- * random id of this process. */
+/* Returns true if `attestation` proves that another process is running on a copy of this data
+ * directory.  `key` is this directory's secret key, and `own_process` is the random id of this
+ * process. */
 bool attestation_proves_copy(const struct attestation *attestation,
                              const unsigned char key[DIRECTORY_KEY_SIZE], uint64_t own_process);
 /* Decides between two processes that run on copies of one data directory.  Returns true if the

@@ -70,9 +70,8 @@ enum { NONCE_ANSWER_SIZE = 1 + sizeof(uint64_t), CHALLENGE_ANSWER_SIZE = 1 + ATT
 
 /* On a peer connection, each batch of messages is preceded by its length, in this many bytes. */
 enum { LENGTH_PREFIX_SIZE = 4 };
-/* If a length prefix has this value, PADDING_BYTES of padding follow instead of a batch.  Padding
- * tests whether large messages get through.  The receiver discards the padding, and replies with
- * ANSWER_PADDING. */
+/* If a length prefix has this value, PADDING_BYTES of padding follow instead of a batch.  The
+ * receiver discards the padding, and replies with ANSWER_PADDING. */
 #define PADDING_PREFIX UINT32_C(0x80000000)
 /* The padding is as large as a jumbo frame, the largest packet in common networks. */
 enum { PADDING_BYTES = 9216 };
@@ -118,8 +117,7 @@ struct process_headers {
 void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out);
 
 /* Accepts the peer's HTTP upgrade request, and replies with status 101.  The reply's body is an
- * envelope: a few bytes that identify this node and its cluster.  Returns the upgraded connection,
- * or NULL if the peer has already closed it. */
+ * envelope.  Returns the upgraded connection, or NULL if the peer has already closed it. */
 struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events);
@@ -146,9 +144,9 @@ void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, uns
  * frames of `queue`.  Those frames are removed from the queue. */
 void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
                 struct evbuffer *out);
-/* Checks the envelope (the header) of a received batch of messages, and passes the messages to the
- * node.  Takes over the caller's reference to `body`.  If the result is VERDICT_REFUSED, `refusal`
- * holds the reason.  Otherwise `*from` is the sender's id. */
+/* Checks the envelope of a received batch of messages, and passes the messages to the node.  Takes
+ * over the caller's reference to `body`.  If the result is VERDICT_REFUSED, `refusal` holds the
+ * reason.  Otherwise `*from` is the sender's id. */
 enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
                           raft_id *from, struct refusal *refusal);
 

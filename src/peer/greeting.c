@@ -1,5 +1,4 @@
-/* greeting.c - formats and parses the headers of a greeting and of its response.  A greeting is the
- * HTTP request that opens a connection to a peer. */
+/* greeting.c - formats and parses the headers of a greeting and of its response. */
 #include <peer/greeting.h>
 
 #include <base/blob.h>

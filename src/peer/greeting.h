@@ -32,8 +32,7 @@ bool greeting_is_answered_by_node(const struct http_client_response *response);
 /* Returns true if the peer says that it is connected to another process with this node's id. */
 bool greeting_is_contested(const struct http_client_response *response);
 /* If a second process runs with this node's id, the peer's response may pass on that process's
- * attestation, a signed statement that it is running (attestation.h).  Returns that attestation, or
- * an empty attestation if the response has none. */
+ * attestation.  Returns that attestation, or an empty attestation if the response has none. */
 struct attestation greeting_rival(const struct http_client_response *response);
 /* Returns the random number that identifies the responding process, or 0 if the response has
  * none. */

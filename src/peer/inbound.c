@@ -158,9 +158,9 @@ static void skip_pings(struct evbuffer *input)
         evbuffer_drain(input, sizeof next);
 }
 
-/* Removes the next body (a batch of messages) from `input` and returns it.  If pings precede the
- * body, skips them and sets `stream->pinged`.  Also skips and acknowledges padding, with which the
- * peer tests whether large messages get through.
+/* Removes the next body from `input` and returns it.  If pings precede the body, skips them and
+ * sets `stream->pinged`.  Also skips and acknowledges padding, with which the peer tests whether
+ * large messages get through.
  *
  * Returns NULL if no complete body has arrived yet.  If a length prefix is too large, sets
  * `*invalid` and returns NULL. */
@@ -206,9 +206,7 @@ static void report_progress(struct stream *stream)
     stream->pinged = false;
 }
 
-/* Two processes may attestation to be the same peer, for example after a machine was cloned.  This
- * node talks to only one of them, the incumbent.  Returns the incumbent if `stream` comes from it,
- * and NULL otherwise. */
+/* Returns the peer's incumbent if `stream` comes from it, and NULL otherwise. */
 static struct incumbent *incumbent_of(const struct stream *stream)
 {
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
@@ -226,8 +224,7 @@ static bool is_evicted(const struct stream *stream)
     return peer != NULL && incumbent_excludes(&peer->address.incumbent, stream->sender.process);
 }
 
-/* Records when data last arrived from the incumbent, the process that this node currently accepts
- * as the peer (incumbent.h).
+/* Records when data last arrived from the incumbent.
  *
  * This node may be waiting for the incumbent to answer a challenge, a request to prove that it is
  * alive.  Ordinary data is no such proof, because a proxy may deliver it late.  A broken connection
@@ -405,8 +402,8 @@ void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *pe
 
 /* ---- Calling back: connections that the receiver of the messages opens (inbound.h) */
 
-/* Asks `peer` to open a control or bulk connection (`lane`), because this node cannot connect to
- * the peer.  The peer must present the random number `nonce` on the new connection.
+/* Asks `peer` to open a control or bulk connection (`lane`).  The peer must present the random
+ * number `nonce` on the new connection.
  *
  * The request travels backward, as an answer, on a connection that brings the peer's messages to
  * this node.  That connection must be still active, and come from the peer's current address. */
@@ -682,10 +679,9 @@ static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
     }
 }
 
-/* Receives the response to an HTTP upgrade request for a reverse connection: one that this node
- * opens at the peer's request, and on which the peer will send.  There is no need to check which
- * node has responded, because every later batch of messages names its sender, and is checked on
- * arrival. */
+/* Receives the response to an HTTP upgrade request for a connection that this node opens at the
+ * peer's request.  There is no need to check which node has responded, because every later batch of
+ * messages names its sender, and is checked on arrival. */
 static void on_response(void *arg, const struct http_client_response *response)
 {
     struct peer_call *call = arg;

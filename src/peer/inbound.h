@@ -41,9 +41,7 @@ size_t inbound_error_body(void *arg, int status, const char *code, const char *m
  * keeps trying B's address, and returns to a connection of its own when B answers there.  A node
  * learns that a peer refuses it only on connections that it opened for its own messages. */
 
-/* Handles both sides of "calling back".  If this node cannot connect to a peer, it asks the peer to
- * open the connection instead.  If a peer has asked this node to do so, this node opens the
- * connection.  Call at the end of each event loop iteration. */
+/* Handles both sides of "calling back".  Call at the end of each event loop iteration. */
 void call_back_run(struct endpoint *endpoint, struct peer_table *peers);
 
 #endif

@@ -13,10 +13,8 @@ static bool is_gone(const struct incumbent *incumbent, uint64_t now_ms, uint32_t
            has_timed_out(incumbent->challenged_ms, now_ms, timeout_ms);
 }
 
-/* Schedules a challenge: a message that asks the incumbent to prove that it is still alive.  The
- * incumbent is the peer process that this node talks to.  The challenge names `applicant`, a second
- * process with the same member id, and passes on the applicant's signed state (attestation.h), if
- * any.
+/* Schedules a challenge to the incumbent.  The challenge names `applicant`, and passes on the
+ * applicant's attestation, if any.
  *
  * The applicant keeps reconnecting, and each attempt calls this function.  If each call reset
  * `challenged_ms`, the challenge would never time out.  So only the first call sets it. */
@@ -64,9 +62,8 @@ void incumbent_on_answer(struct incumbent *incumbent, const struct attestation *
 {
     if (answer->process != incumbent->process)
         return;
-    /* This node has challenged the incumbent to prove that it is alive, because another process
-     * (the applicant) has connected with the same member id.  The challenge names the applicant's
-     * random process id, and the answer repeats that id in `answer->rival`. */
+    /* The challenge names the applicant's random process id, and the answer repeats that id in
+     * `answer->rival`. */
     uint64_t latest_applicant = incumbent->challenge.process;
     bool answers_latest_challenge = answer->rival == latest_applicant;
     /* A late answer to an earlier challenge does not prove that its sender is still alive. */

@@ -38,17 +38,14 @@ struct incumbent {
      * connection to this node. */
     uint64_t heard_ms;
 
-    /* Describes the newcomer: a second process that has connected with the incumbent's member id.
-     * Zeroed if there is none.  This node sends the description to the incumbent, which must answer
-     * to prove that it is alive.
+    /* Describes the newcomer.  Zeroed if there is none.  This node sends the description to the
+     * incumbent as the challenge.
      *
      * `challenge.process` is the newcomer's random id.  The other fields are 0, unless the newcomer
-     * has sent a signed statement of its state (attestation.h) for the incumbent to compare with
-     * its own. */
+     * has sent an attestation for the incumbent to compare with its own state. */
     struct attestation challenge;
-    /* The time since which this node has been waiting for `process` to answer a challenge, and so
-     * prove that it is alive.  It is 0 if this node is not waiting.  Repeating the challenge does
-     * not change this time. */
+    /* The time since which this node has been waiting for `process` to answer a challenge.  It is 0
+     * if this node is not waiting.  Repeating the challenge does not change this time. */
     uint64_t challenged_ms;
     /* The last signed reply by which `process` has proved that it is still running.  Zeroed if
      * there is none. */
@@ -56,7 +53,7 @@ struct incumbent {
 
     /* The next two flags record pending work.  inbound_enforce_incumbents does that work, and
      * clears the flags. */
-    /* True if `challenge` must be sent to the peer's currently accepted process (the incumbent). */
+    /* True if `challenge` must be sent to the incumbent. */
     bool must_challenge;
     bool must_evict; /* Close the connections of the peer's previous process. */
 };
@@ -75,22 +72,21 @@ struct applicant {
 };
 
 enum admission_verdict {
-    /* The process that wants to connect (the applicant) may do so, because it conflicts with no
-     * other process of the same member id.  The caller must pass the applicant's envelope to
-     * body_deliver, which checks the sender's identity, and then call incumbent_accept. */
+    /* The applicant may connect, because it conflicts with no other process of the same member id.
+     * The caller must pass the applicant's envelope to body_deliver, which checks the sender's
+     * identity, and then call incumbent_accept. */
     APPLICANT_ADMITTED,
-    /* Another process with the same member id is already connected, but may be dead.  The newly
-     * connecting process (the applicant) must try again later. */
+    /* Another process with the same member id is already connected, but may be dead.  The applicant
+     * must try again later. */
     APPLICANT_WAITS,
-    /* The applicant is refused, because the process that this node already talks to under the same
-     * member id has proved that it is alive.  The signed proof (attestation.h) is in the field
-     * `answer` of struct incumbent. */
+    /* The applicant is refused, because the incumbent has proved that it is alive.  Its attestation
+     * is in the field `answer` of struct incumbent. */
     APPLICANT_REFUSED,
 };
 
-/* Decides whether `applicant`, a peer's newly connected process, may replace the incumbent, the
- * process that this node already talks to.  The table at the top of this file has the rules.  Sets
- * incumbent->must_challenge if the incumbent must first prove that it is alive. */
+/* Decides whether `applicant`, a peer's newly connected process, may replace the incumbent.  The
+ * table at the top of this file has the rules.  Sets incumbent->must_challenge if the incumbent
+ * must first prove that it is alive. */
 enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms);
@@ -98,9 +94,7 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
  * that role, sets `must_evict` so that the old process's connections get closed.  Call only after
  * incumbent_judge has admitted the applicant. */
 void incumbent_accept(struct incumbent *incumbent, const struct applicant *applicant);
-/* Records the answer to a challenge.  When a second process appears with a peer's member id, this
- * node challenges the process that it accepted earlier (the incumbent).  The signed answer
- * (attestation.h) shows that the incumbent is still alive. */
+/* Records the incumbent's answer to a challenge. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct attestation *answer);
 /* Returns true if this node has accepted some process as the peer, and that process is not
  * `process`.  Connections to `process` must then be closed. */

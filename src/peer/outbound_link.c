@@ -15,9 +15,8 @@
  * node stops sending, waits until the peer has read everything and closed its end, and connects
  * again.
  *
- * If this node cannot connect, it asks the peer to open the connection instead (inbound.h).  As
- * soon as this node can connect again, it switches to a connection of its own, also without losing
- * frames. */
+ * If the peer had to open the connection (inbound.h), this node switches to a connection of its own
+ * as soon as it can connect again, also without losing frames. */
 #include <peer/outbound_link.h>
 
 #include <base/clock.h>
@@ -365,8 +364,8 @@ static size_t answer_size(unsigned char type)
     return is_call_request(type) ? NONCE_ANSWER_SIZE : 1;
 }
 
-/* Handles the control codes (enum answer) that the peer sends back on this connection.  Any byte
- * shows that the peer is alive.  Always returns true, which keeps the connection open. */
+/* Handles the peer's answers.  Any byte shows that the peer is alive.  Always returns true, which
+ * keeps the connection open. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
@@ -540,8 +539,7 @@ static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
                                      [HTTP_CLIENT_RESPONSE] = "response" };
 
 /* Returns true if a failed TLS handshake should be repeated with another key, and advances *key to
- * that key.  While the cluster's shared TLS key is being rotated, this node has two keys, and the
- * peer may know only one of them. */
+ * that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key)
 {
@@ -783,9 +781,8 @@ static bool must_renew(struct link *link)
         return true;
     if (link->key == 0)
         return false;
-    /* The peer did not accept the preferred TLS key (index 0), so this connection uses a fallback
-     * key.  Retry the preferred key after a while, because the peer may have received it in the
-     * meantime. */
+    /* This connection uses a fallback TLS key.  Retry the preferred key after a while, because the
+     * peer may have received it in the meantime. */
     link->fallback_key_intervals++;
     return link->fallback_key_intervals > KEY_RETRY_INTERVALS;
 }
@@ -804,9 +801,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        /* A link has a `tunnel` if this node could not connect to the peer, and the peer opened the
-         * connection instead.  In that case send a probe: a request that tests whether this node
-         * can connect to the peer again. */
+        /* If the peer opened the connection, send a probe. */
         if (link->tunnel != NULL && link->probe == NULL) {
             /* While TLS keys are being rotated, the peer may know only one of this node's keys.  So
              * each probe tries the next key.  The TLS code takes `next_probe_key` modulo the number

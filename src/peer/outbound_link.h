@@ -26,8 +26,8 @@ struct bufferevent;
 
 enum link_state {
     LINK_CLOSED, /* The link connects as soon as it has something to send. */
-    /* The link waits for the response to its HTTP upgrade request.  Or, if this node cannot connect
-     * and has asked the peer to connect instead, the link waits for the peer's connection. */
+    /* The link waits for the response to its HTTP upgrade request, or for the connection that it
+     * has asked the peer to open. */
     LINK_CONNECTING,
     LINK_OPEN, /* The peer has accepted the connection, so messages may be sent. */
     /* The link has stopped sending, in order to replace the connection.  It waits until the peer
@@ -52,8 +52,8 @@ struct link {
     /* The pending HTTP request that tests whether this node can connect to the peer again.  Such
      * probes are sent only while the link has to use a connection that the peer opened. */
     struct http_client *probe;
-    /* A node that cannot connect to a peer asks the peer to connect instead.  The peer must then
-     * present this random number.  0 if no such request is pending. */
+    /* The random number that the peer must present when it connects at this node's request.  0 if
+     * no such request is pending. */
     uint64_t nonce;
     /* True if this node could not connect to the peer, and so the peer opened the connection
      * instead.  The flag is cleared once this node can connect to the peer's address. */
@@ -119,9 +119,8 @@ struct address {
      * back").  call_back_run clears the flag, and sends the request over an existing connection on
      * which the peer sends to this node. */
     bool needs_call_back;
-    /* A peer that cannot connect asks this node to open the connection instead.  For each lane
-     * (control or bulk), this array has the random number (nonce) to present when connecting, or 0
-     * if no request is pending. */
+    /* For each lane, the nonce to present when this node connects at the peer's request, or 0 if no
+     * request is pending. */
     uint64_t call_nonces[LANES];
 };
 
@@ -146,28 +145,25 @@ void link_end_backoff(struct link *link);
 void link_reset(struct link *link);
 
 /* Starts the HTTP upgrade request that opens a connection to the link's peer, and calls `done` with
- * the response.  If TLS uses secrets that all nodes share (cluster keys), `key` is the index of the
- * secret to use.
+ * the response.  If TLS uses cluster keys, `key` is the index of the key to use.
  *
  * `nonce` is normally 0.  If the peer has asked this node to open the connection, `nonce` is the
  * random number from the peer's request. */
 struct http_client *link_greet(struct link *link, unsigned key, uint64_t nonce,
                                http_client_fn *done, void *arg);
-/* Returns true if a request failed in the TLS handshake, and this node has another cluster key (a
- * secret that the nodes share for TLS) to try.  `*key` is then the index of that key. */
+/* Returns true if a request failed in the TLS handshake, and this node has another cluster key to
+ * try.  `*key` is then the index of that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
 /* Returns the link's *nonce*, and generates one if necessary.  Returns 0 while the link has a
  * connection.
  *
- * The nonce is a random number that is valid once.  If this node cannot connect to the peer, it
- * sends the peer the nonce and asks the peer to open the connection.  The peer must present the
- * nonce when it connects, so a replayed request is refused (inbound.h). */
+ * The nonce is a random number that is valid once.  The peer must present it when it connects at
+ * this node's request, so a replayed request is refused (inbound.h). */
 uint64_t link_nonce(struct link *link);
-/* If this node cannot connect to the peer, it asks the peer to call back.  This function accepts
- * the peer's call, `request`, and makes its connection the one on which `link` sends.  The caller
- * must have checked that `request` carries the nonce from link_nonce.  `process` is the random id
- * of the peer's process. */
+/* Accepts the peer's call back, `request`, and makes its connection the one on which `link` sends.
+ * The caller must have checked that `request` carries the nonce from link_nonce.  `process` is the
+ * random id of the peer's process. */
 void link_adopt(struct link *link, struct http_request *request, uint64_t process);
 
 #endif

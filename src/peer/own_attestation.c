@@ -1,8 +1,5 @@
 /* own_attestation.c - decides whether this process must stop because another one runs on a copy of
- * its data directory, and thus as the same member.
- *
- * Each of the two processes sends the other an *attestation* commit index and start time.
- * Comparing the attestations shows which one must stop (attestation.h). */
+ * its data directory, and thus as the same member. */
 #include <peer/own_attestation.h>
 
 #include <base/clock.h>

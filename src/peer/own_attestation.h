@@ -29,17 +29,15 @@ struct own_attestation {
  * (attestation_proves_copy), and might stop. */
 void own_attestation_init(struct own_attestation *own);
 
-/* Stores in `out` a signed statement of this process's start time, term and commit index.  The
- * statement is for a second process with this node's member id, which uses it to decide which of
- * the two must stop.  `rival` is that process's random id.  Returns false if `rival` is 0, or if
- * the data directory has no signing key yet. */
+/* Stores in `out` an attestation of this process's start time, term and commit index.  It is for a
+ * second process with this node's member id.  `rival` is that process's random id.  Returns false
+ * if `rival` is 0, or if the data directory has no signing key yet. */
 bool own_attestation_against(const struct own_attestation *own, const struct network_events *node,
                              uint64_t rival, struct attestation *out);
 
-/* Decides whether this process or a duplicate must stop, by the rules of attestation_outranks.  A
- * duplicate is another process that runs on a copy of this data directory.  `attestation` is the
- * duplicate's signed report of its state, relayed by the node `peer`.  An attestation that does not
- * prove that a duplicate is running is ignored.
+/* Decides whether this process or a duplicate must stop, by the rules of attestation_outranks.
+ * `attestation` is the duplicate's signed report of its state, relayed by the node `peer`.  An
+ * attestation that does not prove that a duplicate is running is ignored.
  *
  * If this process must stop, calls `node->on_duplicate_wins`.  If the duplicate must stop, records
  * its id in `own->rival`. */

@@ -39,10 +39,9 @@ void path_on_padding_confirmed(struct path *path)
 {
     if (path->paddings_due > 0)
         path->paddings_due--;
-    /* After a stall, this node sends large blocks of filler bytes (padding), and the peer confirms
-     * each block.  Normally the first confirmation ends PATH_BLOCKED.  But a firewall may pass the
-     * first block and drop the rest.  So if the connection has stalled again during such a test,
-     * wait until all blocks are confirmed. */
+    /* Normally the first confirmation of padding ends PATH_BLOCKED.  But a firewall may pass the
+     * first block and drop the rest.  So if the connection has stalled again during the test, wait
+     * until all blocks are confirmed. */
     bool must_wait = path->padding_test_failed && path->paddings_due > 0;
     /* After the stall (PATH_BLOCKED), this node reconnected with small TCP segments, and now data
      * gets through.  So full-size segments are the suspected cause of the stall (PATH_SUSPECT).

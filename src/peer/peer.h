@@ -129,10 +129,9 @@ struct network_events {
     /* Reports that `peer` refused this node's connection.  The frames queued
      * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const struct refusal *refusal);
-    /* If a second process runs on a copy of this node's data directory, the two are ranked to
-     * decide which must stop.  This callback fills *out with the facts for that ranking, such as
-     * the Raft term, and with the directory's secret key, which signs them.  Returns false if the
-     * key is not on disk yet. */
+    /* Fills *out with the facts by which two processes on copies of one data directory are ranked,
+     * and with the directory's secret key, which signs them.  Returns false if the key is not on
+     * disk yet. */
     bool (*get_standing)(void *arg, struct standing *out);
     /* Reports that a second process is running on a copy of this node's data directory, and that
      * only the second process may continue (src/peer/attestation.h).  This node must stop taking

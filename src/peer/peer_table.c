@@ -1,6 +1,4 @@
-/* peer_table.c - adds, finds and removes peers.  A removed peer is freed only at the end of the
- * event loop's iteration, because the removal may happen inside a callback of one of its
- * connections. */
+/* peer_table.c - adds, finds and removes peers. */
 #include <peer/peer_table.h>
 
 #include <base/address.h>

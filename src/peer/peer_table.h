@@ -8,9 +8,7 @@
 #include <peer/peer.h>
 #include <raft/raft.h>
 
-/* A call-back to a peer that cannot connect to this node, for example because this node is behind
- * NAT.  At the peer's request, this node opens the connection, and the peer then sends its messages
- * over it (inbound.h, "Calling back"). */
+/* A call-back to a peer that cannot connect to this node (inbound.h, "Calling back"). */
 struct peer_call {
     struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
     /* This node's ordinary link to the peer for the same kind of traffic (control or bulk).  The

@@ -16,10 +16,8 @@
 #include <peer/frame_body.h>
 #include <peer/peer_table.h>
 
-/* A newly started process waits before it sends messages, so that its peers have time to report
- * another process with the same member id.  This function sets `endpoint->own.may_send` once each
- * peer has answered without such a report, or the wait has timed out.  Otherwise it starts a timer
- * that repeats the check. */
+/* Sets `endpoint->own.may_send` once each peer has answered without reporting another process with
+ * this node's id, or the wait has timed out.  Otherwise starts a timer that repeats the check. */
 void start_hold_check(struct endpoint *endpoint, const struct peer_table *peers);
 
 #endif

@@ -88,9 +88,9 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
     return true;
 }
 
-/* Returns the incarnation of the member `id`, which is the number that identifies its data
- * directory.  The incarnation comes from the configuration, or else from the member's replies.
- * Returns 0 if the configuration does not record it and the member has not replied yet. */
+/* Returns the incarnation of the member `id`.  The incarnation comes from the configuration, or
+ * else from the member's replies.  Returns 0 if the configuration does not record it and the member
+ * has not replied yet. */
 static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
 {
     uint32_t i = members_find(&r->members, id), slot = raft_slot(r, id);
@@ -101,9 +101,9 @@ static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
     return slot < r->n_slots ? r->progress[slot].incarnation : 0;
 }
 
-/* Fills in each member's incarnation, the id of its data directory.  Returns false if the
- * incarnation of a voter is still unknown.  That check is skipped if this server has no incarnation
- * itself, which happens only in tests. */
+/* Fills in each member's incarnation.  Returns false if the incarnation of a voter is still
+ * unknown.  That check is skipped if this server has no incarnation itself, which happens only in
+ * tests. */
 static bool add_incarnations(const struct raft *r, struct raft_members *members)
 {
     for (uint32_t i = 0; i < members->n; i++) {
@@ -153,9 +153,9 @@ static void append_members(struct raft *r, const struct raft_members *members)
 }
 
 /* Appends the first log entry of a new cluster, which holds its configuration.  All initial members
- * have voted for this server, and each vote carried the id of the voter's data directory (its
- * incarnation).  The entry records those ids.  If a member later returns with a different
- * directory, it has lost its log, and the recorded id keeps it from counting toward a majority. */
+ * have voted for this server, and each vote carried the voter's incarnation.  The entry records
+ * those incarnations.  If a member later returns with a different one, it has lost its log, and the
+ * recorded incarnation keeps it from counting toward a majority. */
 void change_bootstrap(struct raft *r)
 {
     struct raft_members first = r->members;

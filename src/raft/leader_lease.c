@@ -121,10 +121,9 @@ static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
-/* Sets `promise_ms` in a follower's heartbeat reply.  The follower promises not to vote for another
- * server for that long, and the leader's lease depends on this promise.  Without the option
- * `check_quorum`, the promise is 0 ms, because the follower then grants votes even while it has a
- * leader (on_vote in election.c). */
+/* Sets `promise_ms` in a follower's heartbeat reply.  Without the option `check_quorum`, the
+ * promise is 0 ms, because the follower then grants votes even while it has a leader (on_vote in
+ * election.c). */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
     uint64_t pong = heartbeat->heartbeat.pong;
@@ -132,10 +131,9 @@ void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft
     if (is_ping_echoed)
         on_pong(r, heartbeat);
     bool is_leader_echoing = pong != 0;
-    /* Each reply carries a sequence number (`ping`), which the leader echoes in its heartbeats
-     * (`pong`).  The follower knows the send time of only its current number, so it cannot use an
-     * echo of an older one.  So take a new number only once the current one has come back, or if
-     * the leader echoes nothing.  Otherwise, on a slow network, every echo would come too late. */
+    /* The follower knows the send time of only its current `ping`, so it cannot use an echo of an
+     * older one.  So take a new number only once the current one has come back, or if the leader
+     * echoes nothing.  Otherwise, on a slow network, every echo would come too late. */
     if (is_ping_echoed || !is_leader_echoing) {
         r->ping++;
         r->ping_sent = r->now;

@@ -18,8 +18,8 @@ raft_msec lease_confirmed_at(const struct raft *r, raft_msec now);
 void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
                              struct raft_msg *heartbeat);
 
-/* Call on the leader for each heartbeat reply.  The follower promises in the reply not to vote for
- * another server for a while.  This function records when that promise expires. */
+/* Call on the leader for each heartbeat reply.  Records when the follower's promise in that reply
+ * expires. */
 void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply);
 
 /* Call on a follower for each heartbeat.  Fills in the timing fields of `reply`, which promise the

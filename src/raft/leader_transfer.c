@@ -79,9 +79,7 @@ void transfer_end(struct raft *r)
     r->transfer_sent = false;
 }
 
-/* Handles TimeoutNow: the leader wants to hand over to this server, so start an election at once.
- *
- * A candidate can safely ignore the message.  A leader sends appends or heartbeats before it sends
+/* A candidate can safely ignore the message.  A leader sends appends or heartbeats before it sends
  * TimeoutNow, and those turn a candidate into a follower.  So the target of a transfer is no longer
  * a candidate when TimeoutNow arrives. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)

@@ -1,5 +1,5 @@
 /* members.c - tracks which cluster configuration is in use, and computes majorities under it.  It
- * also assigns each server its slot, which is its position in the per-server arrays of struct raft.
+ * also assigns each server its slot.
  *
  * "A server always uses the latest configuration in its log, regardless of whether the entry is
  * committed" (paper §6).  If a conflict erases that entry, the server must return to the previous
@@ -84,8 +84,7 @@ bool raft_is_only_voter(const struct raft *r)
 }
 
 /* Returns true while a new cluster waits for its first leader.  Any log entry proves that there has
- * been a leader.  A witness has no log, but it stores in `mark` the highest log index and term that
- * a leader has sent it.  A nonzero `mark` therefore also proves that there has been a leader. */
+ * been a leader, and so does a witness's nonzero `mark`. */
 bool members_bootstrapping(const struct raft *r)
 {
     return r->members.bootstrapping && r->log.last == r->log.base && r->mark.index == 0;
@@ -107,8 +106,8 @@ bool members_self_is_leaving(const struct raft *r)
     return i < before->n && (before->at[i].voter || before->at[i].old_voter);
 }
 
-/* Returns the largest number that a majority of the voters has reached.  `values` has one number
- * per member, such as its match index.  For example, three voters with 5, 7 and 9 give 7.
+/* Returns the largest number that a majority of the voters has reached.  For example, three voters
+ * with 5, 7 and 9 give 7.
  *
  * In a joint configuration, a majority of the old voters and a majority of the new voters must both
  * have reached the number (Raft paper, §6). */
@@ -136,7 +135,7 @@ uint64_t members_quorum_value(const struct raft *r, const uint64_t *values)
     return reached_old < reached ? reached_old : reached;
 }
 
-/* ---- Slots: each server's position in the per-server arrays */
+/* ---- Slots */
 
 uint32_t raft_slot(const struct raft *r, raft_id id)
 {
@@ -167,9 +166,9 @@ static void add_members(struct raft *r)
         add_slot(r, r->config.self);
 }
 
-/* Adds a slot in the per-server arrays for the server `id`, which the configuration at log index
- * `index` has removed.  The leader then keeps sending the log to that server, so that the server
- * learns of its removal.  Does nothing if all slots are taken. */
+/* Adds a slot for the server `id`, which the configuration at log index `index` has removed.  The
+ * leader then keeps sending the log to that server, so that the server learns of its removal.  Does
+ * nothing if all slots are taken. */
 static void add_departed(struct raft *r, raft_id id, raft_index index)
 {
     if (r->n_slots == SLOTS_MAX)
@@ -197,10 +196,9 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
         bool is_removed = slot == r->n_slots;
-        /* The leader keeps a slot for a removed server and keeps sending it the log, so that the
-         * server learns of its removal.  A removed witness loses its slot at once, because it must
-         * never be sent entries.  If it kept the slot, it would get entries, because
-         * slot_is_witness recognizes only current members. */
+        /* Unlike other removed servers, a witness loses its slot at once, because it must never be
+         * sent entries.  If it kept the slot, it would get entries, because slot_is_witness
+         * recognizes only current members. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (is_removed && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);

@@ -52,8 +52,7 @@ struct progress {
     bool resent;
     bool unreachable; /* True from a RAFT_UNREACHABLE event until the member's next reply. */
     /* Used only if the member is a witness.  The highest log index that the leader has asked the
-     * witness to acknowledge.  The witness saves just that index (its *mark*), and then refuses to
-     * vote for candidates whose log ends before it. */
+     * witness to acknowledge. */
     raft_index mark_sent;
     raft_msec contact; /* When the member last replied in this term, or 0 if it has not. */
     uint64_t round;    /* The highest heartbeat sequence number that the member has echoed. */

@@ -1,10 +1,9 @@
-/* raft.c - implements raft_init and raft_step.  raft_step takes one event, and returns an update
- * that lists what the caller must store and send.
+/* raft.c - implements raft_init and raft_step.
  *
  * raft_step passes the event to a handler in another file, and then does the work that all events
- * share.  If anything must be stored, raft_step requests one disk write, identified by a sequence
- * number called a ticket.  raft_step also decides which write each outgoing message must wait for.
- * So no handler can forget to save its changes, or send a message too early. */
+ * share.  If anything must be stored, raft_step requests one disk write.  raft_step also decides
+ * which write each outgoing message must wait for.  So no handler can forget to save its changes,
+ * or send a message too early. */
 #include <raft/raft.h>
 
 #include <base/panic.h>

@@ -122,8 +122,8 @@ struct raft_members {
     uint16_t version;
     struct raft_member {
         raft_id id;
-        /* False for a learner, which receives the log but does not vote.  In a joint configuration
-         * this flag describes the new configuration. */
+        /* False for a learner.  In a joint configuration this flag describes the new
+         * configuration. */
         bool voter;
         /* In a joint configuration, true if the member votes in the old configuration. */
         bool old_voter;
@@ -140,8 +140,7 @@ struct raft_members {
 };
 
 /* Returns true if the voters include at least one server that stores the log, and at most one
- * witness (a server that does not).  In a joint configuration, this must hold for the old voters
- * too. */
+ * witness.  In a joint configuration, this must hold for the old voters too. */
 static inline bool raft_witnesses_are_valid(const struct raft_members *m)
 {
     uint32_t witnesses = 0, with_log = 0, old_witnesses = 0, old_with_log = 0;
@@ -234,9 +233,8 @@ struct raft_msg {
              * ignores the vote if this is not its current id, which happens if it lost its disk
              * after it had sent the request. */
             raft_incarnation candidate;
-            /* True if the voter is a witness, which stores no log.  This is how the first leader of
-             * a new cluster learns which member to record as the witness in the first
-             * configuration. */
+            /* True if the voter is a witness.  This is how the first leader of a new cluster learns
+             * which member to record as the witness in the first configuration. */
             bool witness;
         } vote_reply;
         /* The header of an AppendEntries message for the entries prev+1 .. prev+n.  The code that
@@ -304,8 +302,7 @@ struct raft_msg {
         } snapshot;
         struct {
             /* The leader asks a witness to acknowledge the log up to this index, which must belong
-             * to an entry of the leader's current term.  The witness stores only the index and the
-             * term (its "mark"), but replies as if it had stored the entries. */
+             * to an entry of the leader's current term. */
             raft_index index;
         } mark;
     };
@@ -417,8 +414,7 @@ struct raft_event {
         struct {
             raft_id peer;
             /* For RAFT_SENT: the last entry that really went out to `peer`, when an AppendEntries
-             * message could not be sent whole.  The core sends the remaining entries in a later
-             * message. */
+             * message could not be sent whole. */
             raft_index last;
         } sent;
         struct {
@@ -473,8 +469,8 @@ enum {
      * leader or this server has lost data.  The message was ignored, and `contradiction` has the
      * details. */
     RAFT_CONTRADICTED = 1 << 9,
-    /* Store the index and term from raft_last_position() on disk.  Only a witness gets this action:
-     * it has no log, and stores that position instead of entries. */
+    /* Store the index and term from raft_last_position() on disk.  Only a witness gets this
+     * action. */
     RAFT_SAVE_MARK = 1 << 10,
     /* This server needs a snapshot, and the caller must fetch one from `leader`.  The bit is set
      * again for each RAFT_SNAPSHOT message until the server has caught up. */
@@ -500,9 +496,8 @@ struct raft_update {
 
     /* The actions that the caller must take, as bits such as RAFT_SAVE_VOTE. */
     uint32_t what;
-    /* The sequence number of the disk write that this update asks for, or 0 if there is nothing
-     * to save.  If the write includes both a vote and entries, the caller must store them
-     * atomically. */
+    /* The ticket of the disk write that this update asks for, or 0 if there is nothing to save.  If
+     * the write includes both a vote and entries, the caller must store them atomically. */
     raft_ticket ticket;
     struct {
         raft_index first; /* With RAFT_SAVE_ENTRIES, the log index of the first entry to store. */
@@ -550,8 +545,7 @@ struct raft_boot {
      * then ignores all Raft messages and never campaigns, until the caller has fetched a snapshot
      * and reported it with RAFT_INSTALLED. */
     bool stateless;
-    /* Used only by a witness.  The witness votes only for candidates whose log reaches this
-     * position.  Pass the position that you last saved when an update had the flag
+    /* Used only by a witness.  Pass the position that you last saved when an update had the flag
      * RAFT_SAVE_MARK. */
     struct raft_position mark;
     /* The duration of the longest promise not to vote for others that the server may have given a

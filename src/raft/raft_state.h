@@ -77,8 +77,7 @@ struct raft {
 
     /* A slot is a server's position in the arrays `slot_id`, `departed`, `granted` and `progress`.
      * The members come first, in the order of `members`.  If this server is not a member, it takes
-     * the next slot.  On a leader, recently removed servers follow in any order: they still get the
-     * log, so that they learn of their removal. */
+     * the next slot.  On a leader, recently removed servers follow in any order. */
     uint32_t n_slots;
     uint32_t self; /* The slot of this server. */
     raft_id slot_id[SLOTS_MAX];
@@ -93,9 +92,8 @@ struct raft {
      * `term`. */
     struct raft_terms log;
 
-    /* The highest term that this server adopts from a message.  A higher term is clamped.
-     * Otherwise one faulty peer could send the largest possible term, and no election could follow.
-     * The limit is set to `term` + RAFT_TERM_JUMP_MAX, at most once per election timeout.
+    /* The highest term that this server adopts from a message.  A higher term is clamped.  The
+     * limit is set to `term` + RAFT_TERM_JUMP_MAX, at most once per election timeout.
      *
      * One faulty peer cannot explain two members that both send terms above the limit.  In that
      * case the server adopts the lower of their two terms. */
@@ -152,9 +150,8 @@ struct raft {
      * majority.  A bypassed follower may lack committed entries. */
     bool fewer_copies, bypassed;
 
-    /* A witness is a voter that stores no log, only `mark`: the highest index and term that a
-     * leader has reported to it.  `saved_mark` is the last mark that was written to disk.  Neither
-     * ever decreases. */
+    /* On a witness, `mark` is the highest index and term that a leader has reported to it.
+     * `saved_mark` is the last mark that was written to disk.  Neither ever decreases. */
     struct raft_position mark, saved_mark;
     /* The earliest time at which a heartbeat makes a witness save `mark` again.  Every heartbeat
      * can raise `mark`, and a disk write for each would be too costly. */

@@ -1,8 +1,7 @@
 /* raft_terms.c - stores the term of every log entry in memory, run-length encoded.
  *
- * A run is a sequence of consecutive entries with the same term.  A log of a million entries that
- * three leaders have written has only three runs.  So the core can look up any term without reading
- * the log from disk. */
+ * A log of a million entries that three leaders have written has only three runs.  So the core can
+ * look up any term without reading the log from disk. */
 #include <raft/raft_terms.h>
 
 #include <base/panic.h>
@@ -55,9 +54,8 @@ bool terms_init(struct raft_terms *terms, raft_index base, raft_term base_term, 
     for (uint32_t i = 0; i < n; i++) {
         raft_index end = i + 1 < n ? runs[i + 1].first - 1 : last;
         ASSERT(runs[i].first == terms->last + 1 && end >= runs[i].first);
-        /* A run is a sequence of entries with one term, so terms rise from run to run.  But
-         * compaction can cut a run in two, so the first run may have `base_term`, the term of the
-         * last compacted entry. */
+        /* Terms rise from run to run.  But compaction can cut a run in two, so the first run may
+         * have `base_term`, the term of the last compacted entry. */
         ASSERT(runs[i].term > terms_last(terms) || (i == 0 && runs[i].term == base_term));
         forgot |= terms_append(terms, runs[i].term, end - runs[i].first + 1);
     }

@@ -9,9 +9,8 @@
 
 #include <raft/raft.h>
 
-/* Holds the terms of the entries base+1 .. last.  A run is a sequence of entries with the same
- * term.  `runs` is a ring buffer of `n` runs, with the oldest at `head`.  Each run has a higher
- * first index and a higher term than the one before. */
+/* Holds the terms of the entries base+1 .. last.  `runs` is a ring buffer of `n` runs, with the
+ * oldest at `head`.  Each run has a higher first index and a higher term than the one before. */
 struct raft_terms {
     raft_index base;
     /* The term of the last compacted entry, `base`.  It is 0 if `base` is 0. */
@@ -22,7 +21,7 @@ struct raft_terms {
 };
 
 /* Initialises `terms` for a log with the entries from base+1 to `last`.  `runs` describes that log
- * as `n` runs of consecutive entries with the same term.
+ * as `n` runs.
  *
  * `terms` has space for only RAFT_RUNS_MAX runs, and drops the oldest ones as if they had been
  * compacted.  Returns true if any run was dropped. */

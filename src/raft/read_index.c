@@ -77,9 +77,8 @@ enum raft_status on_read(struct raft *r, uint64_t tag)
     return RAFT_OK;
 }
 
-/* Call when the leader commits an entry.  A read cannot start until the leader has committed an
- * entry in its current term.  This function starts all reads that have been waiting for that, with
- * one shared round of heartbeats. */
+/* Starts all reads that have been waiting for the leader to commit an entry of its term, with one
+ * shared round of heartbeats. */
 void read_on_commit(struct raft *r)
 {
     if (r->n_reads == 0 || read_at(r, r->n_reads - 1)->round != 0)

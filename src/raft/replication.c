@@ -325,9 +325,8 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer)
     return RAFT_OK;
 }
 
-/* Handles the event RAFT_SENT: the caller of raft_step has sent the latest append to `peer` only up
- * to index `last`, for example because of congestion or a size limit.  The leader continues as if
- * the append had ended there.  It sends the remaining entries when the peer next replies. */
+/* After RAFT_SENT, the leader continues as if the append had ended at `last`.  It sends the
+ * remaining entries when the peer next replies. */
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last)
 {
     uint32_t slot = raft_slot(r, peer);

@@ -78,7 +78,7 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
  *
  * The term rises only up to a limit.  Otherwise one bad message could set the highest possible
  * term, and no election could ever follow.  If the message's term is beyond the limit, the function
- * raises the term to the limit and returns false.  The caller then ignores the message. */
+ * raises the term to the limit and returns false. */
 bool adopt_higher_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 {
     /* A single peer can raise the term by at most RAFT_TERM_JUMP_MAX per election timeout. */

@@ -115,10 +115,9 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 /* Returns true if a snapshot that ends at the entry `last` may replace this server's state. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
-    /* A server that has lost its applied state (`stateless`) accepts any snapshot that ends at or
-     * after `log.base`, the last compacted entry.  An older snapshot would leave a gap before the
-     * log.  `last_term` may exceed `r->term`, because the server does not learn of new terms while
-     * it is stateless. */
+    /* A stateless server accepts any snapshot that ends at or after `log.base`.  An older snapshot
+     * would leave a gap before the log.  `last_term` may exceed `r->term`, because the server does
+     * not learn of new terms while it is stateless. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));

@@ -1,10 +1,8 @@
-/* witness.c - implements the leader's and the witness's side of the protocol for a witness, which
- * is a voter that stores no log.
+/* witness.c - implements the leader's and the witness's side of the protocol for a witness.
  *
- * In place of a log, a witness keeps a *mark*: the index and term of the last entry that it has
- * acknowledged.  The witness votes only for candidates whose log reaches the mark, and never
- * campaigns.  So it acknowledges and votes just like a follower that has stored all entries up to
- * the mark.  Quorums and the safety proof (paper §5.4.3) are therefore unchanged.  For example:
+ * The witness votes only for candidates whose log reaches the mark, and never campaigns.  So it
+ * acknowledges and votes just like a follower that has stored all entries up to the mark.  Quorums
+ * and the safety proof (paper §5.4.3) are therefore unchanged.  For example:
  *
  *     A (leader)    1 2 3 4 5 6     entries 5 and 6 are committed by A and W
  *     B (down)      1 2 3 4         W refuses to vote for B until B has entry 6
@@ -42,10 +40,8 @@ static void save_mark(struct raft *r)
     r->next_mark_save_at = r->now + RAFT_MARK_SAVE_MS;
 }
 
-/* Handles the leader's request that this witness acknowledge the log up to an index.  Where a
- * follower would store the entries, the witness stores only their last index and term, called its
- * mark.  raft_step holds the reply back until the mark is durable (rule 2 in
- * docs/internals/WITNESS.md). */
+/* Handles the leader's request that this witness acknowledge the log up to an index.  raft_step
+ * holds the reply back until the mark is durable (rule 2 in docs/internals/WITNESS.md). */
 void on_mark(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position position = { msg->mark.index, msg->term };
@@ -58,8 +54,7 @@ void on_mark(struct raft *r, const struct raft_msg *msg)
     reply->append_reply.match = position.index;
 }
 
-/* On each heartbeat, raises this witness's mark to the leader's commit index.  The mark is the
- * index and term that a candidate's log must reach to get the witness's vote.
+/* On each heartbeat, raises this witness's mark to the leader's commit index.
  *
  * This keeps a server that has lost committed entries from being elected, for example one that
  * returns with an old copy of its data directory.  No valid candidate is excluded, because Raft
@@ -79,10 +74,7 @@ void witness_save_if_due(struct raft *r)
         save_mark(r);
 }
 
-/* Runs before a witness answers a vote request.  The witness refuses a candidate whose log ends
- * before `mark`, the highest log position that a leader has reported.
- *
- * The copy of the mark on disk (`saved_mark`) may be older.  If `mark` refuses this candidate but
+/* The copy of the mark on disk (`saved_mark`) may be older.  If `mark` refuses this candidate but
  * `saved_mark` would not, a restart could turn the refusal into a vote for a candidate that lacks
  * committed entries.  So in that case, save `mark` now (rule 5 in docs/internals/WITNESS.md). */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg)
@@ -184,9 +176,7 @@ void witness_send_mark(struct raft *r, uint32_t slot)
     msg->mark.index = r->progress[slot].mark_sent;
 }
 
-/* Returns the log index (the "mark") to send to the witness, or 0 for none.  A witness is a voter
- * that stores only its mark instead of entries, and votes only for candidates whose log reaches the
- * mark.
+/* Returns the log index (the "mark") to send to the witness, or 0 for none.
  *
  * `committable` is the highest index that would have a majority if the witness acknowledged it. */
 static raft_index choose_mark(const struct raft *r, raft_index committable)
@@ -210,9 +200,7 @@ static raft_index choose_mark(const struct raft *r, raft_index committable)
 /* Decides whether commits need a witness, and sets `fewer_copies` while entries may be committed
  * with its help.
  *
- * Also sends each witness its next "mark", a log index.  The witness saves only that index, but
- * acknowledges it as if it had stored the entries.  From then on, the witness refuses to vote for a
- * candidate whose log ends before the mark. */
+ * Also sends each witness its next mark. */
 void witness_advance(struct raft *r)
 {
     struct witness_use *use = &r->witness;

@@ -10,27 +10,25 @@
  * index. */
 void on_mark(struct raft *r, const struct raft_msg *msg);
 
-/* Call this on a witness (a voter that stores no log) for each heartbeat.  From then on, the
- * witness votes only for candidates whose log reaches the heartbeat's commit index. */
+/* Call this on a witness for each heartbeat.  From then on, the witness votes only for candidates
+ * whose log reaches the heartbeat's commit index. */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
-/* A witness (a voter that stores no log) votes only for candidates whose log reaches `r->mark`, the
- * newest index and term that it knows of.  Saves that mark to disk if it has risen and the last
- * save is at least RAFT_MARK_SAVE_MS old. */
+/* Saves a witness's `r->mark` to disk if it has risen and the last save is at least
+ * RAFT_MARK_SAVE_MS old. */
 void witness_save_if_due(struct raft *r);
 
 /* Call on a witness before it answers a vote request.  A witness refuses a candidate whose log ends
- * before `r->mark`, the newest index and term that a leader has reported.  Saves `r->mark` to disk
- * if the candidate fails that test, but would pass it with the older mark on disk.
+ * before `r->mark`.  Saves `r->mark` to disk if the candidate fails that test, but would pass it
+ * with the older mark on disk.
  *
  * For example, the mark is at the committed index 9, but only 5 is on disk.  After a restart, the
  * witness would vote for a candidate whose log ends at 7, and so lacks committed entries. */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg);
 
-/* Call on a leader after each event.  Decides whether commits need the help of a witness (a voter
- * that stores no log).  If so, asks the witness to acknowledge the entries that would have a
- * majority with its help.  If not, asks for an acknowledgement only occasionally, to test the
- * witness's disk. */
+/* Call on a leader after each event.  Decides whether commits need the help of a witness.  If so,
+ * asks the witness to acknowledge the entries that would have a majority with its help.  If not,
+ * asks for an acknowledgement only occasionally, to test the witness's disk. */
 void witness_advance(struct raft *r);
 
 /* Sends the log index `progress[slot].mark_sent` to the witness in `slot`, in a RAFT_MARK message.
@@ -38,8 +36,7 @@ void witness_advance(struct raft *r);
 void witness_send_mark(struct raft *r, uint32_t slot);
 
 /* Returns true if the leader is committing entries without the voter in `slot`.  The leader then
- * reaches a majority with the other voters and a witness, which acknowledges entries without
- * storing them. */
+ * reaches a majority with the other voters and a witness. */
 bool witness_bypasses(const struct raft *r, uint32_t slot);
 
 #endif

@@ -240,8 +240,8 @@ static void log_waiting(struct cluster_log *log, const struct node_status *statu
     if (now - log->waiting_since_ms < silence_limit_ms(log) || log->quorum_lost || logged_recently)
         return;
     count_voters(log, status, &count);
-    /* A node that has discarded a damaged state (`stateless`) is not waiting for a majority.  It
-     * needs just one member from which it can copy the state. */
+    /* A stateless node is not waiting for a majority.  It needs just one member from which it can
+     * copy the state. */
     log->quorum_lost = had_leader && !status->stateless && count.seen < count.needed;
     if (status->stateless && (!had_leader || log->waiting_logged_ms == 0))
         log_warn("waiting for another member to repair the state from",

@@ -92,9 +92,9 @@ static void arm_timer(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
     uint64_t deadline = next_run_deadline(loop, now);
-    /* `deadline` is on the node's clock, which keeps running while the machine is suspended.
-     * libevent's clock stops, so after a suspend the armed timer would fire too late.  A suspend
-     * makes the converted deadline, `due`, earlier, so the check below arms the timer again. */
+    /* libevent's clock stops while the machine is suspended, so after a suspend the armed timer
+     * would fire too late.  A suspend makes the converted deadline, `due`, earlier, so the check
+     * below arms the timer again. */
     uint64_t due = to_libevent_clock(deadline);
     /* If the timer is set to fire by `due` anyway, leave it alone.  If it fires too early, on_timer
      * arms it again.  That is cheaper than moving the timer each time that the node postpones its

@@ -1,7 +1,6 @@
 /* stand_in.c - a thread that answers health probes and feeds systemd's watchdog while the process
- * has no running Raft node, for example while it looks for its cluster or checks its files.  The
- * thread has its own event loop and HTTP servers, so it keeps answering while the main thread
- * blocks. */
+ * has no running Raft node.  The thread has its own event loop and HTTP servers, so it keeps
+ * answering while the main thread blocks. */
 #include <server/stand_in.h>
 
 #include <base/blob.h>

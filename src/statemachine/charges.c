@@ -1,12 +1,8 @@
 /* charges.c - refuses the writes that would exceed one of the two limits on space
  * (docs/internals/SPACE.md).
  *
- * The *quota* limits the size of the current keys and values.
- *
- * The *charge limit* protects the disks.  A write's "charge" is the most bytes that it can add to
- * the state's file.  The limit applies to the total of all charges ever made.  That total never
- * falls: freeing space raises the limit instead.  Each member reports to the leader how far the
- * total may grow before its own disk is full.  The charge limit is the highest total that the
+ * The *charge limit* protects the disks.  Each member reports to the leader how far the total of
+ * all charges may grow before its own disk is full.  The charge limit is the highest total that the
  * leader and enough followers for a majority can store.
  *
  * All these numbers are replicated, so every node refuses the same writes.  A transaction is
@@ -17,8 +13,7 @@
  * the key was also charged for its deletion.  But removing data can involve a small write:
  *
  *     - A delete that has an idempotency key stores its result.
- *     - A client that takes a job from a queue (KV_POP) may create a key (a "claim") that keeps
- *       other clients off the job while it is being processed.
+ *     - A client that takes a job from a queue (KV_POP) may create a claim.
  *
  * These writes may exceed the charge limit by a margin, called the overdraft.  A claim may also
  * exceed the quota.  Each member sets disk space aside for the overdraft, because a member with a
@@ -52,13 +47,11 @@ enum {
      * requests have used up that smaller margin. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
     /* The upper limit on extra disk space that lets clients delete every key of a full store, one
-     * by one.  Each delete with an idempotency key stores its result, so each member reserves space
-     * for one result per key.  This limit is enough for thousands of results.  Deletes may use that
-     * space in addition to DELETE_OVERDRAFT_BYTES. */
+     * by one, with one stored result per key.  This limit is enough for thousands of results.
+     * Deletes may use that space in addition to DELETE_OVERDRAFT_BYTES. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
-    /* Extra space that lets workers drain a job queue even in a full store.  A worker that takes a
-     * job (KV_POP) may create a key, the "claim", that marks the job as taken.  Claims may exceed
-     * the quota on data size by this many bytes.  They may exceed the disk limit by this many bytes
+    /* Extra space that lets workers drain a job queue even in a full store.  Claims may exceed the
+     * quota on data size by this many bytes.  They may exceed the disk limit by this many bytes
      * plus delete_overdraft(). */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
@@ -178,15 +171,13 @@ static uint64_t result_charge(size_t size)
 }
 
 /* Returns the disk space that each member reserves so that clients can delete `keys` keys one by
- * one.  Even a delete needs space if its request has an idempotency key, because its result is then
- * stored for retries. */
+ * one. */
 static uint64_t result_reserve(uint64_t keys)
 {
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* Returns the number of bytes by which a delete may exceed the limit on disk space.  A delete needs
- * space to store its result for retries. */
+/* Returns the number of bytes by which a delete may exceed the limit on disk space. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
     /* Use the number of keys from before this log entry was applied.  Otherwise a delete would
@@ -235,10 +226,9 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 
-/* The result of a command with an idempotency key is stored for retries.  Returns
- * ERR_IDEMPOTENCY_FULL if storing a result of `size` bytes would take the cluster's disk usage more
- * than `overdraft` bytes over `sm->charge_limit`.  The check always passes if the command has no
- * idempotency key, or if all stored results fit into RESULTS_ALWAYS_STORED_BYTES. */
+/* Returns ERR_IDEMPOTENCY_FULL if storing a result of `size` bytes would take the cluster's disk
+ * usage more than `overdraft` bytes over `sm->charge_limit`.  The check always passes if the
+ * command has no idempotency key, or if all stored results fit into RESULTS_ALWAYS_STORED_BYTES. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||

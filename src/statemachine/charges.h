@@ -20,30 +20,28 @@
 
 struct statemachine;
 
-/* Checks, before a command is applied, that it fits within the quota and the limit on disk space.
- * That includes the command's result, which is stored for retries if the command has an idempotency
- * key.
+/* Checks, before a command is applied, that the command and its stored result fit within the quota
+ * and the limit on disk space.
  *
  * For a transaction, checks only the result.  charges_check checks each of its puts later. */
 enum err charges_begin(struct statemachine *sm, const struct command *command);
 /* Checks that planned puts stay within the quota and the limit on disk space.  `growth` is the
  * space that the puts need. */
 enum err charges_check(struct statemachine *sm, struct growth growth);
-/* Like charges_check, but for the key that KV_POP writes to mark a queue item as taken by a worker.
- * This write may take the store over the quota and the disk limit by a margin (see
- * CLAIM_OVERDRAFT_BYTES), so that workers can still empty a queue when the store is full. */
+/* Like charges_check, but for the claim that KV_POP writes.  This write may take the store over the
+ * quota and the disk limit by a margin (see CLAIM_OVERDRAFT_BYTES), so that workers can still empty
+ * a queue when the store is full. */
 enum err charges_check_claim(struct statemachine *sm, struct growth growth);
 /* If the current entry has an idempotency key, checks that there is space to store a result with
  * `ops` operations and `value_bytes` of returned data. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes);
 /* Must be called after each command.  If the command has written leases, roles or tokens, adds
- * their disk space to `sm->mvcc.charged`, the running total that is checked against the disk limit.
- * `changed_keys` says whether the command has put or deleted a key.
+ * their disk space to `sm->mvcc.charged`.  `changed_keys` says whether the command has put or
+ * deleted a key.
  *
- * A command with an idempotency key stores its result for retries, which takes disk space.  Some
- * space is reserved for such results, so that deletes work even in a full store.  A failed command,
- * or a transaction that changed no key, must not use that reserve.  If its result does not fit
- * without the reserve, this function overwrites result->err with ERR_IDEMPOTENCY_FULL. */
+ * Some space is reserved for stored results, so that deletes work even in a full store.  A failed
+ * command, or a transaction that changed no key, must not use that reserve.  If its result does not
+ * fit without the reserve, this function overwrites result->err with ERR_IDEMPOTENCY_FULL. */
 void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
                  struct command_result *result);
 struct charges charges_now(const struct statemachine *sm);

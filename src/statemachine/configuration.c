@@ -107,9 +107,8 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
     return slice_of(text, (size_t)size);
 }
 
-/* Updates the checksum of the cluster configuration.  Nodes compare this checksum, as part of the
- * state's digest, to verify that applying the log gave them the same state.  So the checksum covers
- * only a configuration that came from the log.  For a new cluster's initial configuration
+/* Updates the checksum of the cluster configuration.  It is part of the state's digest, so it
+ * covers only a configuration that came from the log.  For a new cluster's initial configuration
  * (`configuration_index` is 0), it is 0. */
 static void update_checksum(struct statemachine *sm, struct slice row)
 {
@@ -134,8 +133,7 @@ static void put_removed(struct statemachine *sm)
     tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
 }
 
-/* Chooses the *timeline*, an id of this cluster's history.  A cluster that is rebuilt from scratch
- * reuses revision numbers, and clients detect that by its different timeline.
+/* Chooses the timeline.
  *
  * The id is a checksum of the log's first configuration entry.  That entry contains the random ids
  * of the members' data directories, so it differs even if the addresses are the same.  The lowest

@@ -44,7 +44,7 @@ struct saved_result {
     uint64_t owner, end_ms;
     struct blob *row;
     /* True if the `value` fields in the saved result total more than IDEMPOTENCY_SMALL_DATA_MAX
-     * bytes (see is_large()).  Large and small results have separate memory budgets. */
+     * bytes (see is_large()). */
     bool is_large;
     uint8_t key_size;
     unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
@@ -141,8 +141,7 @@ static struct idempotency_row row_of(const struct saved_result *saved_result)
     return row;
 }
 
-/* Returns true if `result` counts against the memory budget for large results, and false if it
- * counts against the separate budget for small results. */
+/* Returns true if `result` counts against the memory budget for large results. */
 static bool is_large(const struct command_result *result)
 {
     size_t bytes = 0;

@@ -40,9 +40,8 @@
 #include <stdio.h>
 
 static const char IMPORT_ROW[] = "import";
-/* The changes within one revision are numbered 0, 1, 2 and so on; that number is the sub-revision
- * (kv_position.sub).  An import may add a change to an old revision, and needs a sub-revision that
- * is still unused there.  So the import's sub-revisions start at this value, far above the ordinary
+/* An import may add a change to an old revision, and needs a sub-revision (kv_position.sub) that is
+ * still unused there.  So the import's sub-revisions start at this value, far above the ordinary
  * ones. */
 #define IMPORT_SUB_FIRST (UINT64_C(1) << 31)
 #define IMPORT_SUBS_AVAILABLE ((UINT64_C(1) << 32) - IMPORT_SUB_FIRST)
@@ -252,9 +251,9 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    /* Each imported delete or put uses up one sub-revision, a 32-bit number that orders the changes
-     * within a revision.  Refuse this step if the numbers could run out.  At worst, the step both
-     * deletes and puts each of its IMPORT_ITEMS_MAX keys. */
+    /* Each imported delete or put uses up one sub-revision, a 32-bit number.  Refuse this step if
+     * the numbers could run out.  At worst, the step both deletes and puts each of its
+     * IMPORT_ITEMS_MAX keys. */
     enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
     bool may_run_out = sm->import.subs_used + SUBS_PER_STEP_MAX >= IMPORT_SUBS_AVAILABLE;
     return may_run_out ? ERR_TOO_LARGE : OK;

@@ -46,9 +46,7 @@ static uint64_t revision_clock(uint64_t time_ms)
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* The restored cluster continues at the revision `target`, which must exceed every revision of
-     * the old cluster, including those made after the backup.  So base `target` on revision_clock,
-     * which converts a time to a revision and rises faster than any cluster's real revision. */
+    /* The restored cluster continues at the revision `target`, which is based on revision_clock. */
     uint64_t clock_when_saved = revision_clock(jump->latest.time_ms);
     /* The backup's latest revision may be higher than revision_clock's result for the same time,
      * for example if the old cluster had itself been restored with --min-revision.  If the revision

@@ -10,9 +10,8 @@
 struct statemachine;
 
 MUST_CHECK enum err jump_load(struct statemachine *sm);
-/* After a restore or a recovery, raises the store's revision above any that the old cluster can
- * have issued, and compacts all earlier history.  jump_target computes the new revision from
- * `time_ms` and `min_revision`.  Must not be called while a revision is partly applied. */
+/* Raises the revision, and compacts all earlier history.  jump_target computes the new revision
+ * from `time_ms` and `min_revision`.  Must not be called while a revision is partly applied. */
 void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms);
 
 #endif

@@ -53,9 +53,9 @@ static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
 static const char BACKUP_ROW[] = "last_backup_ms";
 static const char PUTS_ROW[] = "puts_digest";
-/* This row holds the security settings of the node that last flushed the state: whether it required
- * client authentication, and whether it required TLS between peers (enum recorded_protection).  A
- * missing row means that it required neither. */
+/* This row holds the security settings of the node that last flushed the state (enum
+ * recorded_protection).  A missing row means that it required neither client authentication nor TLS
+ * between peers. */
 static const char PROTECTIONS_ROW[] = "protections";
 
 #define AT(member) offsetof(struct statemachine, member)
@@ -458,8 +458,7 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job)
      * rows in the store, and their copies in the write buffer are freed below. */
     ASSERT(!sm->mvcc.tables.store_reading);
     buffer_clear(&sm->mvcc.tables.sealed);
-    /* Scans remember long runs of tombstones in the write buffer (gaps), in order to jump over
-     * them.  The flushed tombstones are gone now, so drop that cache. */
+    /* The flushed tombstones are gone now, so drop the cache of gaps. */
     tables_forget_gaps(&sm->mvcc.tables);
     free(sm->job.changes);
     sm->job.changes = NULL;

@@ -5,9 +5,8 @@
  * those headers too.  docs/internals/MVCC.md explains the design.
  *
  * The state machine is deterministic.  It reads no clock and uses no randomness, so the same
- * entries give the same state and the same results on every node.  Applied changes collect in
- * memory, in the write buffer.  A flush later writes them to the state store (an LMDB file), in one
- * transaction with the index of the last applied entry.
+ * entries give the same state and the same results on every node.  A flush writes the applied
+ * changes to the state store, in one transaction with the index of the last applied entry.
  *
  * A function whose running time grows with the data takes a budget of processor time in `*work`,
  * which must not be 0.  The function subtracts what it uses and returns when the budget is spent,
@@ -35,9 +34,8 @@ struct statemachine;
  * measured microsecond.  WORK_SLICE (about 1.6 ms) is a typical budget for one call into the state
  * machine. */
 enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
-/* Changes wait in a write buffer until they are flushed to the store.  WORK_BUFFER_BYTES is a rough
- * upper bound on how much that buffer grows per unit of work.  The bound also holds while old
- * history is being deleted, because deletes are buffered too. */
+/* WORK_BUFFER_BYTES is a rough upper bound on how much the write buffer grows per unit of work.
+ * The bound also holds while old history is being deleted, because deletes are buffered too. */
 enum { WORK_BUFFER_BYTES = 32 };
 /* Changing one table row costs at least this many units of work. */
 enum { WORK_ROW_MIN = 8 };
@@ -53,10 +51,10 @@ void statemachine_free(struct statemachine *sm);
 
 /* ---- applying log entries */
 
-/* Applies as much of `entry` as the budget of processor time in `*work` allows.  Call this function
- * again with the same entry until it sets *done.  `entry` must directly follow the last applied
- * entry, so RAFT_NOOP entries must be applied too.  `result` and the data that it points to are
- * valid until the next call.
+/* Applies as much of `entry` as the budget in `*work` allows.  Call this function again with the
+ * same entry until it sets *done.  `entry` must directly follow the last applied entry, so
+ * RAFT_NOOP entries must be applied too.  `result` and the data that it points to are valid until
+ * the next call.
  *
  * The state may be flushed while an entry is partly applied, but reads do not see the entry's
  * partial changes.  If the node restarts from such a flush, this function first rolls those changes
@@ -131,11 +129,7 @@ raft_index statemachine_divergence_index(const struct statemachine *sm);
 void statemachine_set_divergence(struct statemachine *sm, enum state_divergence divergence,
                                  raft_index index);
 
-/* ---- flushing the write buffer
- *
- * New changes go to the *open* write buffer.  A flush *seals* that buffer, which makes it
- * read-only, and starts an empty open one.  The sealed buffer is freed when the store has written
- * its rows. */
+/* ---- flushing the write buffer */
 
 /* The size of one write buffer, and estimates of what it costs to flush that buffer to LMDB. */
 struct buffer_usage {
@@ -143,10 +137,9 @@ struct buffer_usage {
     uint64_t appended_bytes; /* The part of `bytes` that holds new rows of TABLE_REVISIONS. */
     /* The most that the buffer's rows can add to the state's file, in bytes (state_row_charge). */
     uint64_t charge;
-    /* The total number of fragments in the buffer's keys, except for rows that are appended to
-     * TABLE_REVISIONS.  LMDB stores a key in fragments of up to KEY_FRAGMENT_SIZE bytes.  Writing
-     * one fragment changes a limited number of pages, so this total bounds the pages that a flush
-     * rewrites. */
+    /* The total number of fragments (KEY_FRAGMENT_SIZE) in the buffer's keys, except for rows that
+     * are appended to TABLE_REVISIONS.  Writing one fragment changes a limited number of pages, so
+     * this total bounds the pages that a flush rewrites. */
     uint64_t fragments;
     /* The estimated number of pages that flushing this buffer rewrites, in all tables except
      * TABLE_REVISIONS. */
@@ -176,9 +169,9 @@ bool statemachine_is_flushing(const struct statemachine *sm);
  * reads are wasting much time on skipping deleted keys in the buffer. */
 bool statemachine_needs_flush_now(const struct statemachine *sm);
 
-/* Begins a flush: freezes ("seals") the write buffer, and starts an empty one for later changes.
- * Returns a job with the sealed changes, or NULL if there is nothing to flush.  No other flush may
- * be in progress.
+/* Begins a flush: seals the write buffer, and starts an empty one for later changes.  Returns a job
+ * with the sealed changes, or NULL if there is nothing to flush.  No other flush may be in
+ * progress.
  *
  * With a job, sets *applied to the index of the last applied entry.  The caller submits the job to
  * the state store once the log is durable up to that index, and later passes the job to

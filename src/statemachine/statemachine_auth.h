@@ -17,9 +17,7 @@
 
 struct statemachine;
 
-/* Returns the time against which token expiry is checked, in milliseconds since 1970.  This is the
- * time stamp of the last applied log entry, so all nodes agree on it.  The clock starts when the
- * first role or token is created, and is 0 until then. */
+/* Returns the state's clock, in milliseconds since 1970. */
 uint64_t statemachine_token_clock(const struct statemachine *sm);
 /* Returns the time at which the next token expires, or 0 if no token will expire. */
 uint64_t statemachine_next_token_expiry(const struct statemachine *sm);

@@ -1,8 +1,8 @@
 /* statemachine_charges.h - keeps count of the disk space that writes may take in the state
  * machine's LMDB file (src/statemachine/charges.c).
  *
- * The *charge* of a change is the most that it can add to the file, in bytes.  The leader sets a
- * limit on the total of all charges, so that no committed write can overfill a disk.
+ * The leader sets a limit on the total of all charges, so that no committed write can overfill a
+ * disk.
  *
  * A delete grows the file too, because the key's history records the delete.  But a full cluster
  * must still accept deletes.  So the charge of a put that creates a key includes the bytes of the
@@ -16,17 +16,14 @@
 
 struct statemachine;
 
-/* The charge limit caps how many bytes writes may add to the state's file.  It has this value until
- * the first COMMAND_LIMITS sets it. */
+/* The charge limit has this value until the first COMMAND_LIMITS sets it. */
 #define CHARGE_LIMIT_UNSET UINT64_MAX
 
-/* Totals of charges, in bytes.  A charge is the most that a change can add to the state's file. */
+/* Totals of charges, in bytes. */
 struct charges {
     /* An upper bound on the bytes that all changes so far have added to the state's file. */
     uint64_t charged;
-    /* Even deleting a key adds bytes to the file, because the delete is recorded in the history.
-     * Those bytes are charged in advance, when the key is created.  `prepaid` is the part of
-     * `charged` that covers the future deletes of all existing keys. */
+    /* `prepaid` is the part of `charged` that covers the future deletes of all existing keys. */
     uint64_t prepaid;
     /* Disk space that every node keeps free for the responses to deletes.  It is not part of
      * `charged`.  The response to a delete with an idempotency key is stored for retries, and such

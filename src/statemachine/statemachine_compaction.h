@@ -24,14 +24,12 @@ struct statemachine;
  * start.  Returns 0 if nothing has been compacted. */
 uint64_t statemachine_compacted(const struct statemachine *sm);
 /* Returns the oldest revision that a read already in progress can still use.  Data of earlier
- * revisions may be deleted already.  The result can be lower than statemachine_compacted, because
- * each node deletes the data some time after the compaction. */
+ * revisions may be deleted already.  The result can be lower than statemachine_compacted. */
 uint64_t statemachine_horizon(const struct statemachine *sm);
 /* Returns the approximate size of all changes after the compaction revision. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
-/* A compaction only makes old changes unreadable, and a sweep deletes them later.  Returns the
- * approximate size of the changes that wait for a sweep: those compacted since the last call of
- * statemachine_begin_sweep. */
+/* Returns the approximate size of the changes that wait for a sweep: those compacted since the last
+ * call of statemachine_begin_sweep. */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
 /* Sets *revision to the latest revision up to which the history is due for compaction.  A revision
  * is due if either rule applies:
@@ -42,9 +40,8 @@ uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
  * If nothing more is due, sets *revision to the current compaction revision. */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
-/* Begins a sweep, which deletes the key versions that were replaced at or before `revision`.
- * `revision` is capped at the compaction revision (statemachine_compacted).  The previous sweep
- * must have finished. */
+/* Begins a sweep with the horizon `revision`, which is capped at the compaction revision
+ * (statemachine_compacted).  The previous sweep must have finished. */
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
 /* Returns true if a sweep has begun and not finished.  This includes a sweep that a restart has
  * interrupted. */

@@ -71,13 +71,11 @@ struct lease {
     raft_term term;   /* The Raft term in which `due_ms` was set, or 0 if it is not set. */
     raft_term ending; /* The Raft term in which this node proposed to expire the lease, or 0. */
 };
-/* Returns the lease with this id, or NULL.  Finds only the leases that are kept in memory.  A put
- * with a time to live creates an own lease that is not among them.  The pointer is valid
- * until the next entry is applied. */
+/* Returns the lease with this id, or NULL.  Finds only granted leases.  The pointer is valid until
+ * the next entry is applied. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
 /* Copies the lease with this id to *out.  Returns ERR_NO_LEASE if there is none, or an error of the
- * store.  Unlike statemachine_lease, this also finds an own lease, the kind that is created
- * by writing a key with a time to live. */
+ * store.  Unlike statemachine_lease, this also finds an own lease. */
 MUST_CHECK enum err statemachine_read_lease(struct statemachine *sm, uint64_t id,
                                             struct lease *out);
 /* Like statemachine_read_lease, for the lease with the smallest id above `id`. */
@@ -86,7 +84,7 @@ MUST_CHECK enum err statemachine_read_next_lease(struct statemachine *sm, uint64
 /* Describes how a key that is bound to a lease expires. */
 struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
-    bool is_own;     /* True if the lease was created for this key alone, by a put with a TTL. */
+    bool is_own;     /* True if the lease is an own lease. */
     /* True if the lease no longer exists.  `ttl_ms` is then a default, LEASE_TTL_UNKNOWN_MS. */
     bool has_ended;
     /* True if statemachine_listed_lease had to look up the key's current version, because the lease
@@ -112,14 +110,13 @@ MUST_CHECK enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_
  * `out->has_ended` is set only if neither lease exists. */
 MUST_CHECK enum err statemachine_listed_lease(struct statemachine *sm, const struct kv_item *listed,
                                               struct key_lease *out);
-/* Returns the number of leases that clients have created explicitly, which LEASES_MAX limits.  The
- * leases created by puts with a time to live do not count.  Sets *keys to the number of keys that
- * have a lease of either kind. */
+/* Returns the number of granted leases, which LEASES_MAX limits.  Sets *keys to the number of keys
+ * that have a lease of either kind. */
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
 /* Returns the granted lease with the smallest id above `id`, or NULL if there is none. */
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id);
-/* Returns the lease clock, a replicated counter of milliseconds that never runs faster than real
- * time.  Each applied entry advances it by the entry's `elapsed_ms`, unless no lease exists. */
+/* Returns the lease clock, which never runs faster than real time.  Each applied entry advances it
+ * by the entry's `elapsed_ms`, unless no lease exists. */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
 /* Returns the total time that has passed on the lease clock during elections.  An election lasts
  * from the last log entry of one term to the first entry of the next.
@@ -127,21 +124,18 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm);
  * Clients cannot send keepalives during an election, so that time does not count toward the expiry
  * of a granted lease.  It does count for a key with its own time to live. */
 uint64_t statemachine_election_ms(const struct statemachine *sm);
-/* Returns the shortest `ttl_ms` among the leases whose `renewal` is LEASE_SILENT: they have had no
- * keepalive since their creation, or since a change of leader.  Returns UINT64_MAX if there are
- * none.  Ignores the own leases that are created by writing a key with a time to live. */
+/* Returns the shortest `ttl_ms` among the leases whose `renewal` is LEASE_SILENT.  Returns
+ * UINT64_MAX if there are none.  Ignores own leases. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm);
 /* Returns the earliest deadline among the keys that were put with their own time to live, or
- * UINT64_MAX if there are none.  The deadline is a time on the lease clock
- * (statemachine_lease_clock).
+ * UINT64_MAX if there are none.  The deadline is a time on the lease clock.
  *
  * The value is cached, and may be too early: the key that was due first may have been deleted or
  * renewed since.  statemachine_find_next_key_expiry brings the cached value up to date. */
 uint64_t statemachine_next_key_expiry(const struct statemachine *sm);
 MUST_CHECK enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work);
-/* The position of statemachine_list_due_keys among the leases that are due to expire.  (Each key
- * that is put with a time to live gets a lease of its own.)  The leases are sorted by deadline and
- * then by id.  A zeroed cursor stands before the first lease. */
+/* The position of statemachine_list_due_keys among the own leases that are due to expire.  The
+ * leases are sorted by deadline and then by id.  A zeroed cursor stands before the first lease. */
 struct due_cursor {
     /* The next read continues after the lease with this deadline and this id. */
     uint64_t deadline_ms, id;

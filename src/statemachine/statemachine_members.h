@@ -65,9 +65,9 @@ uint32_t statemachine_members(const struct statemachine *sm, struct member_info 
  * entry, so that nodes that run different releases of Holdfast get the same result. */
 uint16_t statemachine_version(const struct statemachine *sm);
 
-/* Returns the timeline, a number that identifies this cluster's sequence of revisions.  A cluster
- * that is rebuilt from an empty store issues the same revision numbers again, but has another
- * timeline, so clients can detect the rebuild.  Returns 0 until the first entry is applied. */
+/* Returns the timeline.  A cluster that is rebuilt from an empty store issues the same revision
+ * numbers again, but has another timeline, so clients can detect the rebuild.  Returns 0 until the
+ * first entry is applied. */
 uint64_t statemachine_timeline(const struct statemachine *sm);
 
 #endif

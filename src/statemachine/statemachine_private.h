@@ -164,8 +164,7 @@ struct statemachine {
     /* ---- fields for the log entry that is being applied */
 
     raft_term term;
-    /* The lease clock at this entry: a running total of elapsed time, by which leases expire.  It
-     * is the same on all nodes. */
+    /* The lease clock at this entry.  It is the same on all nodes. */
     uint64_t entry_clock_ms;
     /* The total duration of all leader elections that `entry_clock_ms` includes.  Clients cannot
      * send keepalives during an election, so this time does not count against their leases. */
@@ -202,8 +201,7 @@ static inline bool is_store_error(enum err err)
 }
 
 /* Returns a checksum of the replicated state that is kept in fields of `sm` instead of in tables.
- * The checksum becomes part of the digest, by which nodes compare their states.  Add any new
- * replicated field here. */
+ * The checksum becomes part of the digest.  Add any new replicated field here. */
 static inline uint64_t meta_digest_of(const struct statemachine *sm)
 {
     const struct mvcc *mvcc = &sm->mvcc;

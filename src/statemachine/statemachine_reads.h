@@ -35,14 +35,13 @@ void statemachine_begin_batch(struct statemachine *sm);
 void statemachine_end_batch(struct statemachine *sm);
 
 /* Asks the store to prefetch, in the background, the pages that hold the keys of the log entry
- * `entry`, so that applying the entry later need not wait for the disk.  `*work` is a budget of
- * processor time, and the function stops when it is spent. */
+ * `entry`, so that applying the entry later need not wait for the disk. */
 void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work);
 
-/* Looks up `key` as it was just before the position `view` in the history.  Returns
- * ERR_KEY_NOT_FOUND if the key did not exist then.  out->key points to the caller's `key`.
- * out->value points into *buffer, which the caller must release.  If the value is larger than
- * `value_max`, the call succeeds with an empty out->value and a NULL *buffer. */
+/* Looks up `key` as of `view`.  Returns ERR_KEY_NOT_FOUND if the key did not exist then.  out->key
+ * points to the caller's `key`.  out->value points into *buffer, which the caller must release.  If
+ * the value is larger than `value_max`, the call succeeds with an empty out->value and a NULL
+ * *buffer. */
 MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
                                      struct slice key, size_t value_max, struct kv_item *out,
                                      struct blob **buffer);
@@ -143,8 +142,8 @@ struct list_result {
 /* Frees the memory that `result` holds, and zeroes it for reuse. */
 void list_result_clear(struct list_result *result);
 
-/* Lists or counts the keys that `query` selects, as of `view`, a position in the history.  Stops
- * when the time budget `*work` is spent, so call it again until result->complete is set. */
+/* Lists or counts the keys that `query` selects, as of `view`.  Stops when the time budget `*work`
+ * is spent, so call it again until result->complete is set. */
 MUST_CHECK enum err statemachine_list(struct statemachine *sm, struct kv_position view,
                                       const struct list_query *query, struct list_result *result,
                                       uint64_t *work);
@@ -176,8 +175,8 @@ struct changes_query {
  *
  * *at is the position of the first change to examine: a revision, and an index within that
  * revision.  On return, *at is the position at which the next call should continue.  Changes after
- * statemachine_applied_revision are not examined.  `*work` is a budget of processor time.  The
- * function checks that budget only between revisions.
+ * statemachine_applied_revision are not examined.  The function checks the budget `*work` only
+ * between revisions.
  *
  * Returns ERR_COMPACTED if this node may have deleted the changes at *at, or if *at lies in a
  * revision that an import from etcd has copied without its history. */

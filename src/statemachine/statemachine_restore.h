@@ -34,10 +34,9 @@ uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
  * Call this function until it fails or sets *done.  The state may be flushed between calls. */
 MUST_CHECK enum err statemachine_restore(struct statemachine *sm, struct moment highest,
                                          uint64_t min_revision, uint64_t *work, bool *done);
-/* Returns true if the state was restored from a backup and has applied no log entry since.  The
- * next entry will raise the revision above all revisions of the old cluster.  Until then, clients
- * must not see the state, because the old cluster may have used the same revision numbers for other
- * data. */
+/* Returns true if the state was restored from a backup and has applied no log entry since.  Until
+ * the jump, clients must not see the state, because the old cluster may have used the same revision
+ * numbers for other data. */
 bool statemachine_awaits_revision_jump(const struct statemachine *sm);
 /* Returns the store of `sm`, which has the changes up to the last flush. */
 struct state_store *statemachine_store(const struct statemachine *sm);

@@ -37,10 +37,9 @@ struct check {
      * before it.  A mismatch means that a change is missing. */
     uint64_t expected_offset;
     uint64_t time_ms; /* The time of the previous change. */
-    /* A sum that ends at 0 if exactly one link points to each change.  Each change adds its
-     * change_checksum, and each link subtracts the checksum of its target.  A change links to the
-     * previous change of its key.  The link to a key's newest change is in TABLE_KEYS if the key
-     * exists, and in TABLE_DELETED otherwise. */
+    /* The sum that ends at 0 if exactly one link points to each change (see change_checksum).  A
+     * change links to the previous change of its key.  The link to a key's newest change is in
+     * TABLE_KEYS if the key exists, and in TABLE_DELETED otherwise. */
     uint64_t link_balance;
     /* A sum that ends at 0 if TABLE_VERSIONS, an index of the history, has the right rows.  Each
      * change that should be indexed (change_row_is_indexed) adds the checksum of its expected row.
@@ -89,9 +88,8 @@ static uint64_t change_checksum(const struct check *check, struct slice key, str
                                 bool is_put)
 {
     unsigned char buf[POSITION_SIZE];
-    /* The caller adds this checksum to `link_balance` for the change itself, and subtracts it for a
-     * link to the change, so that the sum ends at 0.  But compaction may remove a delete to which
-     * the key's next put still links.  So return 0 for a compacted delete, to keep the sum at 0. */
+    /* Compaction may remove a delete to which the key's next put still links.  So return 0 for a
+     * compacted delete, to keep `link_balance` at 0. */
     bool is_compacted_delete = !is_put && at.revision <= check->sm->mvcc.horizon;
     return is_compacted_delete ? 0 : row_checksum(is_put, position_encode(at, buf), key);
 }
@@ -158,9 +156,7 @@ static enum err check_version_row(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* Records `change`, and its link to the key's previous change, in `link_balance`.  Each change adds
- * its own checksum to that sum, and each link subtracts the checksum of its target.  If all links
- * are intact, the two cancel out, and statemachine_verify finds a sum of 0.
+/* Records `change`, and its link to the key's previous change, in `link_balance`.
  *
  * The link to a key's newest change is subtracted elsewhere, by check_key or check_deleted. */
 static enum err check_link(struct check *check, const struct change_row *change)
@@ -203,9 +199,8 @@ static bool may_follow_step(const struct mvcc *mvcc, uint64_t revision)
            !clock_steps_is_ordered(&mvcc->steps, span) || revision > mvcc->revision;
 }
 
-/* Checks one row of TABLE_REVISIONS.  The `offset` of each change is the total size of all earlier
- * changes.  So in the history that is not compacted yet, a gap in the offsets means that a change
- * is missing. */
+/* Checks one row of TABLE_REVISIONS.  In the history that is not compacted yet, a gap in the
+ * offsets means that a change is missing. */
 static enum err check_change(void *arg, struct slice key, struct slice row)
 {
     struct check *check = arg;

@@ -1,9 +1,7 @@
 /* mark_row.h - stores a witness's mark in the log store's `meta` table, as the text "<index>
  * <term>".
  *
- * A witness is a voter whose log store has no entries.  Its mark is the index and term of the last
- * entry that it has acknowledged.  It votes only for candidates whose log is at least as up to date
- * as the mark.
+ * A witness votes only for candidates whose log is at least as up to date as its mark.
  *
  * If the mark were too low, the witness could help to elect a leader that lacks acknowledged
  * writes.  A missing row therefore counts as damage, not as a mark of 0.  The row is created
@@ -18,9 +16,8 @@
 #define META_MARK "mark"
 
 void meta_of_mark(struct raft_position mark, struct meta_put *row);
-/* Parses a witness's mark from the text "<index> <term>", as written by meta_of_mark.  The mark is
- * the position of the last log entry that the witness has acknowledged.  Returns false if `text` is
- * malformed. */
+/* Parses a witness's mark from the text "<index> <term>", as written by meta_of_mark.  Returns
+ * false if `text` is malformed. */
 MUST_CHECK bool meta_parse_mark(const char *text, struct raft_position *out);
 
 #endif

@@ -43,8 +43,8 @@ void meta_put_text(struct meta_put *row, const char *key, const char *text);
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS]);
 /* Builds the row `cluster`, with the id as 16 hexadecimal digits. */
 void meta_of_cluster(uint64_t cluster, struct meta_put *row);
-/* Builds the row `lineage` of the state's `meta` table.  It holds the id of the original cluster,
- * from before any restore or recovery (`lineage.origin`), as 16 hexadecimal digits. */
+/* Builds the row `lineage` of the state's `meta` table.  It holds `lineage.origin` as 16
+ * hexadecimal digits. */
 void meta_of_origin(struct lineage lineage, struct meta_put *row);
 /* Builds the rows `term`, in decimal, and `vote`, as 16 hexadecimal digits.  A `vote` of 0 means
  * that the node has not voted in this term. */

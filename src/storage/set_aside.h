@@ -29,8 +29,7 @@ enum { SET_ASIDE_STATES_MAX = 8 };
  * "set-aside" for slot 0, "set-aside.2" for slot 1, and so on.  `slot` must be below
  * SET_ASIDE_STATES_MAX.  Each of these folders is laid out like a data directory. */
 const char *set_aside_folder(unsigned slot);
-/* Returns how many old states are kept in the data directory `path`.  Each is a state that the node
- * set aside instead of deleting it when it installed a snapshot. */
+/* Returns how many old states are kept in the data directory `path`. */
 unsigned set_aside_states(const char *path);
 /* Returns true if the data directory `path` has a saved copy of log entries that a snapshot
  * replaced. */

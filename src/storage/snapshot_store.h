@@ -60,8 +60,7 @@ enum snapshot_job_type {
     /* Verifies the whole state file, slowly.  Fails with ERR_CORRUPT if the state is damaged.
      * Submitting any other job cancels the scrub, which then fails with ERR_OVERLOADED. */
     SNAPSHOT_SCRUB,
-    /* Cancels a running SNAPSHOT_SCRUB, and does nothing else.  (Every other job also cancels a
-     * scrub, as a side effect.) */
+    /* Cancels a running SNAPSHOT_SCRUB, and does nothing else. */
     SNAPSHOT_END_SCRUB,
     /* Defragments the state by making a compact copy of it, and describes the copy in job->info.
      * Set job->size to the bytes of free space to preallocate in the copy for later writes.  The

@@ -28,8 +28,7 @@ enum state_table {
     /* The tables from here on hold the history of the keys.  They may differ between nodes, because
      * each node deletes the compacted history at its own pace. */
 
-    /* Maps each deleted key to the point in the history (revision and change number) at which it
-     * was deleted. */
+    /* Maps each deleted key to the position at which it was deleted. */
     TABLE_DELETED,
     /* A sparse index of each key's history: every 32nd version (VERSION_STRIDE), and every put that
      * recreates the key after a delete.  It is sorted by key and then by revision.  A read of an
@@ -156,9 +155,8 @@ struct state_store {
     /* True if this node has deleted its own state, to make disk space for an incoming snapshot.
      * `damaged` is then set too. */
     bool discarded;
-    /* The store copies each large row to the heap when the row is read.  This is the number of
-     * copies that the current read has made and not yet freed with the store's `release`
-     * function. */
+    /* The number of large rows that the current read has copied to the heap, and not yet freed with
+     * the store's `release` function. */
     size_t copies;
     /* True if the state was too large to stay in the page cache when the last read began. */
     bool exceeds_memory;

@@ -13,10 +13,9 @@
 
 typedef enum err term_at_fn(void *arg, raft_index index, raft_term *term);
 
-/* Finds the runs of consecutive log entries that have the same term, from out->first to out->last,
- * and stores them in out->runs.  Calls `term_at` to read an entry's term, and returns any error
- * from it.  Returns ERR_CORRUPT if it finds a term that is lower than an earlier entry's term or
- * than out->base_term. */
+/* Finds the runs from out->first to out->last, and stores them in out->runs.  Calls `term_at` to
+ * read an entry's term, and returns any error from it.  Returns ERR_CORRUPT if it finds a term that
+ * is lower than an earlier entry's term or than out->base_term. */
 MUST_CHECK enum err term_runs_find(struct log_boot *out, term_at_fn *term_at, void *arg);
 
 #endif

@@ -1,5 +1,4 @@
-/* cluster_key.c - builds OpenSSL contexts that authenticate with a cluster key, a secret that all
- * nodes share.
+/* cluster_key.c - builds OpenSSL contexts that authenticate with a cluster key.
  *
  * The key is used as an external pre-shared key of TLS 1.3.  OpenSSL accepts a pre-shared key only
  * in the form of a session.  So for each handshake, we build a session whose secret is the key.

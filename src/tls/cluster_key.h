@@ -8,19 +8,19 @@
 
 #include <openssl/ssl.h>
 
-/* Creates a server or client context that authenticates with a secret key that all nodes share.
- * files->cluster_key is the path of a file with one or two such keys.  On failure, returns NULL
- * with the reason in `why`. */
+/* Creates a server or client context that authenticates with a cluster key.  files->cluster_key is
+ * the path of a file with one or two such keys.  On failure, returns NULL with the reason in
+ * `why`. */
 SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, struct error_text *why);
 /* Returns true if the context authenticates with cluster keys, and false if it uses
  * certificates. */
 bool cluster_key_is_in_context(const SSL_CTX *context);
 unsigned cluster_key_count(const SSL_CTX *context);
-/* Selects which of the cluster's shared secret keys a client connection offers in its handshake.
- * `slot` is the index of the key, modulo the number of keys. */
+/* Selects which cluster key a client connection offers in its handshake.  `slot` is the index of
+ * the key, modulo the number of keys. */
 void cluster_key_choose(SSL *connection, unsigned slot);
-/* Returns true if the connection's handshake used a cluster key (a secret that all nodes share),
- * even if that key has since been removed from the key file. */
+/* Returns true if the connection's handshake used a cluster key, even if that key has since been
+ * removed from the key file. */
 bool cluster_key_is_used(const SSL *connection);
 /* Returns true if the cluster key that the connection's handshake used is among the keys of
  * `context`.  Returns false if it is not, for example because the key was removed from the key file

@@ -69,8 +69,6 @@ enum tls_reload tls_reload(struct tls *tls, bool now, struct error_text *why)
     struct stamps stamps;
     stat_files(tls, &stamps);
     bool same = memcmp(&stamps, &tls->loaded, sizeof stamps) == 0;
-    /* Unless `now` is set, wait until two calls in a row see the same changed files.  That
-     * avoids reading a new certificate whose key has not been written yet. */
     bool settled = memcmp(&stamps, &tls->seen, sizeof stamps) == 0;
     tls->seen = stamps;
     if (!now && (same || !settled))

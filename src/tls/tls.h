@@ -67,7 +67,7 @@ enum tls_reload {
  * loaded only when two calls in a row see the same files. */
 enum tls_reload tls_reload(struct tls *tls, bool now, struct error_text *why);
 /* Returns the earliest expiry time in our own certificate chain, in seconds since 1970.  Returns 0
- * if the settings use a shared secret (a cluster key) instead of certificates. */
+ * if the settings use a cluster key. */
 int64_t tls_expires(const struct tls *tls);
 /* Returns a number that increases each time the files are loaded. */
 unsigned tls_generation(const struct tls *tls);
@@ -83,7 +83,7 @@ bool tls_is_optional(const struct tls *tls);
  * bufferevent's EV_READ disabled. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
 /* Creates the client's side of a TLS connection.  `tls` must be set up for links between nodes:
- * either with tls_files.is_peer_link, or with cluster keys (secrets that all nodes share).
+ * either with tls_files.is_peer_link, or with cluster keys.
  *
  * The other side's certificate must be valid for `host`, which is a name or an IP address.  If
  * `host` is NULL, the caller must check the certificate later with tls_matches_host.  `key` is the
@@ -91,12 +91,11 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
  * flags. */
 struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const char *host,
                                 unsigned key, int options);
-/* Returns the number of cluster keys (secrets that all nodes share instead of certificates), or 1
- * if the settings use certificates.  While keys are being rotated, the other node may know only one
- * of them, so the connecting node should try each. */
+/* Returns the number of cluster keys, or 1 if the settings use certificates.  While keys are being
+ * rotated, the other node may know only one of them, so the connecting node should try each. */
 unsigned tls_key_count(struct tls *tls);
-/* Returns true if our own certificate is valid for `host`.  Always returns true if `tls` uses a key
- * shared by all nodes (a cluster key) instead of certificates. */
+/* Returns true if our own certificate is valid for `host`.  Always returns true if `tls` uses a
+ * cluster key. */
 bool tls_own_matches_host(struct tls *tls, const char *host);
 
 /* Returns true if the bufferevent uses TLS.  This function and the following ones, up to and
@@ -115,8 +114,7 @@ bool tls_has_expired(struct bufferevent *bev);
  * than IDENTITY_NAME_MAX. */
 bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Returns true if the other side's verified certificate is valid for `host`.  Always returns true
- * if the connection has no certificates: it is plain, or uses the secret that all nodes share (the
- * cluster key). */
+ * if the connection has no certificates: it is plain, or uses a cluster key. */
 bool tls_matches_host(struct bufferevent *bev, const char *host);
 /* Writes to `out`, in a few words, why a connection from tls_connect has failed.  The text is empty
  * if TLS was not the cause.  Returns true if the other side answered in plain text instead of TLS.

@@ -225,9 +225,8 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
     bool plain_http = is_plain_text(ssl, error);
     if (plain_http && !SSL_is_server(ssl))
         reason = "the other side does not use TLS";
-    /* Nodes can authenticate with a shared secret, the cluster key.  If their keys differ, OpenSSL
-     * falls back to certificates and reports a certificate error.  Report the real cause
-     * instead. */
+    /* If two nodes' cluster keys differ, OpenSSL falls back to certificates and reports a
+     * certificate error.  Report the real cause instead. */
     if (reason != NULL && !plain_http && cluster_key_is_in_context(SSL_get_SSL_CTX(ssl)))
         reason = "the other side does not have the same cluster key";
     if (reason != NULL)

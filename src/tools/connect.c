@@ -1,6 +1,5 @@
 /* connect.c - collects a command's connection settings, reads its token, and opens the client
- * handle.  Flags take precedence over the environment, and the environment over the user's profile
- * (~/.config/holdfast). */
+ * handle. */
 #include <tools/connect.h>
 
 #include <base/blob.h>
@@ -21,7 +20,7 @@ enum { EMPTY_FILE_WAIT_MS = 10 * 1000, EMPTY_FILE_POLL_MS = 20 };
 /* Few enough that a node does not lock the address out for guessing tokens. */
 enum { REFUSALS_MAX = 5, REFUSAL_PAUSE_MS = 1000 };
 
-/* ---- Reading the profile, the user's file of default connection settings */
+/* ---- Reading the profile */
 
 struct profile {
     struct connect connect;
@@ -35,9 +34,8 @@ static const struct flag profile_settings[] = {
     { .name = NULL },
 };
 
-/* Builds the path of the profile, the user's file of connection settings, and returns true if that
- * file exists.  The path is $XDG_CONFIG_HOME/holdfast, or ~/.config/holdfast if that variable is
- * not set. */
+/* Builds the path of the profile, and returns true if that file exists.  The path is
+ * $XDG_CONFIG_HOME/holdfast, or ~/.config/holdfast if that variable is not set. */
 static bool find_profile(char folder[PATH_SIZE_MAX], char path[PATH_SIZE_MAX])
 {
     enum { FILE_NAME_BYTES = 16 };

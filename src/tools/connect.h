@@ -39,10 +39,9 @@ struct connect {
 /* Opens a client handle in *out.  Returns COMMAND_OK, or prints an error and returns the exit
  * status.
  *
- * `connect` holds the settings from the command line.  The function fills in the missing settings
- * from the environment or ~/.config/holdfast, with strings that live until the process exits.  It
- * then overwrites the matching fields of the caller's `options`, and passes `options` to
- * holdfast_open.
+ * `connect` holds the settings from the command line.  The function fills in the missing settings,
+ * with strings that live until the process exits.  It then overwrites the matching fields of the
+ * caller's `options`, and passes `options` to holdfast_open.
  *
  * The handle reads the token file again when a node refuses the token, and the TLS files for each
  * new connection. */

@@ -1,6 +1,4 @@
-/* offline.c - helps `holdfast inspect` and `holdfast doctor` to read a node's files directly.  It
- * finds the node's directory from --data-dir and --id.  It also turns a crash inside LMDB, which a
- * damaged file can cause, into a message. */
+/* offline.c - helps `holdfast inspect` and `holdfast doctor` to read a node's files directly. */
 #include <tools/offline.h>
 
 #include <base/blob.h>

@@ -97,8 +97,7 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
         /* Forget the term of the entry that we read last, because a running node may have replaced
          * that entry since our previous LMDB transaction.  The term is read again below. */
         log.term = 0;
-        /* The node may also have compacted its log.  `base` is the index of the last dropped
-         * entry. */
+        /* The node may also have compacted its log. */
         uint64_t base = 0;
         readonly_number(walk->readonly, "base_index", &base);
         if (log.next <= base + 1) {

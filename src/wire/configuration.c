@@ -56,8 +56,7 @@ static bool member_valid(const struct configuration *configuration, uint32_t i)
         return false;
     if (member->leaving && member->voter)
         return false;
-    /* Only a learner may have `stays` (do not promote it automatically) or `replaces` (the member
-     * to remove when it is promoted). */
+    /* Only a learner may have `stays` or `replaces`. */
     if (!learner && (configuration->stays[i] || configuration->replaces[i] != 0))
         return false;
     if (configuration->replaces[i] == member->id)
@@ -179,7 +178,7 @@ int configuration_slot(const struct configuration *configuration, raft_id id)
     return -1;
 }
 
-/* ---- The roster: the list of members that is sent to a witness, which applies no log entries
+/* ---- The roster
  *
  * The encoding is a log index, the configuration, and each member's announcement of its name and
  * addresses.  The configuration and each announcement are preceded by a 4-byte length. */

@@ -5,8 +5,8 @@
  * version that one release writes stays readable at least in the next release.
  *
  * A node does not always write the newest version of a file or backup.  It writes the one that
- * belongs to the cluster version, a number that all members share.  So after an upgrade, the
- * previous release can still read the files until `holdfast upgrade finalize` raises that number.
+ * belongs to the cluster version.  So after an upgrade, the previous release can still read the
+ * files until `holdfast upgrade finalize` raises that number.
  *
  * A node sends frames only in a version that the receiver has announced.  HACKING.md, "Change a
  * format", has the rules. */

@@ -23,8 +23,8 @@ static inline bool kv_position_before(struct kv_position a, struct kv_position b
     return a.revision < b.revision || (a.revision == b.revision && a.sub < b.sub);
 }
 
-/* Returns the point in the change history that lies just after all changes of `revision`.  A read
- * at that point sees the keys as they were at `revision`. */
+/* Returns the position just after all changes of `revision`.  A read at that position sees the keys
+ * as they were at `revision`. */
 static inline struct kv_position kv_view_at(uint64_t revision)
 {
     return (struct kv_position){ revision + 1, 0 };

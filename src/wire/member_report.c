@@ -1,5 +1,4 @@
-/* member_report.c - helpers for reading the status report that each member regularly sends to the
- * others (member_report.h).  The reports are encoded in frame.c. */
+/* member_report.c - helpers for reading a member's report.  The reports are encoded in frame.c. */
 #include <wire/member_report.h>
 
 uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)

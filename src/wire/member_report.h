@@ -6,13 +6,12 @@
 #include <base/limits.h>
 #include <raft/raft.h>
 
-/* What a member reports about its disk space.  Each write has a *charge*: an upper bound on the
- * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
+/* What a member reports about its disk space.  The leader admits only writes whose charges the
  * members can store (docs/internals/SPACE.md). */
 struct space_report {
-    /* Each write adds its worst-case disk usage (its charge) to a running total, which covers all
-     * writes since the cluster was created.  The member has allocated enough disk blocks to store
-     * writes until that total reaches this limit. */
+    /* Each write adds its charge to a running total, which covers all writes since the cluster was
+     * created.  The member has allocated enough disk blocks to store writes until that total
+     * reaches this limit. */
     uint64_t charge_limit;
     /* The free space in the member's state file, as of its last flush.  Writes that are applied but
      * not yet flushed will use some of this space. */
@@ -94,9 +93,8 @@ struct member_report {
     bool witness;
     /* The index and term of the last log entry that the witness has acknowledged. */
     struct raft_position mark;
-    /* The checksum of the witness's roster, its list of the cluster's members.  If the checksum
-     * shows that the two rosters differ, the leader sends its own roster to the witness in a
-     * FRAME_REPORT_REPLY. */
+    /* The checksum of the witness's roster.  If the checksum shows that the two rosters differ, the
+     * leader sends its own roster to the witness in a FRAME_REPORT_REPLY. */
     uint64_t roster_checksum;
     /* The wall-clock time up to which a continuous backup has all writes, as far as the sender
      * knows, or 0 if the sender knows of no such backup. */

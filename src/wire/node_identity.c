@@ -36,8 +36,7 @@ uint64_t cluster_id_of(const raft_id *ids, uint32_t n)
 {
     ASSERT(n > 0 && n <= MEMBERS_MAX);
     raft_id sorted[MEMBERS_MAX];
-    /* Sort the ids, so that their order does not affect the hash.  There are few, so insertion sort
-     * is enough. */
+    /* There are few ids, so insertion sort is enough. */
     for (uint32_t i = 0; i < n; i++) {
         uint32_t at = i;
         for (; at > 0 && sorted[at - 1] > ids[i]; at--)

@@ -17,8 +17,7 @@ enum { INCARNATION_SIZE = 16 };
  * can sign with the same key. */
 enum { DIRECTORY_KEY_SIZE = 16 };
 
-/* Truncates `incarnation`, the random id of a data directory, to 64 bits for the Raft core.  The
- * result is never 0. */
+/* Truncates `incarnation` to 64 bits for the Raft core.  The result is never 0. */
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);
 
 /* Returns the Raft id of a founding member: a hash of its raft address, never 0.  So all nodes that

@@ -1,7 +1,6 @@
 /* row_stream.c - encodes and decodes snapshots and backups.
  *
- * A stream consists of a header, blocks of rows, and a trailer.  The encoder and the decoder each
- * buffer at most one block.  The layout, with sizes in bytes:
+ * The encoder and the decoder each buffer at most one block.  The layout, with sizes in bytes:
  *
  *       header    "HOLDFAST", version (8), disk space needed (8), checksum (8)
  *       block     size of the body (4), table number (4), body, checksum (8)
@@ -9,8 +8,8 @@
  *       row       size of the key (2), size of the value (4), key, value
  *
  * The trailer is a block with the table number 255.  Its body holds the number of rows (8) and the
- * state's digest (8), a hash of its contents.  Zeros then pad the body, so that the stream's size
- * is a multiple of ROW_STREAM_ALIGNMENT. */
+ * state's digest (8).  Zeros then pad the body, so that the stream's size is a multiple of
+ * ROW_STREAM_ALIGNMENT. */
 #include <wire/row_stream.h>
 
 #include <base/blob.h>

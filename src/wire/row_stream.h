@@ -40,8 +40,8 @@ typedef enum err stream_piece_fn(void *arg, struct slice piece, const struct str
 
 /* The position in a stream.  The encoder and the decoder each have one. */
 struct row_stream {
-    /* The byte offset of the current piece (header, block or trailer) in the stream, and the seed
-     * for that piece's checksum. */
+    /* The byte offset of the current piece in the stream, and the seed for that piece's
+     * checksum. */
     uint64_t offset, seed;
     uint64_t rows;
     /* The XXH3 checksum of the whole stream.  It is set only after the trailer. */

@@ -1,5 +1,4 @@
 /* range_read.c - reads the keys of a RangeRequest from the node, page by page, all at one revision.
- * A first pass measures the size of the response, and a second pass fetches the items.
  *
  * The node lists keys only in key order, and a range may not fit into memory.  So for any other
  * order, a pass may scan the whole range several times.  The first scan keeps the first N items in
@@ -338,8 +337,7 @@ static void scan_for_batch(struct call *call);
 static void fetch_sorted(struct call *call);
 
 /* Starts to collect the next batch of a sorted response: up to `limit` items that follow
- * `range->last` in the requested sort order.  That order differs from key order, so each batch
- * needs a new scan from the range's first key. */
+ * `range->last` in the requested sort order. */
 static void begin_batch(struct call *call, uint64_t limit)
 {
     struct range_read *range = call->rpc->read;
@@ -367,9 +365,9 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* One step in computing `range->bytes`, the size of a sorted response.  The sorter's memory is
- * bounded, so it sorts the items one batch at a time.  Counts the batch just sorted, if necessary.
- * Then starts the next batch, or calls range->done if the size is now known. */
+/* One step in computing `range->bytes`, the size of a sorted response.  Counts the batch just
+ * sorted, if necessary.  Then starts the next batch, or calls range->done if the size is now
+ * known. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;

@@ -1,8 +1,6 @@
-/* response_tree.c - sends an etcd API response, which is a tree of nested protobuf messages.  It
- * first measures the size of each key range in the response, and then sends the response in pieces.
+/* response_tree.c - sends an etcd API response, which is a tree of nested protobuf messages.
  *
- * A *part* is one message in the tree.  The parts are linked in the order in which they are
- * encoded, so a parent precedes its children.
+ * The parts are linked in the order in which they are encoded, so a parent precedes its children.
  *
  * The keys of a large range are fetched from the node one page at a time.  A *piece* is as much of
  * the encoded response as can be sent before the next page must be fetched. */
@@ -22,8 +20,7 @@
 #include <wire/kv.h>
 
 struct response_part {
-    /* `parent` is the enclosing message.  `next` is the next message in encoding order, in which a
-     * parent comes before its children. */
+    /* `parent` is the enclosing message.  `next` is the next message in encoding order. */
     struct response_part *parent, *next;
     const ProtobufCFieldDescriptor *field; /* The field of the parent that holds this message. */
     ProtobufCMessage *message;
@@ -39,18 +36,17 @@ struct response {
     struct response_part root, *newest;
     Etcd__Header header;
     uint64_t revision;
-    /* The response is a tree of protobuf messages, called parts, and is traversed twice.  In the
-     * first pass, which computes the sizes, this is the part being measured.  In the second pass,
-     * it is the first part that has not been sent completely. */
+    /* The response is traversed twice.  In the first pass, which computes the sizes, this is the
+     * part being measured.  In the second pass, it is the first part that has not been sent
+     * completely. */
     struct response_part *current;
     /* True if the beginning of `current` has already been sent, in an earlier piece of the
      * response. */
     bool is_open;
     /* True while the node reads the next page of keys for the part `current`. */
     bool fetching;
-    /* Before the response is sent, its key ranges are read once to compute its size.  The first
-     * page of keys of each range may stay in memory, so that it need not be read again for sending.
-     * This is the total size of those pages. */
+    /* After a range is measured, its first page of keys may stay in memory, so that it need not be
+     * read again for sending.  This is the total size of those pages. */
     size_t kept_bytes;
 };
 
@@ -159,9 +155,9 @@ static void encode_piece(struct encoder *encoder, const void *arg)
     }
 }
 
-/* Call after each stream_write of the response.  That write has sent the nested messages (parts)
- * from response->current on, stopping at the first key that was not in memory.  Frees the keys that
- * were sent, and advances response->current to the first part that is unfinished. */
+/* Call after each stream_write of the response.  That write has sent the parts from
+ * response->current on, stopping at the first key that was not in memory.  Frees the keys that were
+ * sent, and advances response->current to the first part that is unfinished. */
 static void piece_sent(struct call *call)
 {
     struct response *response = call->rpc->state;
@@ -215,9 +211,8 @@ static void on_ready(struct call *call)
 
 /* ---- Measuring */
 
-/* Computes the protobuf sizes of `part`, one message in the response's tree, and of all its
- * descendants.  Returns the part that follows the last descendant, or NULL at the end of the
- * response. */
+/* Computes the protobuf sizes of `part` and of all its descendants.  Returns the part that follows
+ * the last descendant, or NULL at the end of the response. */
 static struct response_part *compute_sizes(struct response_part *part)
 {
     struct response_part *next = part->next;

@@ -23,8 +23,8 @@
 
 struct response_part;
 
-/* Starts a response, which is a tree of messages with `message` at its root.  Returns the root's
- * response_part.  The tree is stored in `call->rpc->state`, replacing what was there.
+/* Starts a response with `message` at its root.  Returns the root's response_part.  The tree is
+ * stored in `call->rpc->state`, replacing what was there.
  *
  * `revision` goes into the response's header.  The handler of Range does not know the revision yet,
  * so it passes 0 and attaches its keys to the root with response_add_range.  The header then gets

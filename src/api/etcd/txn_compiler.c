@@ -1,6 +1,5 @@
-/* txn_compiler.c - compiles etcd's Put, DeleteRange and Txn into a *program*, the flat list of
- * operations that the state machine executes.  It also builds the response from the program's
- * results.
+/* txn_compiler.c - compiles etcd's Put, DeleteRange and Txn into a program.  It also builds the
+ * response from the program's results.
  *
  * A transaction, nested or not, becomes:
  *

@@ -21,15 +21,13 @@ struct program {
     bool writes_twice; /* True if the request may change one key twice, which etcd refuses. */
 };
 
-/* Translates the etcd request `request` into `program`, a flat list of operations that the node
- * executes as one transaction.  The caller must set program->arena, and no other field.  The
- * operations point into the request.  Returns ETCD_OK, or the error to send for an invalid
- * request. */
+/* Translates the etcd request `request` into `program`.  The caller must set program->arena, and no
+ * other field.  The operations point into the request.  Returns ETCD_OK, or the error to send for
+ * an invalid request. */
 struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request);
-/* Call after the node has executed `program`, the list of operations that txn_compile made from
- * `request`.  Sends the response to `request`, and ends the call.  The result in `call->op` must
- * have one entry for each operation of `program`.  `program` and `request` must stay valid until
- * the call ends. */
+/* Call after the node has executed the `program` that txn_compile made from `request`.  Sends the
+ * response to `request`, and ends the call.  The result in `call->op` must have one entry for each
+ * operation of `program`.  `program` and `request` must stay valid until the call ends. */
 void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request);
 
 #endif

@@ -5,8 +5,8 @@
  *     /health    a linearizable read succeeds, and the node has space for writes
  *     /leader    this node is the leader
  *
- * /readyz and /health both report the node's *obstacles*, its current reasons for not serving
- * clients (obstacle.h).  They differ in their format, and in which obstacles they ignore. */
+ * /readyz and /health both report the node's obstacles (obstacle.h).  They differ in their format,
+ * and in which obstacles they ignore. */
 #include <api/call.h>
 #include <api/monitoring/handlers.h>
 #include <api/monitoring/node_info.h>
@@ -39,7 +39,7 @@ struct fault {
     const char *code, *why;
 };
 
-/* Returns true if `obstacle`, a reason why the node does not serve clients, makes /health fail. */
+/* Returns true if `obstacle` makes /health fail. */
 static bool fails_health(const struct call *call, const struct obstacle *obstacle)
 {
     /* A node that is configured never to serve clients, such as a witness, is not faulty. */

@@ -64,9 +64,8 @@ bool api_read_survivor(const cJSON *json, struct survivor *out)
     if (name == NULL || !node_name_valid(slice_text(name)))
         return false;
     snprintf(out->name, sizeof out->name, "%s", name);
-    /* The advice that `holdfast doctor` prints uses backticks to mark commands for the operator to
-     * paste.  This name comes from another machine, so replace any backticks in it.  Otherwise a
-     * malicious name could insert a command into the advice. */
+    /* This name comes from another machine, so replace any backticks in it.  Otherwise a malicious
+     * name could insert a command into the advice of `holdfast doctor`. */
     for (char *c = out->name; *c != '\0'; c++)
         if (*c == '`')
             *c = '\'';

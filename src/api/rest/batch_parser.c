@@ -212,10 +212,9 @@ static bool read_number(struct reading *r, struct kv_op *op)
                            PAGE_KEYS_MAX);
 }
 
-/* Reads the JSON member "to" of a pop.  A plain pop deletes the key that it takes.  A pop with "to"
- * keeps that key, and marks it as taken by creating a second key, the *claim*, under the prefix
- * that "to" specifies.  A claim needs a lease, so call this after read_expiry, which sets
- * op->lease. */
+/* Reads the JSON member "to" of a pop.  A pop with "to" keeps the key that it takes, and creates a
+ * claim under the prefix that "to" specifies.  A claim needs a lease, so call this after
+ * read_expiry, which sets op->lease. */
 static bool read_claim(struct reading *r, struct kv_op *op)
 {
     static const char hint[] =

@@ -155,8 +155,7 @@ static void query_ttl(struct call *call)
 
 void kv_reply_item(struct call *call)
 {
-    /* Only the leader knows the remaining time to live.  A stale read must work without a leader,
-     * so its response omits that time. */
+    /* A stale read must work without a leader, so its response omits the remaining time to live. */
     bool stale = call->parameters.consistency == CONSISTENCY_STALE;
     if (call->op.get.item.lease != 0 && !call->parameters.raw && !stale)
         query_ttl(call);

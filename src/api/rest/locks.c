@@ -60,10 +60,9 @@ struct lock_request {
     struct slice value;
     size_t n_read, n_oldest, oldest_max;
     /* The `n_oldest` oldest entries of the lock's queue, oldest first.  The first `waiter.limit`
-     * entries hold the lock, and the others wait.  That limit is 1 unless the lock is a
-     * semaphore. */
+     * entries hold the lock, and the others wait. */
     struct candidate {
-        uint64_t position; /* The create revision of the entry's key, which orders the queue. */
+        uint64_t position; /* The create revision of the entry's key. */
         uint64_t lease;
     } oldest[];
 };
@@ -100,9 +99,8 @@ static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
     lock->oldest[i] = (struct candidate){ item->create_revision, lock_key_lease(item->key) };
 }
 
-/* Each client that holds or awaits the lock has a key in the lock's queue.  This function reads the
- * key of the client whose lease is `lease`, and then calls `finish`.  It reads at `revision`, or at
- * the latest revision if `revision` is 0. */
+/* Reads the queue entry of the client whose lease is `lease`, and then calls `finish`.  It reads at
+ * `revision`, or at the latest revision if `revision` is 0. */
 static void read_candidate(struct call *call, uint64_t lease, uint64_t revision,
                            void (*finish)(struct call *))
 {
@@ -184,10 +182,9 @@ static void fail(struct call *call)
 
 static void await_retry(struct call *call);
 
-/* A client that waits for a lock has a key in the lock's queue.  If the client disconnects, the
- * server keeps that key for a while, in case the client retries its request.  This function runs at
- * the end of that time, and removes the key unless the client has retried.  It does not revoke the
- * client's lease, because the client may still retry later with the same lease. */
+/* Runs at the end of the time for which a disconnected client keeps its place in the queue.
+ * Removes the client's key unless the client has retried.  It does not revoke the client's lease,
+ * because the client may still retry later with the same lease. */
 static void dequeue_unless_retried(struct call *call)
 {
     if (call->op.cancelled) {

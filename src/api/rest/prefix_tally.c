@@ -53,8 +53,7 @@ static void close_prefixes_longer_than(struct prefix_tally *tally, size_t size)
 
 /* Returns the running totals of keys and bytes as they were just before the first key with a given
  * prefix.  For example, if the keys "/0", "/a/1" and "/a/2" are counted in this order, the result
- * for "/a/" covers only "/0".  Subtracting the result from the totals after the prefix's last key
- * gives the prefix's own totals.
+ * for "/a/" covers only "/0".
  *
  * The prefix is the first `size` bytes of `tally->last`, the key counted most recently.  The result
  * is valid only for a new prefix, which is not yet on `tally->stack`. */

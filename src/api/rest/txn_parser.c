@@ -48,9 +48,8 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_COUNT] = { "count", JSON_ANY },
 };
 
-/* A transaction's condition is a JSON object such as {"key":"a","version":3}.  Here "version" is
- * the aspect of the key that is compared.  This table maps each JSON member that names an aspect to
- * that aspect, and to the JSON type of the member's value. */
+/* In a condition such as {"key":"a","version":3}, "version" is the aspect.  This table maps each
+ * JSON member that names an aspect to that aspect, and to the JSON type of the member's value. */
 static const struct {
     enum kv_aspect aspect;
     enum json_type type;

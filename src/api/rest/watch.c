@@ -545,8 +545,7 @@ static bool check_parameters(const struct parameters *parameters, struct problem
 
 /* Adapts the watch's parameters for a browser's EventSource.  A reconnecting EventSource repeats
  * its original URL, and adds the header Last-Event-ID in the form REVISION@TIMELINE.  The watch
- * then continues after that revision.  (The timeline lets the node detect that the cluster has been
- * rebuilt since.)  Returns false if the header is malformed. */
+ * then continues after that revision.  Returns false if the header is malformed. */
 static bool adapt_to_event_source(struct call *call, struct problem *problem)
 {
     struct parameters *parameters = &call->parameters;

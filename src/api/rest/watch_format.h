@@ -14,9 +14,8 @@ struct watch_format {
     bool server_sent;
     bool previous;  /* If true, each change includes the value that it replaced. */
     bool keys_only; /* If true, changes are sent without their values. */
-    /* The id of the cluster's history.  A cluster that is rebuilt from scratch reuses the revision
-     * numbers, but has a new id.  A client sends the id back when it resumes a watch, and is
-     * refused if the id has changed. */
+    /* The cluster's timeline.  A client sends it back when it resumes a watch, and is refused if
+     * the timeline has changed. */
     uint64_t timeline;
 };
 
@@ -52,7 +51,7 @@ struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t 
 /* Returns the last line of a watch stream that has failed.  The line's content is `error_json`.  If
  * `server_sent` is true, the line is a server-sent event that makes the browser reconnect after
  * `retry_after_s` seconds (at least 1).  After ERR_COMPACTED, the event's id is
- * WATCH_ID_LIST_AGAIN.  The browser reconnects with that id, and so gets all current keys again. */
+ * WATCH_ID_LIST_AGAIN. */
 struct blob *watch_format_end(bool server_sent, struct slice error_json, enum err err,
                               uint64_t retry_after_s);
 /* Initialises `out` with the JSON response to a long poll.  `next_revision` is the first revision

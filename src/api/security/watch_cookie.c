@@ -1,5 +1,4 @@
-/* watch_cookie.c - authenticates a browser's EventSource, which cannot send an Authorization
- * header.
+/* watch_cookie.c - authenticates a browser's EventSource.
  *
  * The page first sends its token to POST /watch/cookie, which returns the token in a cookie that
  * scripts cannot read.  Browsers also send that cookie to other servers on the same host, so the

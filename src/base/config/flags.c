@@ -93,9 +93,8 @@ bool flags_list_has(const char *names, const char *name)
     return false;
 }
 
-/* Users often type a flag that belongs to etcdctl, or to another of our subcommands.  If `name`
- * is such a flag, returns the flags to suggest instead, separated by spaces.  Otherwise returns
- * NULL. */
+/* If `name` is a flag of etcdctl, or of another of our subcommands, returns the flags to suggest
+ * instead, separated by spaces.  Otherwise returns NULL. */
 static const char *our_names_for(const char *name, size_t size)
 {
     static const char *const names[][2] = {

@@ -26,8 +26,7 @@ static bool take_number(const char **text, uint64_t *number)
     return slice_number(digits, number);
 }
 
-/* Returns the number of bytes in `unit`, or 0 if the unit is unknown.  All units are powers of
- * 1024, so K, Ki, KB and KiB are the same. */
+/* Returns the number of bytes in `unit`, or 0 if the unit is unknown. */
 static uint64_t size_factor(const char *unit)
 {
     static const char prefixes[] = "KMGT";

@@ -1,5 +1,4 @@
-/* when.c - parses a point in the history: a revision, a time in the format of RFC 3339, or an age.
- * Unlike in RFC 3339, a time may omit its seconds, and then means the start of that minute.
+/* when.c - parses a point in the history.  A time without seconds means the start of that minute.
  *
  * Each take_* function parses one part of a time at *at, and advances *at past that part.  It
  * returns false if the part is malformed. */
@@ -15,8 +14,8 @@
 
 enum { WHEN_TEXT_MAX = 64 };
 
-/* Parses a number of exactly `digits` digits at *at, and advances *at.  Returns false if a digit is
- * missing, or the number is outside the range from `min` to `max`. */
+/* Parses a number of exactly `digits` digits.  Returns false if a digit is missing, or the number
+ * is outside the range from `min` to `max`. */
 static bool take_field(const char **at, int digits, int min, int max, int *out)
 {
     for (*out = 0; digits > 0; digits--) {

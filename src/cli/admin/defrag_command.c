@@ -197,9 +197,8 @@ static void defragment_all(struct run *run)
 }
 
 /* Chooses the nodes to defragment.  Normally these are the members that the cluster lists in
- * `info`, except witnesses, which have no data.  The client's own list of endpoints would be a poor
- * default, because it may include addresses where no node runs.  --only-endpoints selects that list
- * anyway. */
+ * `info`, except witnesses.  The client's own list of endpoints would be a poor default, because it
+ * may include addresses where no node runs.  --only-endpoints selects that list anyway. */
 static void find_targets(struct run *run, const struct holdfast_result *info)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];

@@ -47,9 +47,8 @@ static bool is_unreachable(const cJSON *status, const cJSON *member)
     return false;
 }
 
-/* Fills in each member's "health" when no leader has answered.  Normally only the leader reports
- * health.  As a substitute, this function asks `node` which members it cannot connect to.  Those
- * members are shown as "down", and the others as "unknown". */
+/* Fills in each member's "health" when no leader has answered, by asking `node` which members it
+ * cannot connect to. */
 static void fill_health(struct session *session, const char *node, cJSON *members)
 {
     struct holdfast_call call = session->call;

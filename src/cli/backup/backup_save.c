@@ -87,9 +87,8 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
     progress_line_clear();
     checksum_stream_end(target->received_sum);
     target->received_sum = checksum_stream_new();
-    /* A backup file is verified completely after the download, but a backup to standard output
-     * cannot be read back.  In that case, at least check that the snapshot's Raft index and term
-     * are plausible. */
+    /* For a backup to standard output, at least check that the snapshot's Raft index and term are
+     * plausible. */
     if (target->file == NULL)
         target->fault = backup_file_check_index(snapshot->index, snapshot->term);
     return target->writer.write_errno == 0 && !target->output_corrupt && target->fault == NULL;
@@ -136,8 +135,8 @@ static void wait_for_lock(int fd, const char *path)
 
 static const struct target *unfinished;
 
-/* Returns true if the temporary path target->part (FILE.part) still refers to the file that we have
- * open.  Another backup may have renamed or deleted that file. */
+/* Returns true if the temporary path target->part still refers to the file that we have open.
+ * Another backup may have renamed or deleted that file. */
 static bool part_path_is_ours(const struct target *target)
 {
     struct stat opened, named;
@@ -166,9 +165,9 @@ static int refuse_file(const char *what, const char *file, int code)
                         shortage_strerror(code, file));
 }
 
-/* Removes an existing FILE.part, the temporary file of a download.  If another backup process is
- * still writing that file, waits for it to finish first.  We never reuse the file, because another
- * Unix user may own it or have it open.  Returns 0 or an errno. */
+/* Removes an existing FILE.part.  If another backup process is still writing that file, waits for
+ * it to finish first.  We never reuse the file, because another Unix user may own it or have it
+ * open.  Returns 0 or an errno. */
 static int clear_part(struct target *target)
 {
     target->fd = open(target->part, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -271,8 +270,7 @@ static int refuse_copy(const struct target *target, const char *fault)
 }
 
 /* Checks the downloaded file in the same way as `holdfast restore`, and returns the exit status.
- * Stores the backup's revision and timeline in `target->position`.  (The timeline is an id that
- * changes when a cluster starts again without data.) */
+ * Stores the backup's revision and timeline in `target->position`. */
 static int verify(struct target *target)
 {
     struct backup_file backup;

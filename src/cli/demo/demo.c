@@ -1,7 +1,7 @@
 /* demo.c - `holdfast demo`: starts a cluster on this machine with one command.
  *
  * By default, it prints commands to try, serves a web page that shows the cluster, and restarts
- * killed nodes until Ctrl-C.  With --tour, it runs a scripted failover instead, and exits. */
+ * killed nodes until Ctrl-C. */
 #include <cli/demo/demo.h>
 
 #include <base/config/command_line.h>

@@ -6,8 +6,7 @@
 
 struct demo;
 
-/* Runs `holdfast demo --tour`, which kills the leader and shows step by step that no write is lost.
- * Returns true if every step succeeded. */
+/* Returns true if every step of the tour succeeded. */
 bool demo_tour(struct demo *demo);
 
 #endif

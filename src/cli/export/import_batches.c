@@ -222,9 +222,7 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* ---- sending */
 
-/* Imports one key with a plain put, for a value that may be too large for a transaction.  If the
- * key already exists in the cluster, it is overwritten only if neither the existing key nor the
- * imported key has a lease. */
+/* Imports one key with a plain put, for a value that may be too large for a transaction. */
 static struct holdfast_result *send_put(const struct importer *importer,
                                         const struct holdfast_op *op)
 {
@@ -233,9 +231,8 @@ static struct holdfast_result *send_put(const struct importer *importer,
     range.prefix = op->key;
     range.limit = 1;
     range.keys_only = true;
-    /* Never overwrite a key that has a lease, because the key may be a lock that a client holds.  A
-     * conditional put cannot check for a lease, so look the key up first.  Use a list request,
-     * because a get would also fetch the value. */
+    /* Never overwrite a key that has a lease.  A conditional put cannot check for a lease, so look
+     * the key up first.  Use a list request, because a get would also fetch the value. */
     struct holdfast_result *found = holdfast_list(importer->db, &range, &call);
     if (found->error != HOLDFAST_OK)
         return found;

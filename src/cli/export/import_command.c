@@ -29,12 +29,11 @@
 
 enum { WRITE_TIMEOUT_MS = 30 * 1000, KEYS_PER_PROGRESS = 1024 };
 
-/* The export to import.  It is read twice: first to verify it, and then to write its keys. */
+/* The export to import. */
 struct input {
     const char *name;
     int fd;
-    /* A temporary file with a copy of the input, for the second pass over a pipe or the like.  -1
-     * if the input is a regular file. */
+    /* A copy of the input, for the second pass.  -1 if the input is a regular file. */
     int spool;
     off_t start; /* The offset in `fd` to which the second pass seeks back. */
 };

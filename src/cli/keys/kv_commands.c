@@ -213,10 +213,8 @@ static void print_lines(const struct client_flags *flags, const struct holdfast_
     }
 }
 
-/* With --delimiter=/, the node collapses keys such as a/1 and a/2 into the prefix a/.  This
- * function saves a page's prefixes, because the JSON output prints them only after the keys of all
- * pages.  Prefixes that are text go into arrays[0], and those that need base64 go into
- * arrays[1]. */
+/* Saves a page's prefixes, because the JSON output prints them only after the keys of all pages.
+ * Prefixes that are text go into arrays[0], and those that need base64 go into arrays[1]. */
 static void keep_prefixes(struct json arrays[2], const struct holdfast_result *page)
 {
     for (size_t i = 0; i < page->n_prefixes; i++) {

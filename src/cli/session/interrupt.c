@@ -1,6 +1,4 @@
-/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT.  After
- * an interrupted command has cleaned up, this module terminates the process with the signal that
- * was caught. */
+/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT. */
 #include <cli/session/interrupt.h>
 
 #include <stdbool.h>

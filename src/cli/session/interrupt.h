@@ -7,12 +7,11 @@
 
 #include <signal.h>
 
-/* Adds SIGINT, SIGTERM, SIGHUP and SIGQUIT to `set`, but leaves out SIGHUP if it is being
- * ignored. */
+/* Adds the four signals to `set`, but leaves out SIGHUP if it is being ignored. */
 void interrupt_add_signals(sigset_t *set);
 
-/* interrupt_catch installs `handler` for SIGINT, SIGTERM, SIGHUP and SIGQUIT, and interrupt_restore
- * puts the previous handlers back.  The calls must not nest. */
+/* interrupt_catch installs `handler` for the four signals, and interrupt_restore puts the previous
+ * handlers back.  The calls must not nest. */
 void interrupt_catch(void (*handler)(int number));
 void interrupt_restore(void);
 

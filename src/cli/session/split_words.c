@@ -39,7 +39,6 @@ static const char *copy_quoted(const char *in, char **out)
 int words_split(char *line, char **words, int max, struct error_text *why)
 {
     const char *in = line;
-    /* The words overwrite the line.  That is safe because `out` never gets ahead of `in`. */
     char *out = line;
     int n = 0;
     for (;;) {

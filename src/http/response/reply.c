@@ -58,9 +58,9 @@ static void set_head(struct http_request *request, const struct response *respon
     add_header(ev, "Date", connection->server->date);
     for (size_t i = 0; i < response->n_headers; i++)
         add_header(ev, response->headers[i].name, response->headers[i].value);
-    /* A connection that is not yet trusted (`is_stranger`) is closed after one response.
-     * stranger_queue.c limits the time that the server spends on such connections.  If the
-     * connection stayed open, evhttp would parse its pipelined requests outside that limit. */
+    /* A stranger is closed after one response.  stranger_queue.c limits the time that the server
+     * spends on strangers.  If the connection stayed open, evhttp would parse its pipelined
+     * requests outside that limit. */
     if (connection->is_stranger || connection->closes_after_response ||
         connection->server->stopping)
         connection->head.close = true;

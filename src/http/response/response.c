@@ -63,8 +63,6 @@ void refusal_build_response(const struct connection *connection, const struct re
     response_init(&out->response, rejection->status, "application/json", size, headers, n);
 }
 
-/* Returns true if a refused request should get no response, only a closed connection or stream.  A
- * browser's EventSource reconnects after a close, but gives up for good after an error status. */
 bool refusal_omits_response(const struct rejection *rejection, struct slice headers)
 {
     static const char type[] = "text/event-stream";

@@ -22,9 +22,8 @@
 
 #include <stdlib.h>
 
-/* A live stream (HTTP_STREAM_LIVE) is a response of unknown length, such as a watch.  Its sender
- * must pause when more than this many bytes are unsent.  The limit is small because a server may
- * have thousands of live streams. */
+/* The sender of a live stream (HTTP_STREAM_LIVE) must pause when more than this many bytes are
+ * unsent.  The limit is small because a server may have thousands of live streams. */
 enum { LIVE_UNSENT_MAX = 16 * 1024 };
 
 struct http_stream {

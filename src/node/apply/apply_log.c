@@ -59,9 +59,8 @@ struct applying {
     /* The time from which --flush-interval counts.  The timer restarts when a flush ends.  It also
      * restarts when a change is applied while no other change is waiting for a flush. */
     uint64_t flush_timer_start_ms;
-    /* An idle node flushes early, even if it has few changes.  A token bucket limits such small
-     * flushes: it holds SMALL_FLUSH_BURST tokens, and regains one per --flush-interval.  Instead of
-     * a token count, this field stores the time at which the bucket will be full again. */
+    /* The token bucket for small flushes (SMALL_FLUSH_BURST).  Instead of a token count, this field
+     * stores the time at which the bucket will be full again. */
     uint64_t small_flush_bucket_full_ms;
     /* The flush in progress, or NULL.  It contains the changes of the entries up to `job_applied`.
      * The job is passed to the writer thread only once the local log has those entries on disk, and
@@ -207,9 +206,8 @@ static bool is_flush_small(const struct node *node)
     return open.bytes < SMALL_FLUSH_BYTES;
 }
 
-/* Returns the time at which an idle node should flush its write buffer, without waiting for the
- * flush interval to end.  Small flushes are rate-limited, so they may be due later.  A node that is
- * deleting old versions of keys (sweeping) is not idle. */
+/* Returns the time at which an idle node should flush its write buffer.  Small flushes are
+ * rate-limited, so they may be due later.  A node that is sweeping is not idle. */
 static uint64_t idle_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;

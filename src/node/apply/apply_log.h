@@ -1,8 +1,6 @@
 /* apply_log.h - applies committed entries, and flushes the resulting changes to disk.
  *
- * Applying an entry changes only the *write buffer*, which is in memory.  A *flush* later writes
- * many such changes to the state machine's LMDB file in one transaction (docs/internals/MVCC.md,
- * "The write buffer"). */
+ * See docs/internals/MVCC.md, "The write buffer". */
 #ifndef NODE_APPLY_APPLY_LOG_H
 #define NODE_APPLY_APPLY_LOG_H
 
@@ -37,8 +35,7 @@ bool apply_is_flushing(const struct node *node);
 uint64_t apply_deadline(const struct node *node);
 
 /* Returns true if the state's file contains the changes of all entries up to `index`, and has been
- * swept up to `revision`.  A sweep deletes the old key versions that a compaction of the key
- * history has made obsolete. */
+ * swept up to `revision`. */
 static inline bool node_has_flushed(const struct node *node, raft_index index, uint64_t revision)
 {
     return statemachine_durable_index(node->sm) >= index &&

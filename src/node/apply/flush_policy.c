@@ -1,6 +1,5 @@
-/* flush_policy.c - decides when to flush the write buffer, which holds applied changes in memory.
- * It estimates the memory that the buffer and its flush need, and compares the estimate with
- * --write-buffer.
+/* flush_policy.c - decides when to flush the write buffer.  It estimates the memory that the buffer
+ * and its flush need, and compares the estimate with --write-buffer.
  *
  * Flushing late saves disk writes: a page that changes many times is written only once. */
 #include <node/apply/flush_policy.h>
@@ -70,10 +69,10 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     return min_u64(work, work_to_fill_buffer);
 }
 
-/* Returns how much of the time budget `work` may be spent on a sweep, the deletion of old versions.
+/* Returns how much of the time budget `work` may be spent on a sweep.
  *
- * A sweep's deletes share the write buffer with clients' writes.  The sweep pauses well before the
- * buffer is full, so that clients' writes need not wait for a flush. */
+ * The sweep pauses well before the buffer is full, so that clients' writes need not wait for a
+ * flush. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;

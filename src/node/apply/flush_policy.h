@@ -1,17 +1,15 @@
-/* flush_policy.h - limits the memory of the write buffer to --write-buffer.  The write buffer holds
- * the changes that are applied, but not yet flushed to the state's file.
+/* flush_policy.h - limits the memory of the write buffer to --write-buffer.
  *
- * The buffer has an *open* part, which takes new changes, and a *sealed* part, which a flush is
- * writing to the file.  The limit covers both parts, and the pages that LMDB holds in memory during
+ * The limit covers the open and the sealed buffer, and the pages that LMDB holds in memory during
  * the flush. */
 #ifndef NODE_APPLY_FLUSH_POLICY_H
 #define NODE_APPLY_FLUSH_POLICY_H
 
 #include <node/shared/node_private.h>
 
-/* Returns `work`, a budget of processor time in units of work, capped so that applying entries for
- * that long cannot overfill the write buffer.  The cap assumes that each unit adds the most bytes
- * possible.  Returns 0 if the caller must wait for a flush. */
+/* Returns the budget `work`, capped so that applying entries for that long cannot overfill the
+ * write buffer.  The cap assumes that each unit of work adds the most bytes possible.  Returns 0 if
+ * the caller must wait for a flush. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work);
 /* Returns how much of `work` (processor time, in the units of node->work) may be spent on deleting
  * old versions of keys.  These deletes take up space in the write buffer, so they are limited to

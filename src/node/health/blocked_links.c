@@ -1,7 +1,6 @@
 /* blocked_links.c - works out which members could replicate entries to a majority while some
- * network links are blocked.  A blocked link carries small messages but loses large ones.  Each
- * member reports its own blocked links.  A leader steps down if blocked links keep its entries from
- * reaching a majority, while another voter's entries could reach one.
+ * network links are blocked.  A leader steps down if blocked links keep its entries from reaching a
+ * majority, while another voter's entries could reach one.
  *
  * A member may discover its blocked links only when it becomes leader and sends large messages.  So
  * several leaders may step down in a row, but only until all blocked links are known. */
@@ -14,8 +13,8 @@
 
 #include <inttypes.h>
 
-/* Updates each peer's `is_blocked`, and returns true if this node has a blocked link (connection to
- * a peer), or if a peer reports one.
+/* Updates each peer's `is_blocked`, and returns true if this node has a blocked link, or if a peer
+ * reports one.
  *
  * A link counts as blocked once large messages have stalled on it for longer than
  * raft_commit_timeout.  A shorter stall is ignored, because the transport reconnects after a stall,

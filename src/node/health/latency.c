@@ -46,20 +46,18 @@ enum {
      * That leaves time for an election, for the writes queued before the request, and for the
      * request's own commit. */
     REQUEST_TIMEOUT_FACTOR = 8,
-    /* A node reports to its peers how long a disk read might block its event loop (its *pause*).
-     * The estimate is this factor times the sum of the loop's recent waits for the disk: 3 ms of
-     * waits give a pause of 300 ms.  The factor is large because a stalling disk can be that much
-     * slower than usual. */
+    /* The node's pause is estimated as this factor times the sum of the loop's recent waits for the
+     * disk: 3 ms of waits give a pause of 300 ms.  The factor is large because a stalling disk can
+     * be that much slower than usual. */
     PAUSE_ESTIMATE_FACTOR = 100,
-    /* The cap on the estimate of how long a disk read might block the event loop.  A node whose
-     * state does not fit into memory always uses the cap as its estimate, because any read may
-     * block on the disk. */
+    /* The cap on the estimated pause.  A node whose state does not fit into memory always uses the
+     * cap as its estimate, because any read may block on the disk. */
     PAUSE_ESTIMATE_MAX_MS = 700,
     /* The pause that a node announces to its peers is at least this factor times the longest recent
      * wait for the disk (`peak_wait_us`), even if that exceeds PAUSE_ESTIMATE_MAX_MS. */
     PEAK_WAIT_FACTOR = 4,
-    /* The longest pause (time blocked in a disk read) that a node announces to its peers.  Also the
-     * most that a node adds to its Raft timeouts to allow for a member's pause. */
+    /* The longest pause that a node announces to its peers.  Also the most that a node adds to its
+     * Raft timeouts to allow for a member's pause. */
     PAUSE_MAX_MS = 2000,
 };
 
@@ -122,7 +120,7 @@ uint32_t latency_pause_ms(const struct node *node)
 }
 
 /* Returns the time to add to this node's timeouts, to allow for nodes that fall silent while they
- * wait for their disks.  Each node announces how long it may pause.
+ * wait for their disks.
  *
  * A follower allows for the leader's pause.  The leader allows for the longest pause of any member.
  * That includes its own, because it processes no replies while it pauses. */

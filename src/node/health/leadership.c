@@ -284,8 +284,8 @@ static bool has_or_just_had_leader(const struct node *node)
     return node->leader != 0 || node->now_ms < node->leader_lost_ms + node_election_ms(node);
 }
 
-/* Returns true if this node should neither lead nor campaign for now, because its links drop large
- * messages and another voter is better connected. */
+/* Returns true if this node should neither lead nor campaign for now, because its links are blocked
+ * and another voter is better connected. */
 static bool is_unfit_due_to_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;

@@ -24,13 +24,12 @@
 #include <wire/member_report.h>
 
 struct probation {
-    /* After the disk was found slow, it must complete several quick writes in a row to count as
-     * healthy again.  This is the number of writes that remain, or 0 if the disk is not suspect. */
+    /* The number of quick writes in a row that the disk must still complete, or 0 if the disk is
+     * not suspect. */
     uint32_t fast_writes_needed;
     uint64_t next_test_ms; /* The earliest time of the next test write. */
-    /* The required free space, set when this node hands over the leadership for lack of space.  The
-     * node does not take the leadership back until it has this much.  0 means that there is no such
-     * requirement. */
+    /* The required free space, set when this node hands over the leadership for lack of space.  0
+     * means that there is no such requirement. */
     uint64_t free_bytes;
 };
 

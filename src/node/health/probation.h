@@ -13,9 +13,7 @@
 enum { PREFERRED_AFTER_MS = 10 * 1000 };
 
 void probation_start(struct node *node);
-/* Keeps this node from taking over the leadership too soon after its disk was full or slow.  A
- * healthy node takes over if its priority is higher than the leader's.  So such a node caps the
- * health that it reports (node->best_reportable_health) until its disk has proved to be fine.
+/* While this node is on probation, caps the health that it reports (node->best_reportable_health).
  *
  * If a slow disk is now idle, also starts a test write to measure its speed. */
 void probation_run(struct node *node);

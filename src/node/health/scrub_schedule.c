@@ -1,4 +1,4 @@
-/* scrub_schedule.c - decides when the whole state is read and checked for damage (a scrub).
+/* scrub_schedule.c - decides when the state is scrubbed.
  *
  * The first scrub comes soon after the node starts, so that even a node that restarts every day
  * gets scrubbed.  The exact time is random, so that the members do not all scrub at once. */

@@ -1,6 +1,5 @@
-/* scrub_schedule.h - starts regular scrubs. In a *scrub*, the snapshot thread reads and verifies
- * the whole state. That finds damage in data that no client reads, while other members still have a
- * good copy. */
+/* scrub_schedule.h - starts regular scrubs, which run on the snapshot thread. A scrub finds damage
+ * in data that no client reads, while other members still have a good copy. */
 #ifndef NODE_HEALTH_SCRUB_SCHEDULE_H
 #define NODE_HEALTH_SCRUB_SCHEDULE_H
 
@@ -13,8 +12,7 @@ void scrub_start(struct node *node);
  * function cancels it if writes need that space. */
 void scrub_run(struct node *node);
 uint64_t scrub_deadline(const struct node *node);
-/* Handles a finished scrub, the background check of the state file.  Calls node_damaged if the
- * scrub has found damage. */
+/* Handles a finished scrub.  Calls node_damaged if the scrub has found damage. */
 void scrub_done(struct node *node, const struct snapshot_job *job);
 void scrub_status(const struct node *node, struct node_status *out);
 

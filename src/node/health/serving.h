@@ -1,5 +1,4 @@
-/* serving.h - decides whether this node can serve clients, and which requests it must refuse.
- * Anything that keeps the node from serving, such as an unknown leader, is an *obstacle*
+/* serving.h - decides whether this node can serve clients, and which requests it must refuse
  * (holdfast/obstacle.h). */
 #ifndef NODE_HEALTH_SERVING_H
 #define NODE_HEALTH_SERVING_H

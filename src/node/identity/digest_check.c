@@ -63,16 +63,15 @@ struct digests {
     uint64_t verification_request;
     struct digest_sample leaders;
 
-    /* The current round of comparing digests (checksums of the members' states).  In each round,
-     * the leader asks all members for their digests at one log index, `index`.  `round` is the id
-     * of the leader's request, and `round_term` is the leader's term. */
+    /* The current round, which compares the digests at the log index `index`.  `round` is the id of
+     * the leader's request, and `round_term` is the leader's term. */
     uint64_t round;
     raft_term round_term;
     raft_index index;
     /* On a follower, the leader that is waiting for this node's digest at `index`, or 0 if none is.
      * The follower replies once it has applied that entry. */
     raft_id waiting_leader;
-    /* On the leader, the time at which the current round of comparing the nodes' digests began. */
+    /* On the leader, the time at which the current round began. */
     uint64_t round_ms;
     uint64_t due_ms; /* On the leader, when to ask the members for their digests again. */
     /* On the leader, true if a majority has reported the same digest in this round. */
@@ -93,8 +92,8 @@ struct digests {
 
 /* ---- the digests of this node's recent states */
 
-/* Sets *out to the digest (hash) of this node's state just after it applied the entry `index`.
- * Returns false if that entry is not applied yet, or if the digest is no longer remembered. */
+/* Sets *out to the digest of this node's state just after it applied the entry `index`.  Returns
+ * false if that entry is not applied yet, or if the digest is no longer remembered. */
 static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 {
     const struct digests *d = node->digests;
@@ -106,9 +105,9 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
     return index > 0 && sample->index == index;
 }
 
-/* Saves this node's digest (state checksum) at `index`, the log index that the leader has asked
- * about.  The node later compares it with the majority's digest.  The copy in the ring buffer
- * `d->newest` is not enough, because under load it may be overwritten before that comparison. */
+/* Saves this node's digest at `index`, the log index that the leader has asked about.  The node
+ * later compares it with the majority's digest.  The copy in the ring buffer `d->newest` is not
+ * enough, because under load it may be overwritten before that comparison. */
 static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
@@ -339,8 +338,8 @@ static void count_votes(struct node *node, struct count *count)
     }
 }
 
-/* Compares the digests (state checksums) that the voters have reported in this round.  If a
- * majority has the same digest, that digest becomes the agreed one. */
+/* Compares the digests that the voters have reported in this round.  If a majority has the same
+ * digest, that digest becomes the agreed one. */
 static void decide(struct node *node)
 {
     struct digests *d = node->digests;

@@ -2,11 +2,10 @@
  * happens if its data directory was replaced by an old copy, or if its disk has lost flushed data.
  * Raft is unsafe if such a node keeps voting.
  *
- * With each acknowledgement, a follower sends the leader a *receipt*: the term and the acknowledged
- * index, with a signature that no peer can forge.  The leader keeps each follower's latest receipt
- * of the current term.  The leader sends the receipt back when the follower restarts, or when the
- * follower rejects an append below the receipt's index.  A rejection alone does not prove a loss,
- * because it may merely be a delayed message.
+ * The leader keeps each follower's latest receipt of the current term.  The leader sends the
+ * receipt back when the follower restarts, or when the follower rejects an append below the
+ * receipt's index.  A rejection alone does not prove a loss, because it may merely be a delayed
+ * message.
  *
  * Within one term, a log never shrinks below an index that was acknowledged in that term, even if
  * messages are delayed, lost or duplicated.  So a node whose log ends before the index in its own
@@ -35,9 +34,9 @@ static const char ROW[] = "lost_writes";
 
 /* ---- receipts
  *
- * A receipt accompanies each acknowledgement to the leader. It has the term, the index, and a
- * proof: a SHA-256 hash of both numbers and a secret key. That key exists only in this data
- * directory. So no peer can forge a receipt to make this node believe that it has lost writes. */
+ * A receipt has the term, the index, and a proof: a SHA-256 hash of both numbers and a secret key.
+ * That key exists only in this data directory. So no peer can forge a receipt to make this node
+ * believe that it has lost writes. */
 
 struct receipts {
     unsigned char key[DIRECTORY_KEY_SIZE];
@@ -167,8 +166,7 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* On the leader, sends a follower the latest receipt that came from that follower.  The follower
- * then checks that it still has the acknowledged entries.
+/* On the leader, sends a follower the latest receipt that came from that follower.
  *
  * `known_index` is the index that the follower says its log reaches, or 0 if unknown.  Only a
  * receipt beyond that index is worth sending. */

@@ -18,8 +18,7 @@ void lost_start(struct node *node);
  * so must not be used. */
 bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
 /* Call with each append reply that this node sends.  If the reply acknowledges entries, also sends
- * the leader a receipt.  If this node ever loses those entries, the leader can prove the loss by
- * sending the receipt back. */
+ * the leader a receipt. */
 void receipt_send(struct node *node, const struct raft_msg *reply);
 /* Call at startup.  Stops the node if an earlier run found that the node has lost acknowledged log
  * entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
@@ -33,8 +32,7 @@ void lost_saved(struct node *node, const struct log_job *job);
 /* Handles a receipt that the node `from` has sent.
  *
  * The leader stores the receipt, and later sends it back to the follower, for example when the
- * follower has restarted.  The follower then checks that its log still has the acknowledged
- * entries. */
+ * follower has restarted. */
 void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame);
 /* Call when the Raft core reports that a leader's log conflicts with entries that are committed on
  * this node. */
@@ -42,8 +40,7 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update);
 
 /* The leader calls lost_on_greeting when a peer has made contact, for example after a restart, and
  * lost_on_rejection when a peer has rejected an append.  In both cases the peer may have lost
- * entries that it had acknowledged.  So the leader sends back the latest acknowledgement that the
- * peer has signed (its "receipt"), and the peer checks that its log still has those entries. */
+ * entries that it had acknowledged, so the leader sends back the peer's latest receipt. */
 void lost_on_greeting(struct node *node, raft_id from);
 void lost_on_rejection(struct node *node, const struct raft_msg *msg);
 

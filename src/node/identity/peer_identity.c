@@ -6,8 +6,7 @@
  * even a node that has never met the member can detect a new directory.
  *
  * The Raft core already ignores votes and acknowledgements from the wrong incarnation.  This file
- * also answers their sender with a *refusal*, a message that gives the reason.  refusals.h says how
- * the refused node reacts. */
+ * also answers their sender with a *refusal*.  refusals.h says how the refused node reacts. */
 #include <node/identity/peer_identity.h>
 
 #include <base/error_text.h>

@@ -43,7 +43,6 @@ enum removal refusals_removal(const struct node *node);
 void refusals_of_removal(const struct node *node, enum removal cause, struct refusal *refusal);
 /* Ends `modes.disputed` when its cause has gone.  Call at least once a second.
  *
- * A disputed node serves no clients, because a peer has refused it (see the top of this file).
  * This function keeps sending empty messages to the refusing peers, and clears the mode once no
  * refusal has arrived for REFUSAL_VALID_MS. */
 void refusals_run(struct node *node);

@@ -2,8 +2,7 @@
  * cluster while the old cluster still runs.
  *
  * A member of the new cluster only reports the conflict.  A member of the old cluster may be
- * *fenced*: it stops voting and serving clients, so that the two clusters do not both accept
- * writes.  split.h has the rules. */
+ * fenced.  split.h has the rules. */
 #include <node/identity/split.h>
 
 #include <base/arithmetic.h>
@@ -38,20 +37,17 @@ struct split {
      * cluster was restored or recovered from ours, and false if ours was made from that one. */
     struct other_cluster other;
     uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
-    /* The address at which this node has found a newer cluster, one that was restored or recovered
-     * from our cluster's data.  Such a cluster may force this node to stop serving.  The string is
-     * empty if the node has found none, or has since concluded that it may keep serving. */
+    /* The address at which this node has found a newer cluster.  The string is empty if the node
+     * has found none, or has since concluded that it may keep serving. */
     char newer_addr[ADDRESS_MAX + 1];
-    /* True if this node has logged that a newer (restored or recovered) copy of its cluster is
-     * running, and has not yet logged that the copy is gone. */
+    /* True if this node has logged that a newer copy of its cluster is running, and has not yet
+     * logged that the copy is gone. */
     bool is_logged;
-    /* The time at which this node stopped serving because it found a restored or recovered copy of
-     * its cluster running.  If the node has restarted since then, this is the time of the
-     * restart. */
+    /* The time at which this node was fenced.  If the node has restarted since then, this is the
+     * time of the restart. */
     uint64_t fenced_ms;
-    /* The last time that any node of a newer cluster (one restored or recovered from our cluster's
-     * data) answered a message from this node.  Until the first answer, this is the time at which
-     * this process started. */
+    /* The last time that any node of a newer cluster answered a message from this node.  Until the
+     * first answer, this is the time at which this process started. */
     uint64_t newer_last_heard_us;
 };
 
@@ -146,7 +142,7 @@ bool split_has_lasting_leader(const struct node *node)
            node_now(node) >= split->serving_since_ms + node_election_ms(node);
 }
 
-/* ---- fencing: the node stops voting and serving, because a newer cluster has replaced its own */
+/* ---- fencing */
 
 static void begin_fence(struct node *node)
 {
@@ -167,9 +163,9 @@ static void end_fence(struct node *node, const char *reason)
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
-/* This node stopped serving because a newer cluster (a restored or recovered copy of ours) answered
- * at `split->newer_addr`, the address of one of our voters.  Returns true if the newer cluster has
- * gone silent, and our own voter answers at that address again. */
+/* This node stopped serving because a newer cluster answered at `split->newer_addr`, the address of
+ * one of our voters.  Returns true if the newer cluster has gone silent, and our own voter answers
+ * at that address again. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
@@ -223,9 +219,8 @@ static void review_fence(struct node *node)
     }
 }
 
-/* Runs periodically.  If this node has found a newer cluster (one recovered or restored from our
- * cluster's data), decides whether the node may keep serving, or must set `modes.fenced` and
- * refuse clients.  split.h has the rules. */
+/* Runs periodically.  If this node has found a newer cluster, decides whether the node may keep
+ * serving, or must set `modes.fenced` and refuse clients.  split.h has the rules. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;

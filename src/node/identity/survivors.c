@@ -1,6 +1,5 @@
 /* survivors.c - detects that the other voters have formed a new cluster without this node, for
- * example after they lost their disks.  This node is then a *survivor*: it still has the earlier
- * cluster's data, which the new cluster lacks.
+ * example after they lost their disks.
  *
  * This file has the code for both sides.  A survivor reports itself to the nodes of the new
  * cluster, and those nodes store the report to show it to the operator.  survivors.h has an
@@ -19,9 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The reports that this node has received about survivors.  Suppose that some voters lose their
- * disks, restart, and form a new, empty cluster.  A member that still has the old cluster's data is
- * then a *survivor* (survivors.h).
+/* The reports that this node has received about survivors.
  *
  * Most nodes never get such a report, so this struct is allocated when the first report arrives. */
 struct survivors {
@@ -119,8 +116,7 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
                   "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
 }
 
-/* Records a report about a survivor: a node that still has an earlier cluster's data, while a new
- * cluster has formed without it.  The survivor may be this node or another.
+/* Records a report about a survivor.  The survivor may be this node or another.
  *
  * Keeps only the latest report for each survivor, and ignores survivors beyond MEMBERS_MAX. */
 void node_note_survivor(struct node *node, const struct survivor *survivor)

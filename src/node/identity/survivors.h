@@ -22,17 +22,12 @@
 #include <node/node.h>
 #include <node/shared/node_private.h>
 
-/* Call regularly.  A *survivor* is a node that still has an earlier cluster's data after the other
- * voters have formed a new cluster.  It reports that fact to the new cluster.  This function
- * forgets each such report once it has expired, or once the other cluster is gone.  It also logs
- * when the alarm `split` ends. */
+/* Call regularly.  Forgets each report once it has expired, or once the other cluster is gone.
+ * Also logs when the alarm `split` ends. */
 void survivors_run(struct node *node);
-/* Returns true if this node should raise the alarm `split`: some voters have formed a new cluster
- * and elected a leader, while a member of the old cluster still runs with the old data.  Nodes of
- * both clusters raise the alarm. */
+/* Returns true if this node should raise the alarm `split`. */
 bool survivors_alarm_is_due(const struct node *node);
-/* Lists the known survivors: the nodes that still have the old data after the other voters have
- * formed a new cluster without them.  `out` must have MEMBERS_MAX elements.  Returns the number of
+/* Lists the known survivors.  `out` must have MEMBERS_MAX elements.  Returns the number of
  * survivors. */
 uint32_t survivors_list(const struct node *node, struct survivor *out);
 

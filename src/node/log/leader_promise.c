@@ -1,9 +1,8 @@
 /* leader_promise.c - stores the maximum duration of this node's promises to its leader.
  *
- * A follower promises its leader not to vote for another node for some time.  It must keep that
- * promise across a restart, even if --election-timeout is shorter afterwards.  So the node stores
- * the duration in the log's `meta` table before it makes the promise, and lowers the stored value
- * only after the old promises have expired. */
+ * A follower must keep a promise across a restart, even if --election-timeout is shorter
+ * afterwards.  So the node stores the duration in the log's `meta` table before it makes the
+ * promise, and lowers the stored value only after the old promises have expired. */
 #include <node/log/leader_promise.h>
 
 #include <base/blob.h>
@@ -19,9 +18,7 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    /* A follower promises its leader not to vote for another node for a while.  `longest_ms` is the
-     * cap on the promises that this node makes.  The value is also on disk, so that a restarted
-     * node knows how long to withhold its vote. */
+    /* `longest_ms` is the cap on the promises that this node makes.  The value is also on disk. */
     uint32_t longest_ms;
     bool saving;
 };

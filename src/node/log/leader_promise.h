@@ -13,9 +13,8 @@
 #include <storage/log_store.h>
 
 void promise_start(struct node *node);
-/* A follower promises its leader not to vote for another node for some time.  Returns the longest
- * time that this node may promise.  After a restart, the node must wait this long before it
- * votes. */
+/* Returns the longest time that this node may promise.  After a restart, the node must wait this
+ * long before it votes. */
 uint32_t promise_longest_ms(const struct node *node);
 /* The cap on a promise's duration (promise_longest_ms) is stored on disk.  This function brings the
  * cap into line with the configured minimum election timeout.  An increase is saved at once.  A

@@ -1,8 +1,8 @@
 /* log_writer.c - passes writes to the log's writer thread, and tracks which entries are durable.
  *
- * The newest entries also stay in memory, in a ring buffer called the *tail*. The tail has all
- * entries that are not yet durable or not yet applied, and older entries up to a size limit. So
- * followers and the state machine rarely have to read the log from disk. */
+ * The tail is a ring buffer. It has all entries that are not yet durable or not yet applied, and
+ * older entries up to a size limit. So followers and the state machine rarely have to read the log
+ * from disk. */
 #include <node/log/log_writer.h>
 
 #include <base/arithmetic.h>
@@ -103,8 +103,8 @@ static void tail_truncate(struct tail *tail, raft_index first)
         tail->first = first;
 }
 
-/* While `tail`, the in-memory copy of the newest log entries, is too large, drops its oldest entry.
- * Entries after the index `last_droppable` are always kept. */
+/* While `tail` is too large, drops its oldest entry.  Entries after the index `last_droppable` are
+ * always kept. */
 static void tail_trim(struct tail *tail, raft_index last_droppable)
 {
     while (tail->n > 0 && tail->first <= last_droppable &&
@@ -157,7 +157,7 @@ void log_writer_accept(struct node *node, struct log_job *job)
     if (job->first > 0) {
         write->last = job->first + job->n - 1;
         /* A job with `first` set but no entries installs a snapshot, which replaces the whole log.
-         * `tail` is the in-memory copy of the log's newest entries, so it must be cleared too. */
+         * So `tail` must be cleared too. */
         if (job->n == 0)
             tail_truncate(&w->tail, 0);
         tail_truncate(&w->tail, job->first);
@@ -273,7 +273,7 @@ void log_writer_flush(struct node *node)
 /* ---- reading the log */
 
 /* The context for reading entries from disk.  It wraps the caller's callback `fn`, so that the read
- * stops where `tail`, the in-memory cache of the newest entries, begins. */
+ * stops where `tail` begins. */
 struct store_reader {
     const struct tail *tail;
     raft_index next;

@@ -26,10 +26,10 @@ void log_writer_accept(struct node *node, struct log_job *job);
 /* Passes the job to the log's writer thread. The finished job returns through node_on_storage. */
 void log_writer_submit(struct node *node, struct log_job *job);
 /* Call with each finished job, in order.  Records that the job's write is on disk, and advances
- * node->durable, the index of the last entry that would survive a crash. */
+ * node->durable. */
 void log_writer_done(struct node *node, const struct log_job *job);
-/* Starts to save `text` under `key` in the log's `meta` table.  That table holds this node's local
- * settings.  The write goes through the same ordered queue as the writes of entries. */
+/* Starts to save `text` under `key` in the log's `meta` table.  The write goes through the same
+ * ordered queue as the writes of entries. */
 void log_writer_save_row(struct node *node, const char *key, const char *text);
 /* If `job` came from log_writer_save_row with this `key`, returns the text that it wrote. Otherwise
  * returns NULL. */

@@ -244,10 +244,8 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* Decides what this node must save in a separate folder before `snapshot` overwrites its data:
- * nothing, log entries, or both log entries and state.  The node saves whatever conflicts with the
- * sender's log, because it may have the last copy if other voters have lost data.  `text` is the
- * sender's term history: the index at which each term begins in the sender's log. */
+/* The node saves whatever conflicts with the sender's log, because it may have the last copy if
+ * other voters have lost data. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)
 {
@@ -259,9 +257,8 @@ struct set_aside term_history_compare(struct node *node, const char *text,
     /* One log is a prefix of the other, so nothing conflicts. */
     if (shared.index >= min_u64(own.last, snapshot->index))
         return (struct set_aside){ .what = SET_ASIDE_NOTHING };
-    /* The logs differ only in entries that seem uncommitted.  Plain Raft would discard those.  But
-     * a crash can lower this node's commit index, so they may be committed entries that the other
-     * voters have lost.  Keep a copy for the operator. */
+    /* The logs differ only in entries that seem uncommitted.  They may yet be committed entries
+     * that the other voters have lost, so keep a copy for the operator. */
     if (shared.index >= max_u64(node->commit, log_base(node)))
         return (struct set_aside){ SET_ASIDE_ENTRIES, shared };
     /* Committed entries differ, so the snapshot may lack changes that this node has applied. */

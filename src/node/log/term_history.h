@@ -48,9 +48,9 @@ void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MA
  * had those writes. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot);
-/* Call when installing a snapshot.  Replaces this node's term history (where each term begins) with
- * the sender's, which is given as `text` (from term_history_text).  `install` is the log write that
- * installs the snapshot, and supplies the snapshot's last index and term.
+/* Call when installing a snapshot.  Replaces this node's term history with the sender's, which is
+ * given as `text` (from term_history_text).  `install` is the log write that installs the snapshot,
+ * and supplies the snapshot's last index and term.
  *
  * The new history must be saved in that same write.  So the function encodes the history as `rows`
  * for the log's `meta` table, and the caller must add them to `install`.  Returns the number of

@@ -102,8 +102,7 @@ static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
 
 /* Returns true if the members `a` and `b` can reach each other.  At least one of them must have
  * measured a round trip to the other.  (One is enough, because a witness never measures.)  Also,
- * neither may report the link as "blocked", which means that it carries small messages but loses
- * large ones. */
+ * neither may report the link as "blocked". */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&

@@ -89,9 +89,8 @@ static enum err check_health_of_majority(const struct node *node, struct plan *p
     return check_majority(node, plan, &plan->to, worst, 0);
 }
 
-/* Tests the members' disks before a membership change, by appending a no-op entry.  A member with a
- * broken disk may still answer heartbeats, but cannot acknowledge the no-op, because that takes a
- * disk write.
+/* A member with a broken disk may still answer heartbeats, but cannot acknowledge the no-op,
+ * because that takes a disk write.
  *
  * One test is enough: does nothing if the log has a no-op at `test_index` or later. */
 void plan_append_noop(struct node *node, raft_index test_index)
@@ -525,8 +524,7 @@ enum err plan_change(struct node *node, struct plan *plan, const struct member_c
 
 /* ---- finalizing an upgrade
  *
- * Finalizing raises the cluster version to the highest version that all members support. Each
- * member states its supported version in every message.
+ * Finalizing raises the cluster version to the highest version that all members support.
  *
  * No check can stop a member from going back to the old program a moment later. That is safe,
  * because the old program refuses to store entries of the new version (inbox.c). So the member
@@ -544,9 +542,8 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
     for (const struct node_member *at = members; at < members + n; at++) {
         const struct peer *peer = peers_find(node, at->id);
         uint16_t supported = peers_supported_version(node, at->id);
-        /* The member may have restarted with another release of Holdfast since we last heard from
-         * it.  So trust `supported` only if the member has sent a message after `asked_ms`, the
-         * time at which the request to raise the cluster version arrived. */
+        /* The member may have restarted with another release since we last heard from it.  So trust
+         * `supported` only if the member has sent a message after `asked_ms`. */
         bool has_answered = at->id == node->config.identity.id ||
                             (peer != NULL && peer->last_contact_ms > asked_ms);
         const char *name = at->name[0] != '\0' ? at->name : at->raft_addr;

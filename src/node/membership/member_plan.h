@@ -1,8 +1,7 @@
 /* member_plan.h - prepares a membership change on the leader.
  *
- * A *plan* is the desired next configuration. The caller computes it with plan_change, checks with
- * plan_check_quorum that the cluster would still work, and passes it to the Raft core with
- * plan_propose. */
+ * The caller computes a plan with plan_change, checks with plan_check_quorum that the cluster would
+ * still work, and passes the plan to the Raft core with plan_propose. */
 #ifndef NODE_MEMBERSHIP_MEMBER_PLAN_H
 #define NODE_MEMBERSHIP_MEMBER_PLAN_H
 

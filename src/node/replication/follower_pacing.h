@@ -10,8 +10,7 @@
 /* Records that the entries up to `last` were sent to the peer, in order to measure how long the
  * peer takes to acknowledge them. */
 void pacing_sent(struct node *node, struct peer *peer, raft_index last);
-/* Call with a follower's reply to an append.  Ranks the followers by speed again.  The quickest get
- * new entries at once, and the others get them later, in batches. */
+/* Call with a follower's reply to an append.  Ranks the followers by speed again. */
 void pacing_acknowledged(struct node *node, const struct raft_msg *msg);
 /* Forgets the peer's measured latency, and stops delaying the entries that are sent to the peer.
  * Call when the leader changes, or when an append may have been lost. */

@@ -1,6 +1,4 @@
-/* lease_clock.c - converts between this node's monotonic clock and the lease clock.  The lease
- * clock is a replicated counter of milliseconds, against which the deadlines of leases are
- * checked. */
+/* lease_clock.c - converts between this node's monotonic clock and the lease clock. */
 #include <node/replication/lease_clock.h>
 
 #include <base/arithmetic.h>

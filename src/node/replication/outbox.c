@@ -72,8 +72,7 @@ static void append_flush(struct append *append)
 }
 
 /* Returns true if the append is a probe and has reached PROBE_BYTES, so that the rest should not be
- * sent.  A probe is an append that the leader sends while it does not know where the follower's log
- * matches its own.
+ * sent.
  *
  * A large append travels as several frames.  When the follower acknowledges the first frame of a
  * probe, the Raft core continues from the end of that frame.  Any further frames would thus be sent
@@ -167,10 +166,9 @@ static void send_append(struct node *node, const struct raft_msg *msg)
 
 /* ---- sending and holding messages of any type */
 
-/* In a heartbeat reply, a follower promises not to vote for another node for `promise_ms`.  A
- * restart erases the promise, so a restarted node refuses to vote for a fixed time that it saved on
- * disk beforehand (promise_longest_ms).  A longer promise could be broken, so cap `promise_ms` at
- * that time. */
+/* A restart erases the promise in a heartbeat reply, so a restarted node refuses to vote for a
+ * fixed time that it saved on disk beforehand (promise_longest_ms).  A longer promise could be
+ * broken, so cap `promise_ms` at that time. */
 static void cap_promise(struct node *node, struct raft_msg *msg)
 {
     if (msg->type == RAFT_HEARTBEAT_REPLY &&
@@ -194,8 +192,8 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    /* Each peer has a bulk and a control connection.  Log replication uses the bulk connection:
-     * appends, their replies, and RAFT_MARK, which a witness receives instead of an append. */
+    /* Log replication uses the bulk connection: appends, their replies, and RAFT_MARK, which a
+     * witness receives instead of an append. */
     enum lane lane =
         msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
     bool is_urgent = is_reply(msg->type); /* An urgent frame is never delayed for batching. */

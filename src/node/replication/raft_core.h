@@ -28,8 +28,7 @@ struct source {
      * If other voters have lost data, they can elect a leader that lacks committed entries, and
      * that leader's snapshot must not destroy the last copy of them. */
     struct set_aside set_aside;
-    /* The term history that came with a snapshot.  This text lists the recent terms in the sender's
-     * log, each with the index at which it began (term_history.h). */
+    /* The term history that came with a snapshot (term_history.h). */
     const char *terms;
 };
 

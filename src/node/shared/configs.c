@@ -2,9 +2,7 @@
  * list, but knows members only by id. This list adds their addresses, and every member that it
  * names gets an entry in the table of peers.
  *
- * The list has the configuration at the applied index, and all later ones. If it overflows, the
- * oldest configuration is dropped, as in the Raft core. Truncating the log also removes the
- * configurations of the erased entries. */
+ * If the list overflows, the oldest configuration is dropped, as in the Raft core. */
 #include <node/shared/configs.h>
 
 #include <base/arithmetic.h>
@@ -61,9 +59,8 @@ bool configs_bootstrapping(const struct node *node)
            raft_last_position(node->raft).index == raft_first_index(node->raft) - 1;
 }
 
-/* Returns the highest cluster version that all members of a new cluster support, or 0 if the
- * cluster already has a version.  The first leader knows what each member supports, because it
- * needed the votes of all founding members, and so has heard from each. */
+/* The first leader knows what each member supports, because it needed the votes of all founding
+ * members, and so has heard from each. */
 uint16_t configs_first_version(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;

@@ -69,9 +69,8 @@ bool configs_is_sole_voter(const struct node *node);
 /* Looks for the name and addresses that the member `id` has announced, in the log entries that were
  * not yet applied at startup.  Returns false if those entries contain no such announcement.
  *
- * After a crash, the state may lack a recent announcement that is still in the log.  The node
- * cannot apply that entry again until there is a leader.  This function lets the node show the
- * member's name in the meantime. */
+ * After a crash, the state may lack a recent announcement that is still in the log.  This function
+ * lets the node show the member's name until it can apply that entry again. */
 bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out);
 /* Returns the incarnation that the log records for the member `id`. Returns 0 if none is
  * recorded. */

@@ -132,8 +132,7 @@ struct node {
 
     /* The entries up to this index are on disk, and no pending write replaces any of them. */
     raft_index durable;
-    /* The Raft core gives each log write a sequence number, its ticket.  All writes up to and
-     * including this ticket are on disk. */
+    /* All log writes up to and including this ticket are on disk. */
     raft_ticket durable_ticket;
     uint32_t n_log_writes; /* How many of the Raft core's log writes are pending. */
     /* True if the next committed entry cannot be applied, because the state's file lacks space. */
@@ -144,9 +143,8 @@ struct node {
      * delay, because a snapshot or a defragmentation is waiting for them.  Set by
      * node_demand_flush. */
     raft_index demanded_index;
-    /* A compaction only marks old key versions as obsolete, and a later *sweep* deletes them from
-     * the state's file.  The sweep must reach this revision without delay, because a request, such
-     * as a backup or a defragmentation, is waiting for it.  Set by node_demand_flush. */
+    /* The sweep must reach this revision without delay, because a request, such as a backup or a
+     * defragmentation, is waiting for it.  Set by node_demand_flush. */
     uint64_t demanded_sweep;
 
     /* ---- this node's health */
@@ -287,9 +285,9 @@ static inline void node_damaged(const struct node *node, enum err err)
         node->host.damaged(node->host.arg, err);
 }
 
-/* Subtracts `work` (processor time, in units of about 50 ns) from `node->work`, the caller's budget
- * for this iteration of the event loop.  Returns false if no time is left.  The caller must then
- * stop, and this function schedules another iteration in which the caller can continue. */
+/* Subtracts `work` from `node->work`, the caller's budget for this iteration of the event loop.
+ * Returns false if no time is left.  The caller must then stop, and this function schedules another
+ * iteration in which the caller can continue. */
 static inline bool node_spend(struct node *node, uint64_t work)
 {
     node->work = saturating_sub(node->work, work);

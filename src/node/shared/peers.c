@@ -105,10 +105,9 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
-/* A *fenced* node is a leftover member of an old cluster, which the operator has replaced with a
- * recovered or restored one.  The node drops Raft messages, so that it cannot help to keep the old
- * cluster running.  Status reports still pass: if they show that the old cluster is serving anyway,
- * the fence ends. */
+/* A fenced node drops Raft messages, so that it cannot help to keep the old cluster running.
+ * Status reports still pass: if they show that the old cluster is serving anyway, the fence
+ * ends. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;

@@ -31,7 +31,7 @@ struct peer {
     uint16_t cluster_version;
     /* True if the applied configuration, or a later one in the log, lists the peer. */
     bool member;
-    bool witness; /* True if the configuration lists the peer as a voter without data. */
+    bool witness; /* True if the configuration lists the peer as a witness. */
     /* True if the peer is presumed down.  The flag is set when the connection for bulk data to the
      * peer fails, or when the peer was the leader and its heartbeats stop.  Any message from the
      * peer clears the flag. */
@@ -94,16 +94,14 @@ struct peer {
         bool notified; /* True if the peer was sent the result of the comparison. */
         bool logged;   /* True once this node has logged that the peer's data differs. */
         /* True if the peer has confirmed the digest that the leader announced, by reporting the
-         * same one.  A follower whose own digest differs from the leader's announcement asks its
-         * peers.  If a majority of the voters (not counting witnesses) confirms, the follower
-         * concludes that its own data is wrong. */
+         * same one.  If a majority of the voters (not counting witnesses) confirms, a follower
+         * whose own digest differs concludes that its own data is wrong. */
         bool confirms;
     } digest;
 
-    /* On the leader, the peer's newest *receipt*: its acknowledgement of the log entries up to
-     * `index`.  `proof` is the peer's signature of `term` and `index`.  The leader sends the
-     * receipt back, for example after the peer restarts, so that the peer can check that it still
-     * has those entries (lost_writes.c).  `term` is 0 if there is no receipt. */
+    /* On the leader, the peer's newest receipt, for the log entries up to `index` (lost_writes.c).
+     * `proof` is the peer's signature of `term` and `index`.  `term` is 0 if there is no
+     * receipt. */
     struct {
         raft_term term;
         raft_index index;
@@ -187,13 +185,12 @@ void peers_note_address(struct node *node, struct peer *peer, const char *raft_a
  * applied state. */
 void peers_expire(struct node *node, uint64_t now_ms);
 
-/* Returns true if the frame must not be sent or accepted, because this node is fenced.  A node is
- * fenced when a recovered or restored cluster appears to have replaced the node's own cluster
+/* Returns true if the frame must not be sent or accepted, because this node is fenced
  * (identity/split.h).  Only status reports then pass. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame);
-/* Encodes the frame, and queues it for the peer `to`.  `lane` selects the control or the bulk
- * connection.  An `urgent` frame is never delayed for batching.  If a newer cluster has replaced
- * this node's cluster, most frames are dropped instead (peers_is_frame_fenced). */
+/* Encodes the frame, and queues it for the peer `to` on `lane`.  An `urgent` frame is never delayed
+ * for batching.  If this node is fenced, most frames are dropped instead
+ * (peers_is_frame_fenced). */
 void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame);
 /* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */

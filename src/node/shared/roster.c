@@ -1,6 +1,6 @@
-/* roster.c - keeps a witness's list of members (the *roster*) up to date.  A witness is a voter
- * without a log, so it cannot apply membership changes.  Instead, the list is copied from the
- * leader's applied state into the witness's state, which is otherwise empty. */
+/* roster.c - keeps a witness's roster up to date.  A witness cannot apply membership changes, so
+ * the roster is copied from the leader's applied state into the witness's state, which is otherwise
+ * empty. */
 #include <node/shared/roster.h>
 
 #include <node/shared/configs.h>

@@ -37,9 +37,9 @@ enum {
     /* The log may keep this many times the usual number of entries, if a reachable follower still
      * needs them. */
     FOLLOWER_KEEP_FACTOR = 2,
-    /* Compaction drops old entries in batches: it raises `goal`, the last index to drop, only by a
-     * minimum step or more.  The minimum step is the number of entries that the log normally keeps,
-     * divided by GOAL_STEP_DIVISOR, and capped at GOAL_STEP_MAX. */
+    /* Compaction drops old entries in batches: it raises `goal` only by a minimum step or more.
+     * The minimum step is the number of entries that the log normally keeps, divided by
+     * GOAL_STEP_DIVISOR, and capped at GOAL_STEP_MAX. */
     GOAL_STEP_DIVISOR = 10,
     GOAL_STEP_MAX = 10000,
     /* The average size of an entry counts as unknown while the log has fewer entries than this. */
@@ -64,9 +64,9 @@ void compact_start(struct node *node, raft_index base)
     *node->compaction = (struct compaction){ .goal = base, .base = base };
 }
 
-/* `goal` is the index up to which the log is to be compacted.  Returns `goal`, lowered if necessary
- * so that the log keeps the entries that reachable followers still need.  A follower whose match
- * index is below `floor` is too far behind, and no entries are kept for it. */
+/* Returns `goal`, lowered if necessary so that the log keeps the entries that reachable followers
+ * still need.  A follower whose match index is below `floor` is too far behind, and no entries are
+ * kept for it. */
 static raft_index retain_for_followers(struct node *node, raft_index goal, raft_index floor)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -113,9 +113,9 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable_index(node->sm);
-    /* The goal is the index up to which the log should be compacted.  Recompute it only after a
-     * flush of the state, or after a new measurement of the disk space.  The measurements are
-     * periodic, so the goal is updated even if there are no flushes. */
+    /* Recompute the goal only after a flush of the state, or after a new measurement of the disk
+     * space.  The measurements are periodic, so the goal is updated even if there are no
+     * flushes. */
     if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;

@@ -101,9 +101,8 @@ struct fetch {
     /* When the fetch entered the phase READING, and how many bytes of the snapshot this node had
      * already stored at that time. */
     uint64_t reading_ms, resumed_bytes;
-    /* The sender's term history, as text: a list of the terms in its log, with the index at which
-     * each begins.  This node uses it to find out whether its own log has entries that the snapshot
-     * lacks. */
+    /* The sender's term history, as text (term_history.h).  This node uses it to find out whether
+     * its own log has entries that the snapshot lacks. */
     char terms[TERM_TEXT_MAX];
     /* True if this node's state has data that the snapshot may lack. The installation then keeps
      * the old state in a separate folder. */
@@ -127,7 +126,7 @@ struct fetch {
     struct snapshot_job job;
     bool job_in_flight;
     /* In the phase SAVING, the sequence number of the log write that records the pending
-     * installation.  The snapshot is installed only after that write is durable. */
+     * installation. */
     raft_ticket ticket;
 };
 

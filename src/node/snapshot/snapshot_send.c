@@ -120,9 +120,8 @@ struct receiver {
      * For a backup, this node's applied index at the time of the request.  The snapshot must reach
      * that index, to include all earlier writes. */
     raft_index applied;
-    /* For a backup, the revision up to which the history was compacted at the time of the request.
-     * The backup's snapshot must be compacted at least this far, because an operator may have
-     * compacted in order to erase a secret. */
+    /* For a backup, the revision up to which the history was compacted at the time of the
+     * request. */
     uint64_t compacted;
     uint64_t max_size; /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;

@@ -1,8 +1,7 @@
 /* snapshot_space.c - tracks how much disk space an outgoing snapshot occupies.
  *
- * A snapshot that is read directly from the state's file keeps LMDB from reusing freed pages.
- * space_decide.c decides when that costs too much space.  This module then asks the snapshot store
- * to move the snapshot to a temporary file. */
+ * space_decide.c decides when a snapshot's read transaction costs too much space.  This module then
+ * asks the snapshot store to spool the snapshot. */
 #include <node/space/snapshot_space.h>
 
 #include <base/arithmetic.h>

@@ -21,9 +21,8 @@ struct snapshot_space {
      * each time the file is replaced, for example by a defragmentation. */
     uint64_t file_generation;
     uint64_t file_bytes; /* The size of the LMDB file from which this snapshot is taken. */
-    /* The bytes of freed pages that LMDB could not reuse, because of open read transactions, when
-     * this snapshot was created.  Any growth beyond this baseline is blamed on the snapshot's own
-     * read transaction. */
+    /* The bytes of pinned pages when this snapshot was created.  Any growth beyond this baseline is
+     * blamed on the snapshot's own read transaction. */
     uint64_t pinned_at_start_bytes;
     struct snapshot_job spool;
 };
@@ -34,10 +33,8 @@ struct snapshot_space snapshot_space_begin(const struct node *node);
  * snapshot's size, and whether the snapshot keeps an LMDB read transaction open. */
 void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
                                const struct snapshot_job *copy);
-/* An outgoing snapshot is normally read from an open LMDB read transaction, which keeps freed pages
- * from being reused.  If those pages take too much disk space, this function submits a
- * SNAPSHOT_SPOOL job, which moves the snapshot to a temporary file.  The job's `user` pointer is
- * copied from the SNAPSHOT_COPY job that created the snapshot. */
+/* If the snapshot's read transaction pins too much disk space, submits a SNAPSHOT_SPOOL job.  The
+ * job's `user` pointer is copied from the SNAPSHOT_COPY job that created the snapshot. */
 void snapshot_space_run(struct node *node, struct snapshot_space *space);
 /* Call when the SNAPSHOT_SPOOL job has finished, whether it succeeded or not. */
 void snapshot_space_on_spooled(struct snapshot_space *space);

@@ -27,9 +27,8 @@ enum {
     /* If a flush has waited this long for disk space, the node counts as unable to apply
      * entries. */
     BLOCKED_FLUSH_MS = 1000,
-    /* A node that has no disk space to apply entries asks for a snapshot after this time.  The
-     * snapshot may fit although the entries do not, because later deletes may have shrunk the data.
-     * The node does not ask at once, because it often recovers by itself. */
+    /* A node that has no disk space to apply entries asks for a snapshot after this time.  The node
+     * does not ask at once, because it often recovers by itself. */
     STALL_BEFORE_SNAPSHOT_MS = 3000,
 };
 
@@ -58,8 +57,8 @@ struct space {
     struct allocator state_allocator;
     struct state_budget state_budget;
     /* The value of statemachine_account().charged when disk space was last measured.  That counter
-     * sums the worst-case sizes of all writes.  So the counter minus this field is an upper bound
-     * on the space that writes have used since the measurement. */
+     * minus this field is an upper bound on the space that writes have used since the
+     * measurement. */
     uint64_t measured_charged;
     /* The value of `node->stats.flushes` when disk space was last measured. */
     uint64_t measured_flushes;
@@ -121,8 +120,8 @@ static void sample_state(struct node *node)
         node->state->ops->allocate(node->state, budget.allocate_bytes);
 }
 
-/* A witness stores neither entries nor keys.  It reports unlimited space, so that it never lowers
- * the free space that the leader computes for a majority of the voters. */
+/* A witness reports unlimited space, so that it never lowers the free space that the leader
+ * computes for a majority of the voters. */
 static void sample_witness(struct space_sample *sample)
 {
     sample->report = (struct space_report){ .charge_limit = INT64_MAX,
@@ -243,9 +242,9 @@ static bool cannot_store(const struct node *node)
 /* A node that has no space to apply the log can catch up from a snapshot instead.  To make space
  * for the snapshot, the node may be able to delete its old state.
  *
- * No snapshot is needed if the shortage is caused by another process's LMDB read transaction, which
- * keeps free pages from being reused.  (`pinned_by` is that process's pid.)  Waiting is enough
- * then, because the pages become usable when the transaction ends. */
+ * No snapshot is needed if the shortage is caused by another process's LMDB read transaction.
+ * (`pinned_by` is that process's pid.)  Waiting is enough then, because the pages become usable
+ * when the transaction ends. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;

@@ -51,9 +51,8 @@ const struct space_sample *space_sample_now(struct node *node);
 void space_refresh(struct node *node);
 void space_status(const struct node *node, struct node_status *out);
 
-/* Asks this node to allocate disk blocks for a write that is waiting for space.  `charge` is an
- * upper bound on the bytes that the write adds to the state's file.  Repeat the call every second
- * for as long as the space is wanted. */
+/* Asks this node to allocate disk blocks for the `charge` of a write that is waiting for space.
+ * Repeat the call every second for as long as the space is wanted. */
 void space_want(struct node *node, uint64_t charge);
 /* Call when this node, as the leader, refuses a write for lack of disk space.  Raises the alarm
  * `no_space`, which then stays on for a few seconds. */

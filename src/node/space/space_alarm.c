@@ -23,7 +23,7 @@
 #include <inttypes.h>
 
 enum {
-    /* An alarm or a warning stays on for this long after its cause has gone, to avoid flapping. */
+    /* An alarm or a warning stays on for this long after its cause has gone. */
     CLEAR_DELAY_MS = 3000,
     REPEAT_WARNING_MS = 10 * 60 * 1000,
     /* The operator is warned when less than a fifth of the quota or of the disk is left. */
@@ -33,7 +33,7 @@ enum {
 /* ---- the alarm for the disk */
 
 /* Returns the pid of a process whose open read transaction is causing a shortage of space, or 0 if
- * there is none.  A read transaction "pins" freed pages, so LMDB cannot reuse them. */
+ * there is none. */
 static long pinning_process(const struct space_sample *sample)
 {
     uint64_t log_free_bytes = sample->report.entry_bytes;

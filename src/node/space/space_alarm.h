@@ -14,8 +14,8 @@
 struct space_alarm {
     bool is_raised;    /* True while this node or a majority is out of disk space. */
     uint64_t until_ms; /* The alarm ends at this time, unless its cause occurs again. */
-    /* If the alarm is raised because a read transaction keeps free pages from being reused, this is
-     * the pid of the reading process.  Otherwise it is 0. */
+    /* If the alarm is raised because a read transaction pins free pages, this is the pid of the
+     * reading process.  Otherwise it is 0. */
     long pinned_by;
 
     /* The last time at which space was found to be low.  This field is reset to 0 once "space is no

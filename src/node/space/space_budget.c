@@ -83,8 +83,8 @@ enum {
  * dropped. */
 static uint64_t unreclaimable_bytes(const struct log_facts *facts)
 {
-    /* If `pinned_bytes` is not 0, an old LMDB read transaction keeps freed pages from being reused.
-     * Dropping entries would then gain no space, so all used pages count as unreclaimable. */
+    /* If `pinned_bytes` is not 0, dropping entries would gain no space, so all used pages count as
+     * unreclaimable. */
     if (facts->file.pinned_bytes > 0)
         return facts->file.pinned_bytes + facts->used_bytes;
     /* Even an empty log needs a little space, for the term, the vote and LMDB's own pages. */
@@ -151,10 +151,8 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t occupied = unusable + state_reserve(facts);
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = saturating_sub(capacity_bytes, occupied);
-    /* The state machine adds each write's worst-case size to a running total, and refuses a write
-     * that would take the total above `charge_limit`.  At the last flush of the write buffer, the
-     * total was `flushed.charged`.  All later writes must fit into `allocated_bytes` -
-     * `occupied`. */
+    /* At the last flush of the write buffer, the total of all charges was `flushed.charged`.  All
+     * later writes must fit into `allocated_bytes` - `occupied`. */
     uint64_t charge_limit =
         saturating_sub(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
@@ -195,9 +193,9 @@ enum {
      * pages free.  The state machine cannot stop in the middle of an operation, so it may change a
      * few rows more than the limit allows.  Those rows use the margin. */
     ENTRY_MARGIN_PAGES = STATE_RESERVE_PAGES / 2,
-    /* The same kind of margin for a sweep, which deletes old versions of keys after a compaction.
-     * A sweep frees space, but first needs pages for LMDB's copies.  Its margin is smaller, so that
-     * it can still run when the state file is too full to apply log entries. */
+    /* The same kind of margin for a sweep.  A sweep frees space, but first needs pages for LMDB's
+     * copies.  Its margin is smaller, so that it can still run when the state file is too full to
+     * apply log entries. */
     SWEEP_MARGIN_PAGES = STATE_RESERVE_PAGES / 4,
     /* In the worst case, a flush of the write buffer turns one existing page into two new ones:
      * LMDB copies the page, and then splits the copy. */

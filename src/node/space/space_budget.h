@@ -1,10 +1,9 @@
 /* space_budget.h - pure functions that compute a node's disk space budget from the measurements of
  * space_measure.c.  docs/internals/SPACE.md has a worked example, and lists the safety margins.
  *
- * The *charge* of a write is the most that it can add to the state's file.  Each node promises the
- * leader that it has space for writes until the running total of all charges reaches
- * `charge_limit`.  The promise counts only disk blocks that the node's files already own, because
- * another program can take any other block at any time.
+ * Each node promises the leader that it has space for writes until the running total of all charges
+ * reaches `charge_limit`.  The promise counts only disk blocks that the node's files already own,
+ * because another program can take any other block at any time.
  *
  * The state's file and the disk are divided like this:
  *
@@ -13,9 +12,8 @@
  *   |<------- occupied_bytes -------->|<-- promised by charge_limit ---->|        | the log    |
  *                                     |<-------------- free_bytes --------------->|
  *
- * Pinned pages are free pages that LMDB cannot reuse, because an old read transaction can still see
- * them.  `reserve_bytes` is kept free so that keys can still be deleted on a full disk.  "Growth"
- * is the free disk space into which the file may still grow. */
+ * `reserve_bytes` is kept free so that keys can still be deleted on a full disk.  "Growth" is the
+ * free disk space into which the file may still grow. */
 #ifndef NODE_SPACE_SPACE_BUDGET_H
 #define NODE_SPACE_SPACE_BUDGET_H
 
@@ -62,13 +60,12 @@ struct state_budget {
      * the disk is full. */
     uint64_t reserve_bytes;
     /* The bytes of the file that new data cannot use: `reserve_bytes`, the pages in use, and the
-     * freed pages that open LMDB read transactions keep from being reused. */
+     * pinned pages. */
     uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
-    /* The file has space for writes until state_account.charged reaches this limit.  That counter
-     * is the sum of the worst-case sizes (*charges*) of all writes so far.  For example, if the
-     * counter is at 900 MB and the file has space for 100 MB more, the limit is 1000 MB.  Applying
-     * a write raises the counter, so the limit needs no update. */
+    /* The file has space for writes until state_account.charged reaches this limit.  For example,
+     * if the counter is at 900 MB and the file has space for 100 MB more, the limit is 1000 MB.
+     * Applying a write raises the counter, so the limit needs no update. */
     uint64_t charge_limit;
     /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  This figure
      * ignores the changes in the write buffer, which will use some of the space when they are

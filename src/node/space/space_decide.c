@@ -1,10 +1,9 @@
 /* space_decide.c - decides what to do when disk space is short.  The main function,
  * space_decide_write, decides whether the leader should propose a write, delay it or refuse it.
  *
- * Each write has a *charge*, the most bytes that it can add to the state's file.  The state machine
- * refuses a write that would take the total charge over a limit (src/statemachine/charges.c).  So a
- * wrong decision here cannot overfill that file.  Checking early only keeps hopeless writes out of
- * the Raft log, and allows time for space to be freed. */
+ * The state machine refuses a write that would take the total charge over a limit
+ * (src/statemachine/charges.c).  So a wrong decision here cannot overfill that file.  Checking
+ * early only keeps hopeless writes out of the Raft log, and allows time for space to be freed. */
 #include <node/space/space_decide.h>
 
 #include <base/arithmetic.h>
@@ -19,7 +18,7 @@ enum {
      * alarm `no_space`. */
     HEADROOM_STEPS = 2,
     /* A leader that lacks space for a write may hand the leadership to a member that has space for
-     * the write plus a margin of this many times `step_bytes` (64 LMDB pages).
+     * the write plus a margin of this many times `step_bytes`.
      *
      * Members with equally full disks report slightly different free space at any moment.  Without
      * the margin, they would keep passing the leadership back and forth. */
@@ -49,8 +48,8 @@ static bool fits_log(const struct leader_facts *leader, const struct write_facts
 }
 
 /* Returns true if a compaction could provide the `bytes` of free space that the write needs, and
- * the write is allowed to wait for that.  A revert, which restores keys to an earlier revision,
- * never waits: it needs the history that the compaction would drop. */
+ * the write is allowed to wait for that.  A revert never waits: it needs the history that the
+ * compaction would drop. */
 static bool compaction_may_help(const struct leader_facts *leader, const struct write_facts *write,
                                 uint64_t bytes)
 {
@@ -88,8 +87,8 @@ static bool has_guaranteed_space(const struct leader_facts *leader, const struct
     if (logged->charge_limit == CHARGE_LIMIT_UNSET || logged->quota != leader->configured_quota)
         return false;
     uint64_t total_before = logged->charged + write->pending_charge;
-    /* A write's `charge` is the most disk space that it can take.  The state machine adds up the
-     * charges, and would refuse a write that takes the total above `charge_limit`. */
+    /* The state machine would refuse a write that takes the total of the charges above
+     * `charge_limit`. */
     if (total_before + write->charge > logged->charge_limit)
         return false;
     /* The voters may have less disk space now than when `logged->charge_limit` was computed.  So
@@ -174,9 +173,8 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 
 /* ---- the history */
 
-/* Recomputes `need.free_bytes` from the voters' latest disk space, and returns the updated `need`.
- * The leader compacts the history until a majority of the voters has `need.free_bytes` free.
- * `compacted` is the revision up to which it has already compacted. */
+/* Recomputes `need.free_bytes` from the voters' latest disk space, and returns the updated
+ * `need`. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted)
 {
@@ -230,8 +228,8 @@ bool space_decide_flush(const struct flush_facts *facts)
 {
     bool has_much_history = facts->history_bytes >= facts->free_bytes / HISTORY_DIVISOR;
     bool is_worth_reclaiming = facts->is_tight || has_much_history;
-    /* Deleting old versions of keys (a sweep) frees disk space only once the deletions are flushed
-     * from the write buffer to the file.  So flush now if that space is worth reclaiming. */
+    /* A sweep frees disk space only once the deletions are flushed from the write buffer to the
+     * file.  So flush now if that space is worth reclaiming. */
     bool frees_history = facts->has_unflushed_sweep && is_worth_reclaiming;
     bool releases_reserved_space = facts->unflushed_charge > facts->free_bytes / UNFLUSHED_DIVISOR;
     /* A flush also helps a log that is short of space, because the log can drop an entry only after
@@ -254,14 +252,13 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 /* ---- outgoing snapshots */
 
 enum {
-    /* An outgoing snapshot or backup has a read transaction, which pins freed pages: LMDB cannot
-     * reuse them.  Even on a full disk, the node tolerates this many more pinned bytes than at the
-     * transfer's start, so that a full node can still be backed up.  A transfer whose receiver has
-     * stalled gets no such allowance. */
+    /* An outgoing snapshot or backup has a read transaction, which pins freed pages.  Even on a
+     * full disk, the node tolerates this many more pinned bytes than at the transfer's start, so
+     * that a full node can still be backed up.  A transfer whose receiver has stalled gets no such
+     * allowance. */
     PINNED_BYTES_ALLOWED = 1024 * 1024,
-    /* An outgoing snapshot's read transaction keeps LMDB from reusing freed pages.  Once those
-     * pages have grown by more than a quarter of the snapshot's size, it pays to copy the snapshot
-     * to a temporary file and end the transaction. */
+    /* Once the pinned pages have grown by more than a quarter of the snapshot's size, it pays to
+     * copy the snapshot to a temporary file and end its read transaction. */
     SPOOL_DIVISOR = 4,
 };
 
@@ -300,9 +297,9 @@ bool space_decide_abort_transfer(const struct snapshot_facts *facts)
     switch (facts->held) {
     case HELD_STREAMED:
     case HELD_SPOOLING:
-        /* Do not abort the transfer yet, although its read transaction keeps LMDB from reusing
-         * pages.  The snapshot can still be copied to a temporary file (or, in HELD_SPOOLING, is
-         * being copied).  The transfer then reads that file, and the transaction can end. */
+        /* Do not abort the transfer yet.  The snapshot can still be copied to a temporary file (or,
+         * in HELD_SPOOLING, is being copied).  The transfer then reads that file, and the read
+         * transaction can end. */
         return false;
     case HELD_COPY:
         return exceeds_free_space && facts->is_receiver_stalled;

@@ -157,16 +157,16 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 /* How an outgoing snapshot occupies disk space. */
 enum snapshot_hold {
     HELD_COPY, /* The store made a complete copy when the snapshot was created. */
-    /* The snapshot is read from an open LMDB read transaction.  The transaction pins pages: while
-     * it is open, LMDB cannot reuse the pages that later writes free. */
+    /* The snapshot is read from an open LMDB read transaction, which pins the pages that later
+     * writes free. */
     HELD_STREAMED,
     /* The snapshot is being written to a temporary file.  Until that is done, its LMDB transaction
-     * still keeps freed pages from being reused. */
+     * still pins pages. */
     HELD_SPOOLING,
-    /* The snapshot is in a temporary file, and no longer keeps LMDB from reusing freed pages. */
+    /* The snapshot is in a temporary file, and no longer pins pages. */
     HELD_SPOOLED,
     /* Copying the snapshot to a temporary file has failed.  So the snapshot's LMDB transaction
-     * still keeps freed pages from being reused. */
+     * still pins pages. */
     HELD_STUCK,
 };
 
@@ -191,9 +191,8 @@ struct snapshot_facts {
     bool is_receiver_stalled; /* True if the follower or the backup client has stopped reading. */
 };
 
-/* A snapshot is sent from an LMDB read transaction, which keeps LMDB from reusing freed pages.
- * Returns true if the snapshot should now be copied to a temporary file, so that the transaction
- * can end. */
+/* Returns true if the snapshot should now be copied to a temporary file, so that its read
+ * transaction can end. */
 bool space_decide_spool(const struct snapshot_facts *facts);
 
 /* Returns true if sending the snapshot must be aborted, because writes need the disk space that the

@@ -1,8 +1,7 @@
 /* space_facts.h - the measurements that a node takes of its disk space.  space_measure.c fills in
  * these structs, and space_budget.h computes the space budget from them alone.
  *
- * The "charge" of a write is the most bytes that the write can add to the state's file.  The state
- * machine keeps a running total of the charges of all writes that it has ever applied. */
+ * The state machine keeps a running total of the charges of all writes that it has ever applied. */
 #ifndef NODE_SPACE_SPACE_FACTS_H
 #define NODE_SPACE_SPACE_FACTS_H
 
@@ -42,7 +41,7 @@ struct state_facts {
     struct store_demand demand;
 };
 
-/* The write buffer, which holds the changes that are applied but not yet in the state's file. */
+/* The write buffer. */
 struct buffer_facts {
     struct buffer_usage open;   /* The part to which new changes are added. */
     struct buffer_usage sealed; /* The part that is being flushed right now. */

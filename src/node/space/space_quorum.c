@@ -26,8 +26,7 @@ static uint64_t reached_by(uint32_t count, const uint64_t *values, uint32_t n)
 }
 
 /* Combines the space reports of `n` followers into one.  Each field of the result is the largest
- * amount that at least `count` followers have.  For example, if three followers have 10, 20 and 30
- * free bytes and `count` is 2, the result has 20. */
+ * amount that at least `count` followers have. */
 static struct space_report space_of(uint32_t count, const struct space_report *followers,
                                     uint32_t n)
 {

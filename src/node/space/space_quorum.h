@@ -14,9 +14,7 @@
 #include <stdint.h>
 
 /* The largest amount of disk space that every voter of some majority has.  It is computed twice:
- * for a majority that includes the leader, and for a majority that excludes the leader.  For
- * example, if the leader has 10 bytes free and its followers have 20 and 30, then `with_leader` has
- * 10, and `without_leader` has 20.
+ * for a majority that includes the leader, and for a majority that excludes the leader.
  *
  * A voter that has not reported counts as having no space.  Each field of struct space_report is
  * computed separately, except `wanted_bytes`, which is always 0. */

@@ -1,6 +1,5 @@
 /* ask_member.c - delivers one HTTP request, such as a request to join, from a new node to a member
- * of the cluster.  If the new node cannot connect, it waits for a member to connect and fetch the
- * request.  ask_member.h describes the exchange.
+ * of the cluster.  ask_member.h describes the exchange.
  *
  * The new node's main event loop is not running yet.  So the functions here block, and run a
  * private event loop while they wait. */

@@ -37,9 +37,8 @@ struct question {
      * /raft/whois instead, to learn the cluster's id. */
     struct slice join;
     struct event_base *base;
-    /* A listener on this node's raft port, or NULL until a connection to a member has failed.  It
-     * helps if a firewall blocks our outgoing connections, but not incoming ones.  A member that
-     * polls our address (locate_members.c) can then fetch our question from the listener. */
+    /* A listener on this node's raft port, from which a member can fetch our question.  NULL until
+     * a connection to a member has failed. */
     struct http_server *server;
     struct http_client *client; /* The outgoing request in progress, or NULL. */
     /* A random number that guards against forged answers on `server`.  A member that connects to

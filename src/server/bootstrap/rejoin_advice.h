@@ -19,10 +19,10 @@ char *server_rejoin_command(const struct process *process, const char *join, con
  * rejoin the cluster, and exits with EXIT_STATUS_REFUSED. */
 _Noreturn void server_refused(const struct process *process, const struct refusal *refusal);
 
-/* Call this when the node has stopped serving ("is fenced") because a newer cluster runs at
- * `raft_addr`.  The newer cluster was restored or recovered from the data of this node's cluster.
- * Logs two commands for the operator to choose from: one joins the newer cluster, and the other
- * continues with the old cluster. */
+/* Call this when the node is fenced because a newer cluster runs at `raft_addr`.  The newer cluster
+ * was restored or recovered from the data of this node's cluster.  Logs two commands for the
+ * operator to choose from: one joins the newer cluster, and the other continues with the old
+ * cluster. */
 void server_advise_on_fence(const struct process *process, const char *raft_addr);
 
 /* Call this when the node cannot start because its files are damaged.  Logs the commands with which

@@ -25,9 +25,9 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-/* When the process detects damaged data, it restarts to check its files.  If that check finds
- * nothing (a false alarm), and the same error keeps coming back, the process could restart forever.
- * So within FALSE_ALARM_MS of a false alarm, detecting damage makes the process exit instead. */
+/* If the check after a restart finds nothing (a false alarm), and the same error keeps coming back,
+ * the process could restart forever.  So within FALSE_ALARM_MS of a false alarm, detecting damage
+ * makes the process exit instead. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
 static const char OWN_PROGRAM[] = "/proc/self/exe";
@@ -108,9 +108,8 @@ enum startup_check server_watch_damage(const struct process *process)
     enum startup_check check = data_directory_check_due(path);
     snprintf(watch.path, sizeof watch.path, "%s", path);
     watch.doctor_command = server_tool_command("doctor", path);
-    /* A process that finds damage normally restarts itself, so that its files get checked at
-     * startup.  If this startup is already checking the files, a restart would only find the same
-     * damage again. */
+    /* If this startup is already checking the files, a restart would only find the same damage
+     * again. */
     watch.restart_from_ms = check == CHECK_NONE ? RESTART_ALWAYS : RESTART_NEVER;
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)

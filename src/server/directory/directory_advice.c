@@ -101,9 +101,7 @@ char *server_retire_command(const char *path)
     return move_command(path, retired_path);
 }
 
-/* Returns a shell command that renames the data directory `path` on another machine.  We cannot
- * check which names are unused there.  So the new name includes the current time, which makes a
- * clash with an earlier rename unlikely. */
+/* The new name includes the current time, which makes a clash with an earlier rename unlikely. */
 char *server_remote_aside_command(const char *path)
 {
     char aside[ASIDE_PATH_MAX], *text;

@@ -42,9 +42,8 @@ char *server_remote_aside_command(const char *path);
  * of the directory with the former data.  The node then ignores that directory. */
 #define RETIRED_SUFFIX ".retired"
 /* Returns a shell command that renames `path` to a name that ends in RETIRED_SUFFIX.  If `path`
- * cannot be renamed, the command moves the data into a subdirectory with such a name.  A node
- * ignores retired data, and so no longer refuses to create an empty cluster.  The caller frees the
- * command. */
+ * cannot be renamed, the command moves the data into a subdirectory with such a name.  The caller
+ * frees the command. */
 char *server_retire_command(const char *path);
 /* Returns the shell command that runs `tool` on the data directory `path`.  For the path /data/n1,
  * that is `holdfast TOOL --data-dir /data --id n1`.  The caller frees the command. */

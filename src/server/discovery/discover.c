@@ -1,7 +1,6 @@
 /* discover.c - the network side of --discover, for a node that has no data directory yet.
  *
- * In each round the node resolves the DNS name, and sends GET /raft/whois to every address.  The
- * rounds continue until discover_rules.c decides to bootstrap or join a cluster.  Meanwhile the
+ * The rounds continue until discover_rules.c decides to bootstrap or join a cluster.  Meanwhile the
  * node runs a separate event loop, on which it answers GET /raft/whois from the other nodes. */
 #include <server/discovery/discover.h>
 
@@ -45,9 +44,8 @@
 enum {
     /* How often we check whether a DNS lookup or the GET /raft/whois requests have finished. */
     POLL_MS = 10,
-    /* The pause between two rounds of discovery.  A round looks up the DNS name, and asks each
-     * address which node it is.  The pause grows from the minimum to the maximum while the results
-     * do not change. */
+    /* The pause between two rounds of discovery.  The pause grows from the minimum to the maximum
+     * while the results do not change. */
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 4000,
     RESTORE_POLL_MS = 100,
@@ -342,14 +340,14 @@ static void advise_restore(const struct process *process, const char *marker_adv
     free(command);
 }
 
-/* Runs one round of discovery: looks up the nodes' addresses (--discover), and asks each node for
- * its state.  Then decides whether this node bootstraps a cluster, joins one, or waits. */
+/* Runs one round of discovery.  Then decides whether this node bootstraps a cluster, joins one, or
+ * waits. */
 static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, struct error_text *why)
 {
     const struct options *options = discoverer->options;
     char advice[MARKER_ADVICE_MAX] = "";
-    /* While the file --bootstrap-marker exists, this node must not create an empty cluster.  Check
-     * in every round, so that the operator can delete the file without restarting the node. */
+    /* Check for the --bootstrap-marker in every round, so that the operator can delete the file
+     * without restarting the node. */
     bool has_marker = read_marker(options->bootstrap_marker, advice);
     /* `expect` is the number of nodes with which to create a new cluster.  0 means never create
      * one. */

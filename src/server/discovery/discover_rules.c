@@ -293,9 +293,8 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* `ready` is the set of nodes with which this node now offers to form a cluster.
-         * `withdrawn` is the set from an earlier offer, which this node has taken back.  Either set
-         * may have acted on its offer, so keep asking both whether they have formed a cluster. */
+        /* The nodes in `ready` or in `withdrawn` may have acted on this node's offer, so keep
+         * asking both sets whether they have formed a cluster. */
         bool is_in_offer = has(&discovery->ready, reply->raft_addr) ||
                            has(&discovery->withdrawn, reply->raft_addr);
         /* An address that has not answered may belong to one of those nodes. */

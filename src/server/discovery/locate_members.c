@@ -197,9 +197,8 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* Forwards a new node's request to our own cluster.  The new node cannot connect to us, for example
- * because of a firewall.  So we have opened `connection` to the new node, and have fetched the
- * request from there (ask_member.h).
+/* Forwards a new node's request to our own cluster.  We have opened `connection` to the new node,
+ * and have fetched the request from there (ask_member.h).
  *
  * `join_body` is the body of a request to join, or "" if the new node only wants the cluster's
  * id. */

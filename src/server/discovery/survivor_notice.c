@@ -1,7 +1,4 @@
-/* survivor_notice.c - builds and handles the request POST /raft/survivor.
- *
- * A new cluster may form at the addresses of an earlier cluster.  A node that still has the earlier
- * cluster's data (a survivor) sends this request to announce itself to the new cluster. */
+/* survivor_notice.c - builds and handles the request POST /raft/survivor. */
 #include <server/discovery/survivor_notice.h>
 
 #include <api/api.h>

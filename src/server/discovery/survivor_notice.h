@@ -17,17 +17,15 @@
 
 #define SURVIVOR_NOTICE_PATH "/raft/survivor"
 
-/* Detects that nodes have lost their disks and formed a new cluster, while our node still has the
- * old cluster's data.  `whois` is the reply to GET /raft/whois from the address `contact`.  Returns
- * true if `contact` is the address of one of our voters, but a different cluster has replied.
+/* `whois` is the reply to GET /raft/whois from the address `contact`.  Returns true if `contact` is
+ * the address of one of our voters, but a different cluster has replied.
  *
- * In that case, marks our node as a *survivor* of the old cluster.  Also writes to `notice` the
- * body of a POST /raft/survivor, so that the new cluster can alert the operator to the old data. */
+ * In that case, marks our node as a survivor.  Also writes to `notice` the body of a POST
+ * /raft/survivor. */
 bool survivor_notice_prepare(struct process *process, const char *contact, const cJSON *whois,
                              struct json *notice);
-/* Handles POST /raft/survivor, in which a node reports that it still has the data of an earlier
- * cluster.  Records the report, answers the request, and returns true.  For any other path, returns
- * false and leaves the request unanswered. */
+/* Handles POST /raft/survivor.  Records the report, answers the request, and returns true.  For any
+ * other path, returns false and leaves the request unanswered. */
 bool survivor_notice_receive(struct node *node, struct http_request *request);
 
 #endif

@@ -62,14 +62,13 @@ struct options {
     /* True if --peers contained this node's own address, which options_load removes from
      * `peers`. */
     bool is_in_peers;
-    /* True if the node joins as a learner (a member without a vote), and is not promoted
-     * automatically. */
+    /* True if the node joins as a learner, and is not promoted automatically. */
     bool learner;
     /* The name, id or raft address of the member that this node replaces. */
     char replace[ADDRESS_MAX + 1];
     /* True if the node joins again as a new member after it was removed or has lost its data. */
     bool rejoin;
-    bool witness; /* True if the node is a witness: a member that votes, but stores no data. */
+    bool witness; /* True if the node is a witness. */
     /* The value of --data-dir.  The node keeps its files in a subdirectory that is named after the
      * node (--id), such as ./data/node1. */
     char data_dir[OPTION_PATH_MAX];

@@ -63,9 +63,8 @@ struct identities {
     struct token *by_name[TOKENS_MAX];
     /* The stored command that enabled authentication, or NULL while it is not enabled. */
     struct blob *enabled;
-    /* `clock_ms` is the time stamp of the last applied entry.  It stays 0 until the first role or
-     * token is created.  `next_expiry_ms` is the time at which the next token expires, or 0 if no
-     * token will expire. */
+    /* `clock_ms` stays 0 until the first role or token is created.  `next_expiry_ms` is the time at
+     * which the next token expires, or 0 if no token will expire. */
     uint64_t clock_ms, next_expiry_ms;
     /* A counter that increases whenever a role or token changes, or a token expires.  It restarts
      * from 0 when the roles and tokens are loaded from the store. */
@@ -581,9 +580,8 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
         return;
     }
     result->n = result->err == OK ? 1 : 0;
-    /* Subtract the command's cost from `*work`, the budget of processor time.  Most auth commands
-     * look at every token, so count the tokens as well as the changed rows and the command's own
-     * bytes. */
+    /* Subtract the command's cost from `*work`.  Most auth commands look at every token, so count
+     * the tokens as well as the changed rows and the command's own bytes. */
     uint64_t changed_rows = sm->identities->changes - changes_before;
     work_spend(work, sm->identities->n_tokens + WORK_RECORD * changed_rows +
                          command->subject.size / WORK_BUFFER_BYTES);
@@ -666,8 +664,8 @@ static bool may_access(const struct auth_rights *rights, enum auth_access access
 
 static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
 {
-    /* A KV_REVERT restores keys to an earlier revision.  Its dry run writes nothing, but needs
-     * write access too, so that the dry run is refused whenever the real revert would be. */
+    /* The dry run of a KV_REVERT writes nothing, but needs write access too, so that the dry run is
+     * refused whenever the real revert would be. */
     bool writes = kv_op_writes(op) || op->type == KV_REVERT;
     if (op->type == KV_SKIP)
         return true;

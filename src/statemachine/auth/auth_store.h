@@ -36,8 +36,7 @@ void auth_store_rights(const struct statemachine *sm, uint64_t token, struct aut
 /* Must be called after each applied entry.  Advances the replicated clock to the entry's time
  * stamp.  That clock determines when tokens expire. */
 void auth_store_applied(struct statemachine *sm, const struct record *entry);
-/* Writes the replicated clock to the write buffer.  That clock decides when tokens expire.  Must be
- * called before each flush. */
+/* Writes the replicated clock to the write buffer.  Must be called before each flush. */
 void auth_store_save_clock(struct statemachine *sm);
 
 #endif

@@ -84,7 +84,7 @@ enum {
      * expiry must restart.  That work is spread over log entries, at most this many leases each. */
     COUNTDOWNS_PER_ENTRY = 4096,
     /* After a command with n operations, leases_remove_unused removes at most n + REMOVED_PER_ENTRY
-     * leases.  These are leases that were created for one key (own_leases.h), and have lost it. */
+     * own leases that have lost their key. */
     REMOVED_PER_ENTRY = 512,
 };
 
@@ -183,7 +183,6 @@ static struct stored_lease *find(const struct statemachine *sm, uint64_t id)
     return RB_FIND(leases_by_id, &sm->leases->all, &probe);
 }
 
-/* A placeholder is the lease that an import makes up for a key whose real lease is unknown. */
 static bool is_empty_placeholder(const struct stored_lease *stored)
 {
     bool is_placeholder = stored->lease.info.is_own;
@@ -266,9 +265,8 @@ static void replace(struct statemachine *sm, const struct lease_info *info)
     keep(sm->leases, &lease);
 }
 
-/* Creates or overwrites the lease `id` as a placeholder, a lease with a guessed time to live.  A
- * key that is imported from etcd needs a placeholder if its real lease is
- * unknown.  Setting `is_own` causes the lease to be removed once it has no keys. */
+/* Creates or overwrites the lease `id` as a placeholder.  Setting `is_own` causes the lease to be
+ * removed once it has no keys. */
 static void set_placeholder(struct statemachine *sm, uint64_t id)
 {
     const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .is_own = true };
@@ -431,9 +429,8 @@ static enum err find_bound_key(struct statemachine *sm, uint64_t id, struct boun
     return out->is_gone && sm->leases->own.totals.n_orphaned == 0 ? ERR_CORRUPT : OK;
 }
 
-/* Returns ERR_NO_LEASE if `lease`, an own lease, is an orphan: its key has expired and was
- * deleted, but the lease has not been removed yet.  Otherwise returns OK or an error of the
- * store. */
+/* Returns ERR_NO_LEASE if `lease`, an own lease, is an orphan.  Otherwise returns OK or an error of
+ * the store. */
 static enum err refuse_orphan(struct statemachine *sm, const struct own_lease *lease)
 {
     struct bound_key key;
@@ -450,8 +447,8 @@ static void remove_orphan(struct statemachine *sm, const struct own_lease *lease
     own_leases_remove_orphan(&sm->leases->own, lease);
 }
 
-/* Frees the lease id `id` for reuse by an import.  The id may still belong to an
- * orphan: the lease of a single key that has expired and was deleted.  If so, removes the orphan.
+/* Frees the lease id `id` for reuse by an import.  The id may still belong to an orphan.  If so,
+ * removes the orphan.
  *
  * The caller must know that no existing key has the lease `id`.  The stored row of an orphan looks
  * like that of a lease in use, so this function could remove either. */
@@ -753,8 +750,8 @@ static enum err expire_earliest(struct statemachine *sm, uint64_t *work)
     return own_leases_find_earliest(all, work);
 }
 
-/* Deletes `key` if it was put with a time to live that has run out.  Such a key has a lease of its
- * own.  The lease stays on disk, counted as an orphan, until expire_earliest removes it. */
+/* Deletes `key` if it was put with a time to live that has run out.  Its own lease stays on disk,
+ * counted as an orphan, until expire_earliest removes it. */
 static enum err expire_if_due(struct statemachine *sm, struct slice key, uint64_t *work)
 {
     struct version version;
@@ -772,7 +769,7 @@ static enum err expire_if_due(struct statemachine *sm, struct slice key, uint64_
     return OK;
 }
 
-/* Applies a COMMAND_EXPIRE, which deletes keys whose time to live has run out.
+/* Applies a COMMAND_EXPIRE.
  *
  * A client may extend a key's time to live after the leader has proposed this command.  That key
  * must survive, even if the command names it.  So each key's deadline is checked again here. */
@@ -942,8 +939,7 @@ static void start_inherited_countdowns(struct statemachine *sm, uint64_t *work)
     }
 }
 
-/* Removes the placeholder leases that have no keys left.  An import creates such a
- * lease when a key refers to a lease id that this store does not have. */
+/* Removes the placeholder leases that have no keys left. */
 static void remove_empty_placeholders(struct statemachine *sm, uint64_t *work)
 {
     /* Limit the removals, so that this log entry is quick to apply.  Later entries do the rest. */
@@ -1156,12 +1152,9 @@ enum err leases_load(struct statemachine *sm)
     return err == OK ? own_leases_load(&sm->leases->own, &sm->mvcc) : err;
 }
 
-/* `id` is a lease that implements one key's time to live (own_leases.h).  If that key has expired
- * and was deleted, its row in TABLE_LEASE_KEYS is left over for a while.  Adds the checksum of such
- * a row to the running total *leftovers_checksum.
- *
- * statemachine_verify uses the total to ignore leftover rows when it checks that every row of the
- * table belongs to an existing key. */
+/* `id` is an own lease.  If its key has expired and was deleted, its row in TABLE_LEASE_KEYS is
+ * left over for a while.  Adds the checksum of such a row to the running total *leftovers_checksum.
+ */
 static enum err add_leftover_checksum(struct statemachine *sm, uint64_t id,
                                       uint64_t *leftovers_checksum)
 {

@@ -20,8 +20,8 @@ struct statemachine;
 
 MUST_CHECK enum err leases_load(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);
-/* Verifies the leases that each implement one key's time to live (own_leases.h).  Returns
- * ERR_CORRUPT if they disagree with the index of their deadlines, or with the stored counts.
+/* Verifies the own leases (own_leases.h).  Returns ERR_CORRUPT if they disagree with the index of
+ * their deadlines, or with the stored counts.
  *
  * Also sets *leftovers_checksum to the sum of the checksums of the rows that expired keys have left
  * behind in TABLE_LEASE_KEYS.  Such rows are not damage.  The caller needs the sum to ignore them
@@ -44,7 +44,7 @@ void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
 /* Applies a COMMAND_RENEW_LEASE, a keepalive that went through the log.  Returns ERR_NO_LEASE if
  * the lease does not exist.
- *   - For a lease that implements one key's time to live (own_leases.h), restarts the countdown.
+ *   - For an own lease, restarts the countdown.
  *   - For any other lease, records the current Raft term in the lease.  The leader answers further
  *     keepalives in this term without logging them.  A later leader that finds the recorded term
  *     cannot know the time of the last keepalive, and so restarts the countdown. */
@@ -70,10 +70,9 @@ void leases_restart_all(struct statemachine *sm);
  * rolled back, so call this function only after the whole transaction has succeeded. */
 MUST_CHECK enum err leases_touch(struct statemachine *sm, const struct command *command,
                                  struct command_result *result);
-/* Reports how long a key has left to live.  `id` is the key's lease.  If that lease was created for
- * this key alone (an own lease), sets result->own_lease to `id`, and result->left_ms to the time
- * left at `now_ms`.  For any other lease, changes nothing.  `now_ms` is a value of
- * statemachine_lease_clock. */
+/* Reports how long a key has left to live.  `id` is the key's lease.  If that lease is an own
+ * lease, sets result->own_lease to `id`, and result->left_ms to the time left at `now_ms`.  For any
+ * other lease, changes nothing.  `now_ms` is a value of statemachine_lease_clock. */
 MUST_CHECK enum err leases_report_time_left(struct statemachine *sm, uint64_t id, uint64_t now_ms,
                                             struct kv_result *result, uint64_t *work);
 /* Checks whether a COMMAND_END_LEASE may proceed.  Returns ERR_NO_LEASE if the lease does not
@@ -86,8 +85,8 @@ bool leases_is_lock_key(const struct statemachine *sm, struct slice key);
 /* Removes the lease `id` from memory and from disk.  The caller must first unbind all keys from the
  * lease.
  *
- * Does nothing if the lease is not in memory.  The leases that implement one key's time to live
- * (own_leases.h) are stored only on disk, and leases_remove_unused removes those. */
+ * Does nothing if the lease is not in memory.  Own leases are stored only on disk, and
+ * leases_remove_unused removes those. */
 void leases_drop(struct statemachine *sm, uint64_t id);
 /* Call when a put with a time to live has failed.  Removes the lease that leases_prepare created
  * for the put's key. */
@@ -96,8 +95,8 @@ void leases_discard(struct statemachine *sm, uint64_t id);
 /* Creates or checks `op->lease`, the lease to which the put `op` will bind its key.
  *   - If the put has a time to live, creates `op->lease` for that one key.  Returns ERR_BAD_REQUEST
  *     if the id is in use.
- *   - If `op->lease` is a lease that a client created for keys to share, returns the result of
- *     leases_authorize: the caller's auth `token` must be allowed to write every key of the lease.
+ *   - If `op->lease` is a granted lease, returns the result of leases_authorize: the caller's auth
+ *     `token` must be allowed to write every key of the lease.
  *   - Otherwise the put can only keep the lease that the key already has, `current`.  Returns
  *     ERR_NO_LEASE if `op->lease` differs from `current`. */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t current,
@@ -119,8 +118,7 @@ lease_undo_fn leases_undo_move;
  * no keys.  Does not check LEASES_MAX. */
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
 /* Creates a lease that is imported from etcd, with its full time to live.  The id may already exist
- * as a placeholder, a provisional lease that is removed with its last key.  The new lease then
- * replaces the placeholder.  Does not check LEASES_MAX. */
+ * as a placeholder.  The new lease then replaces the placeholder.  Does not check LEASES_MAX. */
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
 /* Gets rid of the leases that an import has copied from etcd earlier, but that have since ended
  * there.  Marks every lease to be removed once it has no keys.  The import then calls
@@ -133,10 +131,10 @@ void leases_reset_imported(struct statemachine *sm);
  * again with the same arguments until result->complete shows that the page is finished. */
 MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                      size_t bytes_max, struct list_result *result, uint64_t *work);
-/* Removes leases that implemented one key's time to live (own_leases.h), if that key was deleted or
- * got another lease.  Call it after each command, with the command's number of operations in
- * `n_ops`.  To stay short, one call removes at most `n_ops` leases for this command, plus a fixed
- * number for any backlog.  The cost is subtracted from the budget `*work`. */
+/* Removes own leases whose key was deleted or got another lease.  Call it after each command, with
+ * the command's number of operations in `n_ops`.  To stay short, one call removes at most `n_ops`
+ * leases for this command, plus a fixed number for any backlog.  The cost is subtracted from the
+ * budget `*work`. */
 MUST_CHECK enum err leases_remove_unused(struct statemachine *sm, uint32_t n_ops, uint64_t *work);
 /* Must be called after each applied entry.  Advances the lease clock. */
 void leases_applied(struct statemachine *sm, uint64_t *work);

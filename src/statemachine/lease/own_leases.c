@@ -1,8 +1,7 @@
 /* own_leases.c - stores the leases that belong to one key each, and their deadlines.
  *
  * A transaction that deletes a key may still fail, and the rollback must then give the key its old
- * deadline back.  So a lease that loses its key is only marked as *unused*.  It is removed later,
- * when a rollback is no longer possible.
+ * deadline back.  So a lease that loses its key is only marked as *unused*.
  *
  * One log entry can delete millions of keys, so a list of the unused leases might not fit in
  * memory.  They form a stack on disk instead, linked by `next_unused`.  A rollback undoes the

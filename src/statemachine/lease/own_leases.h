@@ -46,8 +46,7 @@ struct own_leases {
         uint64_t first_unused;
         /* When all times to live were last restarted, after a restore, a recovery or an import. */
         uint64_t all_restarted_ms;
-        /* The number of leases that are still stored although their key has expired.  When many
-         * keys expire at once, the keys are deleted first and their leases later. */
+        /* The number of orphaned leases. */
         uint64_t n_orphaned;
     } totals;
 
@@ -94,8 +93,8 @@ void own_leases_restart(struct own_leases *all, const struct own_lease *lease, u
 void own_leases_restart_all(struct own_leases *all, uint64_t now_ms);
 
 /* Call when the one key of `lease` is deleted or gets another lease.  A rollback may need `lease`
- * again, so it is not removed yet.  It is marked `is_unused`, and pushed on the stack of leases
- * that await own_leases_remove_unused. */
+ * again, so it is not removed yet.  It is marked `is_unused`, and pushed on the stack of unused
+ * leases. */
 void own_leases_release(struct own_leases *all, const struct own_lease *lease);
 /* Rolls back own_leases_release.  `lease` must be the top of the stack. */
 MUST_CHECK enum err own_leases_undo_release(struct own_leases *all, const struct own_lease *lease);

@@ -1,12 +1,7 @@
 /* claim_cache.c - speeds up the search for the first free job in a job queue.
  *
- * A job is a key.  A worker takes a job with KV_POP, which marks the job as *claimed* by creating a
- * second key, the *claim*.  Each KV_POP must get past all claimed jobs to find a free one.
- *
- * So the cache remembers key ranges in which all jobs are claimed, and KV_POP jumps over them.
- * Creating or deleting a job or its claim makes the job's range *stale*: the range may now have a
- * free job, or a different number of jobs.  The next KV_POP examines that range job by job.
- * claim_cache.h has an example. */
+ * claim_cache.h explains the idea, with an example.  A stale range may have a free job, or a
+ * different number of jobs, so the next KV_POP examines it job by job. */
 #include <statemachine/mvcc/claim_cache.h>
 
 #include <base/blob.h>
@@ -26,12 +21,10 @@ enum {
 struct job_range {
     /* The inclusive upper bound of the range. */
     struct blob *last;
-    /* The number of jobs in the range, or 0 if the range is stale.  It becomes stale when one of
-     * its jobs is created or deleted, or is claimed or released by a worker. */
+    /* The number of jobs in the range, or 0 if the range is stale. */
     uint32_t jobs;
-    /* The cost of reading these jobs without the cache.  A transaction is charged this cost against
-     * its read limit even if the cache lets it skip the jobs.  Caches differ between nodes, but the
-     * transaction must have the same outcome on all of them. */
+    /* The cost of reading these jobs without the cache, which a jump counts toward the
+     * transaction's read limit. */
     uint64_t read_cost;
 };
 
@@ -225,9 +218,9 @@ void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struc
         scan->has_overflowed = true;
         return;
     }
-    /* The scan has passed `scan->jobs` consecutive jobs (keys of the queue) that workers have
-     * already taken.  Cache them as one key range that ends at `job`, so that later scans can skip
-     * them.  The new range replaces any cached ranges that lie within it. */
+    /* The scan has passed `scan->jobs` consecutive jobs that workers have already taken.  Cache
+     * them as one key range that ends at `job`, so that later scans can skip them.  The new range
+     * replaces any cached ranges that lie within it. */
     size_t first_kept = find_range(queue, job);
     remove_ranges(queue, scan->next_range, first_kept);
     insert_range(queue, scan->next_range,

@@ -28,9 +28,8 @@ struct claim_cache {
     struct cached_queue *queues[CLAIM_CACHE_QUEUES_MAX]; /* The most recently used comes first. */
 };
 
-/* The progress of one pop (KV_POP) as it searches a queue for a job that no worker has claimed.
- * The caller must not create or delete keys during the scan.  A cache supports only one scan at a
- * time. */
+/* The progress of one pop (KV_POP) as it searches a queue for an unclaimed job.  The caller must
+ * not create or delete keys during the scan.  A cache supports only one scan at a time. */
 struct claim_scan {
     /* The cached key ranges of this queue's claimed jobs, or NULL if the queue is not cached. */
     struct cached_queue *queue;
@@ -58,7 +57,7 @@ struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice job_p
  * until the cache changes.
  *
  * Sets *read_cost to how much of the transaction's read limit the skipped jobs would have used.
- * The caller must still deduct that amount, so that the outcome does not depend on a node's cache.
+ * The caller must still deduct that amount.
  *
  * Returns an empty slice if `job` is not recorded as claimed.  The caller must then examine `job`
  * itself. */

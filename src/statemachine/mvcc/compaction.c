@@ -1,11 +1,10 @@
 /* compaction.c - advances the compaction revision, and deletes the old versions of keys that can
  * then no longer be read.
  *
- * The deletion is called the *sweep*.  A sweep reads the changes in order, up to a revision called
- * the *horizon*, which is the compaction revision or an earlier one.  Each change makes the
- * previous version of its key obsolete.  A delete before the horizon is itself obsolete too.  In
- * this example the horizon is 5, and each change begins with its position (revision, number within
- * the revision):
+ * A sweep reads the changes in order, up to the horizon, which is the compaction revision or an
+ * earlier one.  Each change makes the previous version of its key obsolete.  A delete before the
+ * horizon is itself obsolete too.  In this example the horizon is 5, and each change begins with
+ * its position (revision, number within the revision):
  *
  *   (2,0) a=1          removed, because (4,0) replaced it
  *   (2,1) b=1          removed, because (3,0) replaced it
@@ -46,9 +45,8 @@ enum {
     /* The estimated processor time, in the units of work.h, for one step of compacting the history.
      * It is charged for each change examined, and again for each obsolete row deleted. */
     WORK_SWEEP = WORK_ROW_MIN,
-    /* The maximum number of obsolete rows that are queued for deletion (4 MiB of memory).  Rows are
-     * queued so that they can be deleted in sorted order.  A full queue makes space by deleting the
-     * rows with the lowest revisions. */
+    /* The maximum number of obsolete rows that are queued for deletion (4 MiB of memory).  A full
+     * queue makes space by deleting the rows with the lowest revisions. */
     SWEEP_QUEUE_MAX = 256 * 1024,
     /* The maximum number of rows that sweep_change queues for deletion in one call.  Compacting a
      * put frees one row, the key's previous version.  Compacting a delete frees two: the previous
@@ -323,9 +321,8 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
         size_t estimated_size = walk->row.size;
         queue_for_deletion(mvcc, change.previous, estimated_size, false);
     }
-    /* A tombstone, the record of a delete, has `version` 0.  No reader needs one from before the
-     * oldest readable revision, `horizon`.  But keep a tombstone in `horizon` itself: a watch may
-     * start there, and must report it. */
+    /* A tombstone has `version` 0.  No reader needs one from before `horizon`.  But keep a
+     * tombstone in `horizon` itself: a watch may start there, and must report it. */
     bool is_obsolete_tombstone = change.version == 0 && change.at.revision < mvcc->horizon;
     if (is_obsolete_tombstone)
         queue_for_deletion(mvcc, change.at, walk->row.size, true);

@@ -22,8 +22,7 @@ MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint
 /* Raises the latest revision to `revision` without changing any key, and compacts all history
  * before that revision.  Even reads that are in progress can no longer see older revisions. */
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
-/* Schedules a sweep, which deletes the key versions that are needed only to read revisions below
- * `mvcc->horizon`.  The previous sweep must have finished.
+/* Schedules a sweep.  The previous sweep must have finished.
  *
  * First raises `mvcc->horizon` to min(`revision`, `mvcc->compacted`).  If that minimum is not above
  * the current horizon, the function does nothing. */

@@ -30,9 +30,8 @@
 #include <storage/state_store.h>
 
 enum {
-    /* Two methods take turns until either has counted the keys: one scans the range, and the other
-     * derives the count from the cached count of a similar range.  This is the budget for each
-     * method's first turn, in units of work.  It is enough to scan a small range. */
+    /* The budget for each counting method's first turn, in units of work.  It is enough to scan a
+     * small range. */
     FIRST_TURN_WORK = 256,
     /* Each turn must reopen its cursors, so turns grow longer to keep that overhead small.  A
      * counting method that has spent T work units so far gets FIRST_TURN_WORK + T /
@@ -170,8 +169,7 @@ static int find_difference(const struct counting *counting, const struct known_c
 }
 
 /* Corrects a cached count (`progress->cached`) whose key range differs from the requested range.
- * For example, if [c, z) is cached and [d, z) is requested, the keys in [c, d) are counted and
- * subtracted.  Sets *is_done when the correction is complete. */
+ * Sets *is_done when the correction is complete. */
 static enum err correct_for_bound(const struct counting *counting, struct count_progress *progress,
                                   uint64_t *work, bool *is_done)
 {
@@ -225,8 +223,7 @@ static enum err scan(const struct counting *counting, uint64_t *work)
 
 typedef enum err method_fn(const struct counting *counting, uint64_t *work);
 
-/* Runs `method`, which is scan or count_from_cache, for one short turn.  The two alternate because
- * either may be the faster way to count a range's keys.
+/* Runs `method`, which is scan or count_from_cache, for one short turn.
  *
  * The turn's cost, in units of work, is added to the method's total `*method_work`, and subtracted
  * from the caller's budget `*work`. */
@@ -247,11 +244,7 @@ static enum err take_turn(const struct counting *counting, method_fn *method, ui
     return err;
 }
 
-/* Continues counting the keys of a large range, and caches the result.
- *
- * There are two methods: scan the whole range, or take the cached count of a similar range and
- * count only the difference.  It is not known in advance which is faster, so they take turns until
- * one finishes. */
+/* Continues counting the keys of a large range, and caches the result. */
 static enum err continue_count(const struct counting *counting, uint64_t *work)
 {
     struct list_result *result = counting->result;

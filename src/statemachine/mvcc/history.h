@@ -8,9 +8,8 @@
 
 #include <stdint.h>
 
-/* Reads one page of the changes that `query` selects.  `*work` is a time budget in units of work,
- * which the function counts down.  If the budget runs out, the function returns OK early.  Call it
- * again with a new budget until result->complete is true. */
+/* Reads one page of the changes that `query` selects.  If the time budget `*work` runs out, the
+ * function returns OK early.  Call it again with a new budget until result->complete is true. */
 MUST_CHECK enum err mvcc_history(struct mvcc *mvcc, const struct history_query *query,
                                  struct history_result *result, uint64_t *work);
 

@@ -95,8 +95,7 @@ struct mvcc {
     /* The id of an ended lease whose keys are still being deleted, or 0 if there is none.  Reads
      * already treat those keys as gone (mvcc_publish_lease_end). */
     uint64_t ending_lease;
-    /* The oldest revision that this node can still read.  A background pass, the sweep, deletes the
-     * key versions that are needed only to read revisions below `horizon`. */
+    /* The oldest revision that this node can still read. */
     uint64_t horizon;
     /* The revision up to which the sweep has finished deleting old versions.  It is below `horizon`
      * while a sweep runs, and equal to `horizon` otherwise. */

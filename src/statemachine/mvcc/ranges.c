@@ -216,9 +216,8 @@ static enum err add_to_page(struct listing *listing, struct slice key, struct ve
 
 /* Adds `key` to the page, or only counts it if the query has `count_only`.
  *
- * A query with a delimiter groups keys into folders: with the delimiter "/", the keys "a/1" and
- * "a/2" yield the single item "a/".  For a key in a folder, the function adds or counts the folder
- * instead, and skips the folder's other keys. */
+ * For a key in a folder, the function adds or counts the folder instead, and skips the folder's
+ * other keys. */
 static enum err add_entry(struct listing *listing, struct slice key, struct version *version)
 {
     struct slice folder = folder_of(listing, key);
@@ -362,10 +361,10 @@ static enum err count_many(struct listing *listing)
 
 /* Speeds up a listing of a past revision, by trying an existing key before the deleted keys.
  *
- * With the delimiter "/", all keys "a/..." are listed as one item, the folder "a/".  Once visit()
- * finds one such key that existed at that revision, the listing skips the rest of the folder.  So
- * if the iterators `deleted` and `live` are in the same folder, try the live key first, even if it
- * sorts later.  If that key did not exist then, the caller continues with the deleted key. */
+ * Once visit() finds one key of a folder that existed at that revision, the listing skips the rest
+ * of the folder.  So if the iterators `deleted` and `live` are in the same folder, try the live key
+ * first, even if it sorts later.  If that key did not exist then, the caller continues with the
+ * deleted key. */
 static enum err try_live_key_first(struct listing *listing)
 {
     /* A filter must see each key once and in order, which this shortcut does not guarantee. */

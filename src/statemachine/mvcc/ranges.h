@@ -9,9 +9,8 @@
 #include <statemachine/statemachine_reads.h>
 #include <wire/kv.h>
 
-/* Lists or counts the keys that `query` selects, as they were at the point `view` in the history (a
- * revision, and a change within that revision).  Stops when the time budget `*work` is spent, so
- * call it again until `result->complete` is set.
+/* Lists or counts the keys that `query` selects, as of `view`.  Stops when the time budget `*work`
+ * is spent, so call it again until `result->complete` is set.
  *
  * statemachine_list calls this function for clients' list requests.  Transactions call it for each
  * key range that they use. */

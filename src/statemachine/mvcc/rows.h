@@ -95,13 +95,12 @@ enum {
 };
 
 /* Returns the most bytes that one row of the deadline index (see DEADLINE_KEY_SIZE) can add to the
- * state's file.  That index records when each key with a time to live expires. */
+ * state's file. */
 uint64_t deadline_charge(void);
 /* Returns the most bytes that deleting a key can add to the state's file.  This space is reserved
  * in advance, by the put that creates the key, so that a delete never fails for lack of space. */
 uint64_t delete_charge(size_t key_size);
-/* Returns the most bytes that a put can add to the state's file.  Returns 0 for a delete, because
- * the space for the delete was already counted when the key was created. */
+/* Returns the most bytes that a put can add to the state's file.  Returns 0 for a delete. */
 uint64_t change_row_charge(const struct change_row *change);
 /* Returns the extra bytes that importing a key (mvcc_import_put) can add to the state's file,
  * compared with an ordinary put.  An imported row goes into the middle of TABLE_REVISIONS, where

@@ -1,9 +1,9 @@
 /* tables.c - reads and writes rows through three layers.  From newest to oldest, they are the open
  * write buffer, the sealed write buffer that is being flushed, and the store.
  *
- * A walk is an iterator that merges the layers.  It keeps a position in each layer, and its current
- * key is whichever of the three keys comes first.  If several layers have that key, the row comes
- * from the newest layer, and the next step advances all of those layers. */
+ * A walk keeps a position in each layer, and its current key is whichever of the three keys comes
+ * first.  If several layers have that key, the row comes from the newest layer, and the next step
+ * advances all of those layers. */
 #include <statemachine/mvcc/tables.h>
 
 #include <base/encoding/text.h>

@@ -65,8 +65,7 @@ static inline void tables_free_copies_since(struct tables *tables, size_t n_copi
         tables->store->ops->release(tables->store, n_copies);
 }
 
-/* Clears `tables->gaps`, the cache of key ranges that are known to be empty, and frees its
- * memory. */
+/* Clears `tables->gaps` and frees its memory. */
 void tables_forget_gaps(struct tables *tables);
 
 /* Writes `row` under `key` in a replicated table, and updates the checksum tables->sum.  `old` must
@@ -111,16 +110,16 @@ struct walk {
     enum state_table table;
     struct walk_range range;
     const struct state_store_ops *ops;
-    /* The walk's position in each of the two write buffers: first the open one, then the sealed one
-     * that is being flushed.  An element is NULL if its buffer has no further key in the range. */
+    /* The walk's position in each of the two write buffers: first the open one, then the sealed
+     * one.  An element is NULL if its buffer has no further key in the range. */
     struct buffer_entry *nodes[2];
     struct state_cursor *cursor;
     /* True if the store's cursor is on a row within the range.  `store_key` and `store_row` then
      * hold that row. */
     bool store_has_row;
     struct slice store_key, store_row;
-    /* Says which layers have a row at `key`: bit 0 for the write buffer that takes new writes, bit
-     * 1 for the write buffer that is being flushed, and bit 2 for the store. */
+    /* Says which layers have a row at `key`: bit 0 for the open write buffer, bit 1 for the sealed
+     * one, and bit 2 for the store. */
     unsigned sources;
 };
 

@@ -14,8 +14,8 @@
 #include <statemachine/mvcc/key_gaps.h>
 #include <statemachine/mvcc/work.h>
 
-/* A scan may record a run of deleted keys as a gap, which later scans jump over.  The jump costs
- * one lookup, so a run is recorded only if stepping through it cost at least that much. */
+/* The jump over a gap costs one lookup, so a run of deleted keys is recorded as a gap only if
+ * stepping through it cost at least that much. */
 enum { GAP_WORK_MIN = WORK_LOOKUP };
 
 /* Moves `walk` past the deleted key that it is on.  If that key lies in a range that `gaps` records

@@ -8,8 +8,8 @@
 
 #include <stdint.h>
 
-/* Advances the iterator `walk` past any tombstones: deleted keys that are kept in memory until the
- * next flush to LMDB.  `walk` must be over TABLE_KEYS or a table of leases.
+/* Advances the iterator `walk` past any tombstones.  `walk` must be over TABLE_KEYS or a table of
+ * leases.
  *
  * Subtracts the time spent from the budget `*work`, in units of work.  If the budget reaches 0,
  * `walk` may still be on a tombstone. */

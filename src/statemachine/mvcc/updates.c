@@ -86,9 +86,8 @@ static struct index_row index_row_of(const struct change_row *change)
 
 /* ---- puts and deletes */
 
-/* Returns a checksum of one put.  `mvcc->puts_sum` adds up these checksums for all puts ever made.
- * By comparing that sum, nodes detect differences in old versions of keys, and not only in current
- * values. */
+/* Returns a checksum of one put.  `mvcc->puts_sum` adds up these checksums for all puts ever
+ * made. */
 static uint64_t put_checksum(struct slice key, const struct index_row *row)
 {
     return checksum(row->value_checksum + row->at.revision + row->lease, key);

@@ -1,5 +1,4 @@
-/* versions.c - finds the version that a key had at a given point in the history of changes.  That
- * point is a revision and a change number within the revision.  The code calls it the *view*.
+/* versions.c - finds the version that a key had at a given point in the history of changes.
  *
  * Each change of a key links to the key's previous change.  The search starts at the key's latest
  * change, which TABLE_KEYS or TABLE_DELETED points to.  It follows the links until it reaches a
@@ -16,9 +15,9 @@
 
 #include <sys/param.h>
 
-/* To read a key at an old revision, we step backward through the key's changes.  Most reads need no
- * more than this many steps.  A read that needs more uses TABLE_VERSIONS, a sparse index of the
- * changes, to jump further back. */
+/* Most reads of an old revision need no more than this many steps backward through the key's
+ * changes.  A read that needs more uses TABLE_VERSIONS, a sparse index of the changes, to jump
+ * further back. */
 enum { STEPS_BEFORE_SHORTCUT = 2 };
 
 struct version version_of(const struct change_row *change)
@@ -120,9 +119,8 @@ enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct
 /* Speeds up a search backward through a long history of `key`.  The search is now at the change
  * *at, and is looking for the key's version as of the earlier point `view`.
  *
- * TABLE_VERSIONS is a sparse index of the key's changes.  This function moves *at back to the
- * oldest indexed change at or after `view`.  If no indexed change lies between `view` and *at, it
- * leaves *at unchanged. */
+ * This function moves *at back to the oldest change at or after `view` that is indexed in
+ * TABLE_VERSIONS.  If no indexed change lies between `view` and *at, it leaves *at unchanged. */
 static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct kv_position *at, uint64_t *work)
 {
@@ -144,9 +142,8 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
     return err;
 }
 
-/* Moves *link back to the latest change of `key` that lies before `view`, a position in the
- * history.  It gets there by following the link from each change to the key's previous change.  If
- * the key has no change before `view`, link->at.revision becomes 0. */
+/* Moves *link back to the latest change of `key` that lies before `view`.  If the key has no change
+ * before `view`, link->at.revision becomes 0. */
 static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                             struct change_link *link, uint64_t *work)
 {

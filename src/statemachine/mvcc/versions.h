@@ -1,7 +1,4 @@
-/* versions.h - finds the version that a key had at a given point in the store's history.
- *
- * The parameter `view` names that point by a revision and the number of a change within that
- * revision (struct kv_position in kv.h).  A read at `view` sees all changes before that point. */
+/* versions.h - finds the version that a key had at a given point in the store's history. */
 #ifndef STATEMACHINE_MVCC_VERSIONS_H
 #define STATEMACHINE_MVCC_VERSIONS_H
 
@@ -20,8 +17,8 @@ struct version {
     struct slice value;
 };
 
-/* Finds the version of `key` that was current at the position `view` in the history.  Returns
- * ERR_KEY_NOT_FOUND if the key did not exist then.  Call mvcc_read_value to get the value. */
+/* Finds the version of `key` that was current at `view`.  Returns ERR_KEY_NOT_FOUND if the key did
+ * not exist then.  Call mvcc_read_value to get the value. */
 MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct version *out, uint64_t *work);
 /* The second half of mvcc_find, for a caller that has already looked up `from`, the position of the
@@ -55,8 +52,8 @@ MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct 
  * probably will too.  Does nothing if the state fits into memory. */
 MUST_CHECK enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range,
                                          struct slice after, uint64_t n, uint64_t *work);
-/* Reads the change at `at`, which is a revision and a change number within it.  Returns ERR_CORRUPT
- * if there is no change there, or if `key` is not empty and the change belongs to another key. */
+/* Reads the change at `at`.  Returns ERR_CORRUPT if there is no change there, or if `key` is not
+ * empty and the change belongs to another key. */
 MUST_CHECK enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
                                      struct change_row *out, uint64_t *work);
 struct version version_of(const struct change_row *change);
@@ -64,8 +61,7 @@ struct kv_item version_item(struct slice key, const struct version *version, boo
 
 /* The deletion of a large range, or of a lease's keys, takes effect for readers before all of the
  * keys are actually removed (mvcc_publish_range_delete and mvcc_publish_lease_end).  These two
- * functions return true if a read must treat a key as deleted for that reason.  `view` is the point
- * in the history at which the read takes place. */
+ * functions return true if a read must treat a key as deleted for that reason. */
 bool mvcc_is_in_deleting_range(const struct mvcc *mvcc, struct kv_position view, struct slice key);
 bool mvcc_has_ending_lease(const struct mvcc *mvcc, struct kv_position view,
                            const struct index_row *row);

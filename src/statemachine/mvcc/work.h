@@ -21,8 +21,7 @@ enum {
     WORK_PERMISSION = 8,   /* The cost of finding a key in a client's permissions. */
     WORK_READ_BYTES = 256, /* One unit of work verifies and copies this many bytes. */
     WORK_MATCH_STEPS = 16, /* The cost of this many steps of pattern_matches is 1. */
-    /* The store splits a key into fragments of KEY_FRAGMENT_SIZE bytes.  This is the extra cost of
-     * each fragment after the first. */
+    /* The extra cost of each fragment of a key (KEY_FRAGMENT_SIZE) after the first. */
     WORK_FRAGMENT = 4 * WORK_LOOKUP,
 };
 
@@ -31,8 +30,8 @@ static inline uint64_t key_extra_fragments(struct slice key)
     return key.size > KEY_FRAGMENT_SIZE ? (key.size - 1) / KEY_FRAGMENT_SIZE : 0;
 }
 
-/* Returns the extra processor time that finding or skipping `key` takes, compared with a short key.
- * The unit is about 50 ns. */
+/* Returns the extra processor time that finding or skipping `key` takes, compared with a short
+ * key. */
 static inline uint64_t key_extra_work(struct slice key)
 {
     return WORK_FRAGMENT * key_extra_fragments(key);
@@ -52,10 +51,10 @@ static inline uint64_t store_work(const struct state_store *store)
     return disk_wait + key_checksums;
 }
 
-/* Subtracts `amount` from the budget `*work`, which counts units of work.  Also subtracts the time
- * that the store has spent since the last call on two things that only the store can measure:
- * waiting for the disk, and verifying the checksums of long keys.  Every loop that reads rows must
- * call this function.  Otherwise a slow disk would make the loop run far beyond its budget. */
+/* Subtracts `amount` from the budget `*work`.  Also subtracts the time that the store has spent
+ * since the last call on two things that only the store can measure: waiting for the disk, and
+ * verifying the checksums of long keys.  Every loop that reads rows must call this function.
+ * Otherwise a slow disk would make the loop run far beyond its budget. */
 static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
 {
     uint64_t total = store_work(mvcc->tables.store);

@@ -30,8 +30,7 @@ enum {
     NEIGHBOUR_REVISIONS = 4,
 };
 
-/* Compares the keys of two tree nodes.  Each node caches the first bytes of its key in `head`,
- * padded with zeros.  The heads usually decide the order. */
+/* Compares the keys of two tree nodes.  Their `head` fields usually decide the order. */
 static inline int node_compare(const struct buffer_entry *a, const struct buffer_entry *b)
 {
     for (int i = 0; i < BUFFER_HEAD_WORDS; i++)

@@ -127,9 +127,8 @@ static bool can_fail(const struct kv_op *op)
     return !is_guard_or_skip(op->type) && !is_plain_delete;
 }
 
-/* Returns true if the transaction needs a trial run: a cheap rehearsal that finds out whether the
- * transaction would fail.  The trial is always rolled back, and the real run follows only if the
- * trial succeeded. */
+/* Returns true if the transaction needs a trial run.  The trial is always rolled back, and the real
+ * run follows only if the trial succeeded. */
 static bool needs_trial(const struct command *command)
 {
     bool deletes_range = false;
@@ -140,9 +139,9 @@ static bool needs_trial(const struct command *command)
          * likes.  So find the failure in a trial run, which only simulates the range delete. */
         if (deletes_range && can_fail(op))
             return true;
-        /* A revert, which restores keys to earlier values, can fail at any key or for lack of
-         * space.  A trial run finds such a failure without writing any key.  A client's preview of
-         * a revert (`dry_run`) writes nothing anyway, so it needs no trial. */
+        /* A revert can fail at any key or for lack of space.  A trial run finds such a failure
+         * without writing any key.  A client's preview of a revert (`dry_run`) writes nothing
+         * anyway, so it needs no trial. */
         if (op->type == KV_REVERT && !op->dry_run)
             return true;
         if (op->type == KV_DELETE && op->scope != SCOPE_KEY)
@@ -204,9 +203,8 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work, NULL };
-    /* A transaction runs in two passes.  The first evaluates the guards (conditions), and sets the
-     * result type of each operation in a branch not taken to KV_SKIP.  The second pass
-     * (`has_run_guards`) runs only the remaining operations. */
+    /* The first pass evaluates the guards, and the second (`has_run_guards`) runs only the
+     * operations that they have not marked as KV_SKIP. */
     if (run->has_run_guards && is_guard_or_skip(step.result->type)) {
         run->next++;
         return OK;

@@ -43,17 +43,15 @@ struct program_run {
      * reverts keys to an earlier revision. */
     uint64_t oldest;
     uint32_t changes; /* How many puts and deletes the transaction has made so far. */
-    /* How much space a KV_REVERT, which restores keys to earlier values, will need.  The revert
-     * checks this total against the available space before it writes, so that it cannot run out
-     * halfway. */
+    /* How much space a KV_REVERT will need.  The revert checks this total against the available
+     * space before it writes, so that it cannot run out halfway. */
     struct growth growth;
     /* True once the first pass over the operations has ended.  That pass changes no keys.  It
      * evaluates the guards, which select the branches to run.  The operations in the other branches
      * are marked as KV_SKIP in `outcome.results`. */
     bool has_run_guards;
-    /* True during a trial run: a cheap run of the transaction that finds out whether it would fail,
-     * and is then rolled back.  needs_trial in program.c explains which transactions get a trial
-     * run. */
+    /* True during a trial run, which is cheap and is always rolled back.  needs_trial in program.c
+     * explains which transactions get a trial run. */
     bool is_trial;
     uint32_t next; /* The index of the operation that is running, or that runs next. */
     /* True if the operation at index `next` has handled only part of its range of keys, and must be
@@ -65,8 +63,8 @@ struct program_run {
      * page. */
     size_t page_at;
     uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
-    /* The progress of the current KV_POP as it scans a queue's keys (jobs) for one that no worker
-     * has claimed.  The scan uses a cache to skip claimed jobs (claim_cache.h). */
+    /* The progress of the current KV_POP as it scans a queue for an unclaimed job.  The scan uses a
+     * cache to skip claimed jobs (claim_cache.h). */
     struct claim_scan claim_scan;
     /* The last key of a run of jobs that the cache knows to be claimed.  The pop continues its scan
      * after this key.  Empty if there is nothing to skip. */
@@ -84,8 +82,7 @@ struct program_run {
      * `read_left` becomes negative. */
     int64_t read_max, read_left;
     /* `hidden` lists the `n_hidden` range deletes of a trial run, as indexes into the command's
-     * `ops`.  A trial run only tests whether the transaction would fail.  So the keys in these
-     * ranges stay stored, and later scans in the trial skip them. */
+     * `ops`.  The keys in these ranges stay stored, and later scans in the trial skip them. */
     uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX];
     /* The results so far.  Once `outcome.err` is set, the transaction is being rolled back. */
     struct command_result outcome;

@@ -6,8 +6,7 @@
 #include <base/err.h>
 #include <statemachine/txn/steps.h>
 
-/* Runs or continues a KV_REVERT, which restores keys to earlier values.  Call again as long as
- * `step->run->is_range_unfinished` is set.
+/* Runs or continues a KV_REVERT.  Call again as long as `step->run->is_range_unfinished` is set.
  *
  * Unless the revert is a `dry_run`, program.c makes two complete passes.  The first, with
  * `step->run->is_trial` set, writes nothing and makes all checks, such as for free space.  The

@@ -136,8 +136,8 @@ static struct kv_position current_view(const struct program_run *run)
     return (struct kv_position){ run->revision + 1, run->changes };
 }
 
-/* Subtracts `work` from the estimated processor time (work.h) that the transaction may still spend
- * on reading.  Returns ERR_TOO_LARGE once that read limit is exceeded. */
+/* Subtracts `work` from the transaction's read limit.  Returns ERR_TOO_LARGE once that limit is
+ * exceeded. */
 static enum err count_read(const struct step *step, uint64_t work)
 {
     step->run->read_left -= (int64_t)work;
@@ -200,8 +200,8 @@ static enum err count_result_bytes(const struct step *step, size_t old_size)
     return is_logged ? charges_check_result(step->sm, run->outcome.n, run->values.size) : OK;
 }
 
-/* Stores the remaining time of `lease` in the operation's result, if `lease` is the implicit lease
- * of a key that was written with a TTL (own_leases.h).  Does nothing for other leases. */
+/* Stores the remaining time of `lease` in the operation's result, if `lease` is an own lease
+ * (own_leases.h).  Does nothing for other leases. */
 static enum err report_time_left(const struct step *step, uint64_t lease)
 {
     return leases_report_time_left(step->sm, lease, step->run->lease_clock_ms, step->result,
@@ -219,9 +219,9 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
     growth_add_put(&growth, key.size, old, value.size, lease != 0);
-    /* A trial run only tests whether the transaction would fail, and leaves the keys of deleted
-     * ranges stored.  Those keys still count toward the quota, which could refuse a put that fits
-     * in the real run.  So in a trial, let the put use no quota. */
+    /* A trial run leaves the keys of deleted ranges stored.  Those keys still count toward the
+     * quota, which could refuse a put that fits in the real run.  So in a trial, let the put use no
+     * quota. */
     if (step->run->is_trial)
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
@@ -419,9 +419,8 @@ static bool covers(const struct kv_op *range, struct slice key)
 /* Returns true if `key` is still stored, but counts as deleted by one of this transaction's range
  * deletes.  `revision` is the revision of the key's last change.
  *
- * This happens only in a trial run, which finds out whether the transaction would fail and is then
- * rolled back.  To save time, a trial run records a deleted range in `run->hidden`, and leaves the
- * range's old keys stored.
+ * This happens only in a trial run.  To save time, a trial run records a deleted range in
+ * `run->hidden`, and leaves the range's old keys stored.
  *
  * `run->revision` is the revision at which the transaction began.  A newer key is never hidden: the
  * transaction wrote it, and even a trial run really deletes such keys. */
@@ -448,8 +447,7 @@ static enum err delete_if_in_range(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* Simulates a range delete in a trial run, which only tests whether the transaction would fail.
- * The keys in the range are treated in two ways:
+/* Simulates a range delete in a trial run.  The keys in the range are treated in two ways:
  *   - Keys that the transaction looks up directly, or has written, are really deleted.  The
  *     rollback at the end of the trial restores them.
  *   - All other keys stay stored, and are only hidden.  The delete joins the list `run->hidden`,
@@ -477,9 +475,9 @@ static enum err simulate_range_delete(const struct step *step)
         bool names_a_key = op->type != KV_SKIP && op->scope == SCOPE_KEY;
         if (names_a_key)
             err = delete_if_in_range(step, op->key);
-        /* An earlier append may have created a queue item, and an earlier pop a key that marks an
-         * item as taken.  Their results list those keys.  `run->hidden` hides only keys that
-         * predate the transaction, so really delete the new keys that are in the range. */
+        /* An earlier append may have created a queue item, and an earlier pop a claim.  Their
+         * results list those keys.  `run->hidden` hides only keys that predate the transaction, so
+         * really delete the new keys that are in the range. */
         bool may_have_created_key = (op->type == KV_APPEND || op->type == KV_POP) && size > 0;
         if (may_have_created_key)
             for (struct slice items = slice_of(run->values.bytes + at, size);
@@ -547,7 +545,7 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     const struct step *step = arg;
     const struct program_run *run = step->run;
     /* Skip a key that counts as deleted but is still stored.  Such keys exist in a trial run, which
-     * only tests whether the transaction would fail, and so merely simulates range deletes. */
+     * merely simulates range deletes. */
     if (is_hidden(step, key, version->row.at.revision))
         *choice = LIST_SKIP;
     /* A get reads a key's value only while its result has fewer keys than the limit, op->number.
@@ -573,8 +571,8 @@ static enum err on_searched_key(const void *arg, struct slice key, struct versio
     if (step->pattern != NULL && !mvcc_matches(step->pattern, key, &match_work))
         *choice = LIST_SKIP;
     work_spend(step->work, match_work);
-    /* With a delimiter such as "/", the keys "a/1" and "a/2" are listed as the one item "a/".  Each
-     * item costs a search for the delimiter, and a seek past the other keys with that prefix. */
+    /* Each folder costs a search for the delimiter, and a seek past the other keys with that
+     * prefix. */
     if (*choice == LIST_ADD && step->op->delimiter.size > 0)
         delimiter_work = delimiter_search_work(step->op->delimiter, key.size) + WORK_LOOKUP +
                          key_extra_work(key);
@@ -583,9 +581,8 @@ static enum err on_searched_key(const void *arg, struct slice key, struct versio
 }
 
 /* Lists the keys in the range of `query` that match the pattern op->match.  If op->delimiter is
- * set, keys are grouped as in a directory listing: for example, "/" makes "a/1" and "a/2" the one
- * item "a/".  The result goes to step->run->page.  Sets step->run->is_range_unfinished if the time
- * budget runs out first. */
+ * set, keys are grouped into folders.  The result goes to step->run->page.  Sets
+ * step->run->is_range_unfinished if the time budget runs out first. */
 static enum err list_searched(const struct step *step, struct list_query query)
 {
     const struct kv_op *op = step->op;
@@ -649,9 +646,7 @@ static struct slice first_key_of_page(const struct program_run *run)
 
 /* Makes sure that no old row of `key` is stored.  Call this before creating `key`.
  *
- * An old row can exist in a trial run, which tests whether the transaction would fail and is then
- * rolled back.  In such a run, a range delete leaves the keys stored, and only hides them from
- * scans. */
+ * An old row can exist in a trial run, where a range delete only hides the keys from scans. */
 static enum err delete_if_hidden(const struct step *step, struct slice key)
 {
     struct version hidden;
@@ -733,11 +728,7 @@ static struct slice leading_padding(struct slice text)
 }
 
 /* Returns a key for a new queue item that sorts after `last`, the queue's highest key.  The key is
- * stored in `buf`.
- *
- * For example, let `last` be "q/zebra".  A key made of just the queue's prefix and the revision,
- * such as "q/0042", would sort before it.  So the function inserts "~" as padding, and returns
- * "q/~0042". */
+ * stored in `buf`. */
 static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
 {
     const char *name = (const char *)last.data + step->op->key.size;
@@ -780,8 +771,8 @@ static enum err append(const struct step *step)
     return key.size <= KEY_SIZE_MAX ? create(step, key) : ERR_TOO_LARGE;
 }
 
-/* Builds the name of the key that marks the queue item `job` as claimed by a worker.  Returns the
- * name, which is stored in `buf`, or an empty slice if it would be too long.
+/* Builds the name of the claim on the queue item `job`.  Returns the name, which is stored in
+ * `buf`, or an empty slice if it would be too long.
  *
  * The name is the prefix op->to followed by `job`, such as "taken/" + "jobs/mail/7".  The queue's
  * prefix is not stripped from `job`, so that pops from "jobs/" and from "jobs/mail/" build the same
@@ -795,8 +786,8 @@ static struct slice claim_key(const struct kv_op *op, struct slice job,
     return slice_of(buf, op->to.size + job.size);
 }
 
-/* Sets *is_free to true if the queue item `job` can be claimed.  A worker claims an item by
- * creating a marker key (claim_key), so the item is free if its marker does not exist. */
+/* Sets *is_free to true if the queue item `job` can be claimed.  The item is free if its claim
+ * (claim_key) does not exist. */
 static enum err check_claim(const struct step *step, struct slice job, bool *is_free)
 {
     unsigned char buf[KEY_SIZE_MAX];
@@ -804,7 +795,7 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     struct version version;
     *is_free = false;
     if (claim.size == 0)
-        return OK; /* The marker's name would be too long, so this item cannot be claimed. */
+        return OK; /* The claim's name would be too long, so this item cannot be claimed. */
     enum err err = count_read(step, WORK_LOOKUP + key_extra_work(claim));
     if (err == OK)
         err = mvcc_find(&step->sm->mvcc, current_view(step->run), claim, &version, step->work);
@@ -876,8 +867,8 @@ static enum err on_queue_key(const void *arg, struct slice job, struct version *
 }
 
 /* Takes the queue item with the key `job`, and adds it to the result of a KV_POP.  If op->to is
- * empty, the item is deleted.  Otherwise the item stays in the queue, and the pop marks it as taken
- * by creating a "claim": a key with the prefix op->to. */
+ * empty, the item is deleted.  Otherwise the item stays in the queue, and the pop creates a claim
+ * with the prefix op->to. */
 static enum err take(const struct step *step, struct slice job)
 {
     const struct kv_op *op = step->op;
@@ -915,8 +906,8 @@ static bool sees_latest_keys(const struct step *step)
 /* Runs a KV_POP, which takes the first available job (a key) from a queue, and by default deletes
  * it.
  *
- * If the pop has a key prefix in op->to, it instead marks the job as taken by creating a key under
- * that prefix (a "claim").  For such a pop, a job that already has a claim is not available.
+ * If the pop has a key prefix in op->to, it instead creates a claim under that prefix.  For such a
+ * pop, a job that already has a claim is not available.
  *
  * With `dry_run`, the pop takes nothing.  It sets run->available_jobs to the number of available
  * jobs, but stops counting at op->number. */

@@ -30,7 +30,7 @@ struct step {
 };
 
 /* Runs one operation's checks, before the transaction changes anything.
- *   - For a KV_GUARD, an operation that only tests a condition, evaluates the condition.
+ *   - For a KV_GUARD, evaluates the condition.
  *   - For a range delete, counts the range's keys toward the transaction's read limit.  A delete
  *     that exceeds the limit thus fails before it has deleted any key.
  *   - For other operations, does nothing. */

@@ -282,8 +282,7 @@ enum err create_environments(const char *path, const struct creation *creation,
         return err;
     }
     files_sync(&code, path, CREATING_DIRECTORY);
-    /* Make the folder `creating` durable before moving `state` and `log` out of it.  After a crash,
-     * the next start sees from that folder that the creation is unfinished. */
+    /* Make the folder `creating` durable before moving `state` and `log` out of it. */
     files_sync(&code, path, ".");
     files_move(&code, path, CREATING_DIRECTORY "/state", "state");
     files_sync(&code, path, ".");

@@ -215,8 +215,8 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
     if (found.log)
         return open_existing(dir, identity, found.state, check, why);
     warn_of_other_files(path, &found);
-    /* The new directory needs a random id, `incarnation`.  `incarnation_chosen` means that the node
-     * is joining a cluster and has already sent it an incarnation, so keep that one.
+    /* `incarnation_chosen` means that the node is joining a cluster and has already sent it an
+     * incarnation, so keep that one.
      *
      * If a joining node crashed now, its restart could take the empty directory for a first start,
      * and create a new cluster.  The marker JOINING_FILE prevents that. */
@@ -226,8 +226,8 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
         return err;
-    /* Each directory needs its own random id (`incarnation`).  Clear the flag, so that a later call
-     * with the same `identity` generates a new id instead of reusing this one. */
+    /* Each directory needs its own incarnation.  Clear the flag, so that a later call with the same
+     * `identity` generates a new id instead of reusing this one. */
     identity->incarnation_chosen = false;
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, why);
@@ -255,10 +255,9 @@ static enum err ensure_directory(const char *path, struct contents *found, struc
 
 /* Frees some disk blocks, so that the node can start on a full disk.
  *
- * If a file system snapshot shares a data file's blocks, each write to the file needs a new block,
- * even an overwrite.  A full disk has none.  But the blocks that were preallocated beyond the
- * file's end belong to no snapshot, so this function gives them back to the file system.  It does
- * that only if it can lock the directory, because a running node still needs those blocks. */
+ * The blocks that were preallocated beyond a data file's end belong to no file system snapshot, so
+ * this function gives them back to the file system.  It does that only if it can lock the
+ * directory, because a running node still needs those blocks. */
 void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };

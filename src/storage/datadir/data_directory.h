@@ -44,7 +44,7 @@ enum startup_check data_directory_check_due(const char *path);
  * function may be called in a signal handler. */
 bool data_directory_request_check(const char *path);
 /* Opens and locks the data directory `path`, and creates it if necessary.  `identity` describes
- * this node.  The function stores the directory's unique id (its incarnation) in `identity`.
+ * this node.  The function stores the directory's incarnation in `identity`.
  *
  * Fails with ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE or ERR_CORRUPT, and `why` then says
  * what to do.  A damaged log gives ERR_CORRUPT.  A damaged state is not an error, because the node
@@ -107,9 +107,8 @@ struct restore_announcement {
     /* How many directories were created: the data directory itself, and its missing parents. */
     unsigned directories_made;
 };
-/* Creates the directory `path` if necessary, and puts the marker file RESTORING_FILE in it.  A node
- * that finds the marker does not create an empty cluster there.  Returns ERR_FOREIGN if `path`
- * already holds a node's data.
+/* Creates the directory `path` if necessary, and puts the marker file RESTORING_FILE in it.
+ * Returns ERR_FOREIGN if `path` already holds a node's data.
  *
  * Call this function before verifying the backup.  Verifying can take minutes, and if the restore
  * is interrupted meanwhile, the marker must already exist.

@@ -75,8 +75,7 @@ struct plan {
      * they can still be used. */
     bool has_damaged_meta;
     bool unsupported; /* True if an entry of the old log needs a newer version of this program. */
-    /* The feature level at which the old cluster ran (cluster_version.h).  The new cluster keeps
-     * it. */
+    /* The old cluster's version (cluster_version.h).  The new cluster keeps it. */
     uint64_t cluster_version;
 
     /* `txn` is the LMDB transaction that creates the new log.  `entries` is the new log's database
@@ -360,8 +359,7 @@ static void choose_identity(struct plan *plan)
         random_bytes(&identity->id, sizeof identity->id);
     }
     struct lineage lineage = identity_lineage(old);
-    /* `lineage.origin` is the id of the cluster in which the data began, before any restore or
-     * recovery.  Both the log and the state record that id.  `old` was read from the log, which may
+    /* Both the log and the state record `lineage.origin`.  `old` was read from the log, which may
      * be damaged or lost, so prefer the id from the state. */
     if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;

@@ -12,9 +12,8 @@
 bool marker_is_name(const char *name);
 /* Creates the empty file `name` in `path` durably, unless it exists. */
 MUST_CHECK enum err marker_create(const char *path, const char *name, struct error_text *why);
-/* Removes both marker files (RESTORING_FILE and JOINING_FILE).  Call this once the directory `path`
- * contains a node's data.  Failures are ignored, because the markers have no effect in a directory
- * with data. */
+/* Removes both marker files.  Call this once the directory `path` contains a node's data.  Failures
+ * are ignored, because the markers have no effect in a directory with data. */
 void marker_remove_all(const char *path);
 
 #endif

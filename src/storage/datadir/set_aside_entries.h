@@ -11,9 +11,8 @@
 struct data_directory;
 struct set_aside;
 
-/* Saves the log entries that installing a snapshot is about to erase.  The entries that follow the
- * position `aside->after` are copied durably to a new log.  A repeated call replaces the copy.
- * `env` is the node's log, and `entries` is its database of entries.
+/* Copies the entries that follow the position `aside->after` durably to a new log.  A repeated call
+ * replaces the copy.  `env` is the node's log, and `entries` is its database of entries.
  *
  * The new log goes into a subfolder of `dir`, which depends on `aside->what`:
  *   - For SET_ASIDE_ENTRIES, into SET_ASIDE_ENTRIES_DIRECTORY.

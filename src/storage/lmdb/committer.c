@@ -286,22 +286,19 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* A large delete may free more pages than one commit can record in LMDB's free list.  The page
- * numbers then wait in `committer->unlisted`.  Returns how many of them the next commit should
- * record. */
+/* Returns how many of the pages in `committer->unlisted` the next commit should record in LMDB's
+ * free list. */
 static size_t pages_to_list(const struct committer *committer)
 {
     size_t ids_per_page = lmdb_page_bytes(committer->env) / sizeof(size_t);
-    /* LMDB stores the ids of all pages that a commit frees in one row.  A row larger than a page
-     * needs adjacent free pages, which a full file may lack.  So fill at most half a page with ids
-     * from `unlisted`, and leave the other half for the ids of pages that the commit itself
-     * frees. */
+    /* The row of freed pages must fit into one page.  So fill at most half a page with ids from
+     * `unlisted`, and leave the other half for the ids of pages that the commit itself frees. */
     return MIN(committer->n_unlisted, ids_per_page / 2);
 }
 
-/* A committer_build_fn for a transaction that changes no data.  `committer->unlisted` holds pages
- * that are free, but not yet on LMDB's free list.  This function records in LMDB that the
- * transaction has freed some of those pages, so that the commit adds them to the list. */
+/* A committer_build_fn for a transaction that changes no data.  This function records in LMDB that
+ * the transaction has freed some of the pages in `committer->unlisted`, so that the commit adds
+ * them to the free list. */
 static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     const struct committer *committer = arg;

@@ -1,5 +1,4 @@
-/* loop_reader.c - lends LMDB read transactions to the event loop.  Beginning a transaction can
- * block on the disk, so the writer thread does that on the loop's behalf.
+/* loop_reader.c - lends LMDB read transactions to the event loop.
  *
  * There are three transactions, which are reused.  One reads the latest commit.  The event loop may
  * still be using a second, older one.  So the third is always free for the writer thread to renew

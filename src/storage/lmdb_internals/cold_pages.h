@@ -1,6 +1,5 @@
 /* cold_pages.h - finds which leaf page an LMDB lookup will read, and whether that page is cold,
- * without touching the page.  A page is cold if it is not in the page cache, so that reading it
- * would wait for the disk.
+ * without touching the page.
  *
  * The results are only hints.  If the tree is damaged, or the file's page size is not the system's,
  * these functions report no cold page. */

@@ -33,9 +33,8 @@ int env_files_allocate_lock(const char *path, const char *name)
     return code;
 }
 
-/* Sets close-on-exec on LMDB's two descriptors of the data file, which LMDB 0.9.24 opens without
- * O_CLOEXEC.  mdb_env_get_fd returns only one of them, so this function searches /proc/self/fd for
- * the other. */
+/* LMDB 0.9.24 opens its two descriptors of the data file without O_CLOEXEC.  mdb_env_get_fd returns
+ * only one of them, so this function searches /proc/self/fd for the other. */
 int env_files_close_on_exec(MDB_env *env)
 {
     struct stat data_file, other;
@@ -46,8 +45,8 @@ int env_files_close_on_exec(MDB_env *env)
         return errno;
     DIR *all = opendir("/proc/self/fd");
     if (all == NULL)
-        /* LMDB opens the data file twice.  Without /proc, the second descriptor cannot be found, so
-         * child processes will inherit it.  That is too minor to report as an error. */
+        /* Without /proc, the second descriptor cannot be found, so child processes will inherit it.
+         * That is too minor to report as an error. */
         return 0;
     while (code == 0 && (entry = readdir(all)) != NULL) {
         /* Stat the entry in /proc, not the descriptor.  Another thread may be opening or closing

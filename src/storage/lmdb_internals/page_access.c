@@ -66,9 +66,8 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
 
 /* ---- The list of free pages */
 
-/* The data file may end before the last page that LMDB has allocated.  That is harmless if all the
- * missing pages are free.  count_free uses this struct to count the missing pages that are in
- * LMDB's free list. */
+/* count_free uses this struct to count the pages beyond the end of the data file that are in LMDB's
+ * free list. */
 struct missing {
     MDB_env *env;
     MDB_txn *txn;

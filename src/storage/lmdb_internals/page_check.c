@@ -106,7 +106,7 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
 static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
 {
     /* `used` has one flag for every two bytes of the page.  That is precise enough, because LMDB's
-     * nodes (the entries in a page) have even offsets and sizes. */
+     * nodes have even offsets and sizes. */
     static _Thread_local unsigned char used[PAGE_SIZE_MAX / 2];
     size_t sum = 0;
     memset(used, 0, check->page_size / 2);

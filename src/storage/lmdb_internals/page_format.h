@@ -49,8 +49,8 @@ struct page {
         };
         uint32_t n; /* In an overflow page, the number of adjacent pages that hold the value. */
     };
-    /* In a branch or leaf page, `rest` begins with an array of 16-bit offsets, one for each row of
-     * the page (a "node" in LMDB's terms). */
+    /* In a branch or leaf page, `rest` begins with an array of 16-bit offsets, one for each
+     * node. */
     unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE];
 };
 
@@ -73,9 +73,9 @@ struct meta {
     uint64_t last_page, transaction;
 };
 
-/* The header of an LMDB node, which is one entry of a page.  In a leaf page, `low` and `high` are
- * the two halves of the value's size.  In a branch page, `low`, `high` and `flags` are the three
- * 16-bit pieces of the child's page number. */
+/* The header of an LMDB node.  In a leaf page, `low` and `high` are the two halves of the value's
+ * size.  In a branch page, `low`, `high` and `flags` are the three 16-bit pieces of the child's
+ * page number. */
 struct page_entry {
     uint16_t low, high, flags, key_size;
 };

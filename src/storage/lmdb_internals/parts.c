@@ -51,8 +51,7 @@ static bool is_in_leaf(struct slice key, struct slice part)
 
 /* ---- Writing */
 
-/* A large record is stored as several LMDB rows, called parts.  Returns the size of the next part,
- * given that `remaining` bytes of the record are left.
+/* Returns the size of the next part, given that `remaining` bytes of the record are left.
  *
  * `leaf_used` estimates the bytes used in the database's last leaf page, or is 0 if unknown. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
@@ -193,9 +192,8 @@ bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part
     return joiner->missing == 0;
 }
 
-/* Moves `cursor` to a part (one LMDB row) of the record `id`: to the first part if `op` is
- * MDB_SET_RANGE, or to the next if it is MDB_NEXT.  Returns false if the record has no such part,
- * or if LMDB fails. */
+/* Moves `cursor` to a part of the record `id`: to the first part if `op` is MDB_SET_RANGE, or to
+ * the next if it is MDB_NEXT.  Returns false if the record has no such part, or if LMDB fails. */
 static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *key, MDB_val *part)
 {
     *key = val_of(slice_of(id, PARTS_ID_SIZE));
@@ -222,9 +220,8 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
     readahead_row(readahead, run);
 }
 
-/* A large record is stored as several parts, and the part after `part` usually lies in the next
- * memory page.  The CPU's prefetcher stops at page boundaries, so a scan prefetches that page
- * explicitly. */
+/* The part after `part` usually lies in the next memory page.  The CPU's prefetcher stops at page
+ * boundaries, so a scan prefetches that page explicitly. */
 static void prefetch_next_page(MDB_val part)
 {
     enum { CACHE_LINE = 64 };

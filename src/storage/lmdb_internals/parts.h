@@ -68,9 +68,8 @@ struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_
  * be used again. */
 void parts_reader_reset(struct parts_reader *reader);
 
-/* A large record is stored as several rows of the database `parts`.  This struct reassembles
- * records from those rows.  The rows are validated, because they may come from a damaged file.
- * Zero this struct before its first use. */
+/* Reassembles records from the rows of the database `parts`.  The rows are validated, because they
+ * may come from a damaged file.  Zero this struct before its first use. */
 struct parts_joiner {
     /* The record that is being joined.  When the caller is done with the joiner, it must release
      * this reference. */

@@ -132,8 +132,7 @@ void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn
     /* The longer the scan has run, the further we read ahead.  So a short scan causes few needless
      * disk reads. */
     unsigned wanted = MIN(LEAVES_AHEAD_PER_LEAF * scan->passed, SCAN_LEAVES_MAX);
-    /* `scan->ahead` is the number of leaf pages after the cursor that are already prefetched.  Wait
-     * until that number falls below half of `wanted`, so that the pages are requested in
+    /* Wait until `scan->ahead` falls below half of `wanted`, so that the pages are requested in
      * batches. */
     if (scan->ahead >= wanted / 2)
         return;

@@ -91,10 +91,8 @@ static int find_lock_descriptor(MDB_env *env)
     return fd;
 }
 
-/* Finds the process by its file lock.  Every process in LMDB's reader table locks one byte of
- * lock.mdb for as long as it lives.  The byte's offset is `id`, the number that the table lists as
- * its pid.  F_GETLK reports whether the lock is still held, and the holder's pid in our
- * namespace. */
+/* Finds the process by its lock on the byte of lock.mdb at the offset `id`.  F_GETLK reports
+ * whether the lock is still held, and the holder's pid in our namespace. */
 bool reader_find_process(MDB_env *env, long id, long *pid)
 {
     struct flock lock = { .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = id, .l_len = 1 };

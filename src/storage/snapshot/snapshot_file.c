@@ -48,10 +48,9 @@ static enum err open_stream(struct snapshot_file *file, struct verifier *verifie
     file->store = stream_view_new();
     stream_reader_init(&reader, verifier, add_row, file);
     enum err err = row_decoder_feed(&reader.decoder, slice_of(file->map, size));
-    /* A backup taken through etcd's API ends with a hash, so the call above left out the last bytes
-     * if the file's size suggested one.  But a truncated file can have such a size by chance, and
-     * the decoder then still expects input.  Decode those bytes too, so that state_stream_end
-     * reports the truncation at the right offset. */
+    /* The call above left out the last bytes if the file's size suggested a hash.  But a truncated
+     * file can have such a size by chance, and the decoder then still expects input.  Decode those
+     * bytes too, so that state_stream_end reports the truncation at the right offset. */
     if (err == OK && seems_to_have_hash && !reader.decoder.ended)
         err = row_decoder_feed(&reader.decoder, slice_of((char *)file->map + size, ETCD_HASH_SIZE));
     err = state_stream_end(&reader, err);

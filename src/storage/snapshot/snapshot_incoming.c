@@ -81,9 +81,8 @@ static enum err discard(struct incoming *in, enum err err, const char *why)
 
 /* ---- Beginning or resuming a transfer */
 
-/* An interrupted transfer loses the decoder's state.  To rebuild that state, resume() reads the
- * rows already stored in the incoming file, and encodes them as a stream again.  This callback
- * feeds each piece of that stream to a new decoder. */
+/* resume() encodes the stored rows as a stream again, to rebuild the decoder's state.  This
+ * callback feeds each piece of that stream to a new decoder. */
 static enum err replay_piece(void *arg, struct slice piece, const struct stream_row *first)
 {
     struct incoming *in = arg;

@@ -1,5 +1,5 @@
 /* snapshot_lmdb.c - the snapshot store on LMDB.  Its thread sends and receives snapshots, and runs
- * the scrub, a slow check of the state's file for damage.
+ * the scrub.
  *
  * The thread reads the state only in its own LMDB read transactions, and holds a reference to the
  * state's environment while it does.  It shares no other data with the event loop or the writer
@@ -47,9 +47,8 @@ struct snapshot_lmdb {
     struct state_store *state;
     struct writer *writer;
     atomic_bool closing; /* Setting this flag cancels the running job and all queued jobs. */
-    /* The number of queued jobs.  The long background check for damage (SNAPSHOT_SCRUB) gives up as
-     * soon as `n_queued` is nonzero, so that no job has to wait for it.  Closing the store adds 1,
-     * to stop that check too. */
+    /* The number of queued jobs.  The scrub gives up as soon as `n_queued` is nonzero, so that no
+     * job has to wait for it.  Closing the store adds 1, to stop the scrub too. */
     atomic_uint n_queued;
 
     /* Outgoing snapshots are numbered, and this is the number of the newest.  Only the snapshot
@@ -68,7 +67,7 @@ static struct snapshot_lmdb *self(struct snapshot_store *store)
     return (struct snapshot_lmdb *)store;
 }
 
-/* ---- The scrub: a background check of the state's live file for damage.
+/* ---- The scrub
  *
  * The scrub compares the rows with the recorded key count and digest, so it must see one version of
  * the state, and keeps one read transaction open throughout.  It pauses regularly, to leave most of

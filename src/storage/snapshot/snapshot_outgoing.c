@@ -39,8 +39,8 @@ enum {
     /* How many encoded blocks are cached.  One is not enough, because receivers read at different
      * offsets, and a receiver may need several reads for one block. */
     CACHED_BLOCKS = 4,
-    /* A snapshot may be spooled (copied to a temporary file) only if it takes at most a quarter of
-     * the free disk space.  Writes need the rest. */
+    /* A snapshot may be spooled only if it takes at most a quarter of the free disk space.  Writes
+     * need the rest. */
     SPOOL_SPACE_DIVISOR = 4,
 };
 

@@ -71,10 +71,9 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* Finishes saving the log and the state that a snapshot replaces, because they may be the only copy
- * of some writes (set_aside.h).  The old log entries have already been copied to the folder
- * SETTING_ASIDE_DIRECTORY.  This function moves the old state there too, and gives that folder its
- * final name.
+/* Finishes setting aside the log and the state that a snapshot replaces (set_aside.h).  The old log
+ * entries have already been copied to the folder SETTING_ASIDE_DIRECTORY.  This function moves the
+ * old state there too, and gives that folder its final name.
  *
  * Returns true on success, and false if there was nothing to keep or a step failed.  A step that
  * fails stores its errno in *code. */
@@ -137,8 +136,8 @@ static bool parse_install(const char *text, raft_index *index)
     return text[size] != '\0' && text_read_number(slice_of(text, size), index);
 }
 
-/* Reads two values from the state in the folder `<path>/<name>`: its applied index, and its
- * incarnation, which is the random id of the data directory in which the state was created. */
+/* Reads two values from the state in the folder `<path>/<name>`: its applied index and its
+ * incarnation. */
 static enum err read_state(const char *path, const char *name, raft_index *applied,
                            char incarnation[META_TEXT_MAX], struct error_text *why)
 {

@@ -31,8 +31,8 @@
 int swap_in(const char *path);
 /* Removes these leftovers from the data directory `path`:
  *   - the folder `state.old`, which swap_in leaves behind;
- *   - the folder `state.empty`, a stand-in for a damaged state until a snapshot replaces it;
- *   - the file CHECK, which makes the next start verify the log and the state.
+ *   - the folder `state.empty`;
+ *   - the file CHECK.
  *
  * Call this only if the state in the folder `state` is intact.  Returns 0 or an errno. */
 int swap_clear(const char *path);

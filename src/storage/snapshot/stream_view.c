@@ -26,7 +26,7 @@ struct stream_view {
 struct state_cursor {
     const struct runs *runs;
     size_t next_run;
-    /* The bytes that follow `row` in the current run (a group of adjacent rows). */
+    /* The bytes that follow `row` in the current run. */
     struct slice rest;
     struct stream_row row; /* The current row.  Its key is empty if the cursor is not on a row. */
 };

@@ -33,10 +33,10 @@ struct etcd {
 /* Sets the server's address, but does not connect yet.  Returns false if `endpoint` is neither an
  * HTTP or HTTPS URL nor HOST:PORT. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
-/* Like etcd_open, but for a Holdfast cluster, which also serves etcd's API.  Sends a status request
- * through the libholdfast client `cluster->db`, and uses the address of the node that answers.
- * Leaving the choice to libholdfast ensures that the auth token goes only to nodes that libholdfast
- * trusts with it.  Returns false if no node is found. */
+/* Like etcd_open, but for a Holdfast cluster.  Sends a status request through the libholdfast
+ * client `cluster->db`, and uses the address of the node that answers.  Leaving the choice to
+ * libholdfast ensures that the auth token goes only to nodes that libholdfast trusts with it.
+ * Returns false if no node is found. */
 bool etcd_open_node(struct etcd *cluster);
 /* Reads `password_file`.  On failure, keeps the old password and writes the reason to `why`. */
 bool etcd_read_password(struct etcd *etcd, struct error_text *why);

@@ -20,9 +20,8 @@
 /* One transaction must stay within etcd's default --max-txn-ops and --max-request-bytes. */
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 };
 
-/* Before data is copied from Holdfast back to etcd, the operator must raise etcd's revision to at
- * least Holdfast's.  The tool suggests a revision that is higher by this margin, because Holdfast
- * may accept more writes in the meantime. */
+/* The tool suggests raising etcd's revision above Holdfast's by this margin, because Holdfast may
+ * accept more writes in the meantime. */
 enum { REVISION_MARGIN = 1000 * 1000 };
 
 struct way_back {

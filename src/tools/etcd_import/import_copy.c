@@ -51,8 +51,8 @@ struct copy {
     struct target *target;
     struct move *move;
     uint64_t position; /* The watch has delivered all changes up to this revision. */
-    /* Changes up to this etcd revision are sent to Holdfast with IMPORT_LOAD, which keeps no
-     * history.  Later changes are sent with IMPORT_APPEND.
+    /* Changes up to this etcd revision are sent to Holdfast with IMPORT_LOAD.  Later changes are
+     * sent with IMPORT_APPEND.
      *
      * The field is UINT64_MAX while etcd's existing keys are being read page by page.  It then
      * becomes the revision at which the last page was read.

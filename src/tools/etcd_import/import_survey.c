@@ -1,6 +1,5 @@
 /* import_survey.c - reads all of etcd's keys without importing them.  It computes a checksum over
- * the keys, and reports those that exceed Holdfast's limits.  This file also prints the progress
- * and error messages that all modes of etcd-import share. */
+ * the keys, and reports those that exceed Holdfast's limits. */
 #include <tools/etcd_import/import_survey.h>
 
 #include <api/etcd/etcd.pb-c.h>

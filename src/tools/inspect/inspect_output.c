@@ -1,8 +1,5 @@
 /* inspect_output.c - opens and closes the log or the state for the subcommands of `holdfast
- * inspect`, and buffers their output in memory.
- *
- * Printing can block, and an LMDB read transaction that stays open keeps a running node from
- * reusing freed pages.  So the output is printed only while no read transaction is open. */
+ * inspect`, and buffers their output in memory. */
 #include <tools/inspect/inspect_output.h>
 
 #include <base/config/command_line.h>

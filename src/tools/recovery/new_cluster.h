@@ -30,10 +30,9 @@ struct new_cluster_flags {
 int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
                            struct options *options, struct new_cluster_flags *flags);
 
-/* Checks that the wall clock is plausible, because a restored or recovered cluster computes its
- * first revision from that clock.  `latest` is the old data's last revision and its time.  If the
- * clock is behind that time or absurdly far ahead, prints an error and returns false.  The check
- * always passes if the operator has given --min-revision (`min_revision` is not 0). */
+/* Checks that the wall clock is plausible.  `latest` is the old data's last revision and its time.
+ * If the clock is behind that time or absurdly far ahead, prints an error and returns false.  The
+ * check always passes if the operator has given --min-revision (`min_revision` is not 0). */
 bool new_cluster_check_jump(struct moment latest, uint64_t min_revision);
 
 #endif

@@ -20,9 +20,9 @@ struct old_members;
  * client's default endpoints, such as those in HOLDFAST_ENDPOINTS.  Prints an error and returns
  * NULL on failure. */
 struct old_members *old_members_list(const char *path, const char *http_addr);
-/* Asks the other members for their status, and returns true if the cluster is lost: it has no
- * leader and cannot elect one.  Prints an error and returns false if the cluster is not lost, or if
- * failed authentication with some voters leaves the answer unknown. */
+/* Asks the other members for their status, and returns true if the cluster is lost.  Prints an
+ * error and returns false if the cluster is not lost, or if failed authentication with some voters
+ * leaves the answer unknown. */
 bool old_members_are_lost(struct old_members *members);
 /* Returns the last entry that the members that were asked know the continuous backup to have. */
 struct raft_position old_members_backup_end(const struct old_members *members);
@@ -37,8 +37,7 @@ enum old_cluster {
      * have answered, they might form a majority. */
     OLD_CLUSTER_UNKNOWN,
 };
-/* Decides from the members' status reports in `cluster` whether the cluster is lost: it has no
- * leader and cannot elect one.
+/* Decides from the members' status reports in `cluster` whether the cluster is lost.
  *
  * For the result OLD_CLUSTER_HAS_LEADER, `names` receives the name of a member that knows a leader.
  * For any other result, it receives the voters that have sent a report and are fit to vote.

@@ -1,9 +1,7 @@
 /* resume.c - `holdfast resume` lets a fenced node take part in its old cluster again.
  *
- * A node becomes fenced when it finds that its cluster has been replaced by a recovered or restored
- * copy (src/node/identity/split.h).  A fenced node neither votes nor serves clients.  The
- * fence is stored in the row SUPERSEDED_ROW of the node's log, and this command deletes that
- * row. */
+ * The fence (src/node/identity/split.h) is stored in the row SUPERSEDED_ROW of the node's log, and
+ * this command deletes that row. */
 #include <base/config/command_line.h>
 #include <base/err.h>
 #include <base/error_text.h>
@@ -28,9 +26,8 @@ static void clear_row(struct log_store *log)
     log->ops->submit(log, job);
 }
 
-/* The log's metadata may have a row (SUPERSEDED_ROW) which records that a newer cluster has
- * replaced this node's cluster.  If so, this function deletes the row.  It also copies the row's
- * content, the newer cluster's address, to `raft_addr` (META_TEXT_MAX bytes). */
+/* Deletes the row SUPERSEDED_ROW, if there is one.  Also copies the row's content, the newer
+ * cluster's address, to `raft_addr` (META_TEXT_MAX bytes). */
 static enum err resume(const struct options *options, const char *path, char *raft_addr,
                        struct error_text *why)
 {

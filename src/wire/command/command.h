@@ -26,8 +26,8 @@
 
 enum command_type {
     COMMAND_PROGRAM = 1, /* Runs a list of operations on keys as one atomic transaction. */
-    /* Publishes a member's name and addresses.  Unlike most commands, it never has a header with
-     * the requester's identity or an idempotency key (command_header.h). */
+    /* Publishes a member's name and addresses.  Unlike most commands, it never has a header
+     * (command_header.h). */
     COMMAND_ANNOUNCE = 2,
     COMMAND_SET_ROLE = 3,
     COMMAND_DELETE_ROLE = 4,
@@ -85,8 +85,7 @@ struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
 struct blob *command_encode_time(void);
-/* Encodes a COMMAND_EXPIRE without a list of keys.  When applied, the command deletes the expired
- * keys with the earliest deadlines, up to EXPIRE_KEYS_MAX and EXPIRE_BYTES_MAX. */
+/* Encodes a COMMAND_EXPIRE without a list of keys. */
 struct blob *command_encode_expire(void);
 /* A COMMAND_EXPIRE takes no further key once it has reached either of these limits, so that it
  * is quick to apply.  All nodes must use the same limits.  Otherwise they would delete different
@@ -120,8 +119,8 @@ struct command {
     /* True if the command needs no permission check.  That is so if a node issued the command
      * itself, or if the client presented a token from --root-token-file. */
     bool vouched;
-    /* For a COMMAND_PROGRAM (a batch or transaction), `ops` holds its `n` operations.  `ops` is the
-     * array that the caller passed to command_decode. */
+    /* For a COMMAND_PROGRAM, `ops` holds its `n` operations.  `ops` is the array that the caller
+     * passed to command_decode. */
     uint32_t n;
     struct kv_op *ops;
     /* If true, a false comparison or a pop from an empty queue makes the transaction fail with
@@ -131,10 +130,9 @@ struct command {
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* For a COMMAND_LIMITS, the new limit that keeps the disks from filling up.  Each write adds
-     * its worst-case disk usage in bytes to a counter, and is refused if the counter would exceed
-     * this limit.  The counter never decreases, so the leader keeps raising the limit while the
-     * disks have space. */
+    /* For a COMMAND_LIMITS, the new charge limit.  Each write adds its charge in bytes to a
+     * counter, and is refused if the counter would exceed this limit.  The counter never decreases,
+     * so the leader keeps raising the limit while the disks have space. */
     uint64_t charge_limit;
     /* For a COMMAND_LIMITS, the limit on the size of the current keys and values, in bytes. */
     uint64_t quota;

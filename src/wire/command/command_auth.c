@@ -1,7 +1,7 @@
 /* command_auth.c - encodes and decodes the commands about roles and tokens.
  *
- * The state machine stores a COMMAND_SET_ROLE or COMMAND_SET_TOKEN unchanged as the row of that
- * role or token.  So a change of these two encodings also changes the format of the state file. */
+ * A COMMAND_SET_ROLE or COMMAND_SET_TOKEN is stored unchanged as a row, so a change of these two
+ * encodings also changes the format of the state file. */
 #include <wire/command/command_auth.h>
 
 #include <base/err.h>

@@ -14,8 +14,7 @@ enum {
     START_SIZE = 2,
     IDENTITY_SIZE = 12,
     /* The size of the fixed fields in the idempotency part of a command's header.  The part also
-     * has two fields of variable length: the request's idempotency key, and `done`, a list of the
-     * idempotency keys of earlier requests whose results the client has received. */
+     * has two fields of variable length: the request's idempotency key, and the list `done`. */
     IDEMPOTENCY_SIZE = 15,
     PART_IDENTITY = 1 << 0,
     PART_IDEMPOTENCY = 1 << 1,

@@ -11,10 +11,9 @@
  * KEEP_LEASE is a client's keepalive request, and is never written to the Raft log.  When the
  * leader needs to log a keepalive, it writes a RENEW_LEASE.
  *
- * `owner` is the id of the token that created the lease, and `granted` is the log index of the
- * grant.  When the state machine applies a SET_LEASE, it ignores the encoded values of both, and
- * sets them itself.  An END_LEASE takes effect only if its `granted` is 0 or equals the stored
- * lease's. */
+ * When the state machine applies a SET_LEASE, it ignores the encoded values of `owner` and
+ * `granted`, and sets them itself.  An END_LEASE takes effect only if its `granted` is 0 or equals
+ * the stored lease's. */
 #include <wire/command/command_lease.h>
 
 #include <base/err.h>

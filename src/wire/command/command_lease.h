@@ -31,8 +31,8 @@ struct blob *command_encode_lease(const struct lease_info *lease);
 /* Encodes a command that ends the lease and deletes its keys. */
 struct blob *command_encode_end_lease(uint64_t id);
 /* Encodes a command that ends an expired lease.  The command takes effect only if the stored lease
- * still has the same `granted` (the log index of its grant) as `lease`.  So a late expiry cannot
- * end a lease that was granted again in the meantime. */
+ * still has the same `granted` as `lease`.  So a late expiry cannot end a lease that was granted
+ * again in the meantime. */
 struct blob *command_encode_expiry(const struct lease_info *lease);
 /* Encodes a command that ends the lease, but fails with ERR_CONDITION_FAILED if a key is attached
  * to it. */

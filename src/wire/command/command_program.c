@@ -1,7 +1,5 @@
-/* command_program.c - encodes, decodes and validates programs.  A program is a transaction in the
- * form of a flat list of operations, in which an operation may skip some of the following ones.
- * The skips can express nested transactions of any shape, so neither decoding nor applying a
- * program needs recursion.
+/* command_program.c - encodes, decodes and validates programs.  A program's skips can express
+ * nested transactions of any shape, so neither decoding nor applying a program needs recursion.
  *
  * An encoded operation stores only its nonzero fields, with a bit mask that says which they are.
  * The decoder rejects a stored field that is zero, so each program has exactly one encoding.
@@ -29,8 +27,7 @@ enum { PROGRAM_FLAG_WRITES = 1 << 0, PROGRAM_FLAG_MUST_BE_READY = 1 << 1 };
  *   16-bit options   what to compare (4 bits), comparison operator (4), FIELD_* flags (7),
  *                    unused (1)
  *
- * Only a KV_GUARD compares something.  What it compares is its `aspect`, and the operator is its
- * `relation`. */
+ * Only a KV_GUARD compares something, and so has an `aspect` and a `relation`. */
 enum {
     TYPE_MASK = 0x0f,
     SCOPE_SHIFT = 4,

@@ -68,9 +68,9 @@ enum kv_op_type {
  * This is the length of the suffix. */
 enum { APPEND_SUFFIX_SIZE = 26 };
 
-/* A KV_REVERT restores keys to an earlier revision.  It takes one of these actions for each key
- * that has changed after that revision.  A key is skipped if it had a lease at that revision, or
- * has one now, because such a key belongs to a running client. */
+/* A KV_REVERT takes one of these actions for each key that has changed after the revision to
+ * restore.  A key is skipped if it had a lease at that revision, or has one now, because such a key
+ * belongs to a running client. */
 enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
 
 enum kv_scope {
@@ -147,10 +147,8 @@ struct kv_op {
     union {
         /* With SCOPE_RANGE, the first key after the range.  Empty means no upper bound. */
         struct slice end;
-        /* For a KV_POP, an optional prefix for keys that mark items as claimed.  With "taken/", the
-         * pop leaves the item "jobs/1" in the queue, and creates the marker key "taken/jobs/1".
-         * Items that have a marker are skipped.  The marker is attached to `lease`, which must not
-         * be 0. */
+        /* For a KV_POP, an optional prefix for the marker keys that claim items.  The marker is
+         * attached to `lease`, which must not be 0. */
         struct slice to;
         /* A non-empty `delimiter` makes a list operation (kv_op_is_list) group keys into folders,
          * like a directory listing.  With the prefix "a/" and the delimiter "/", the keys "a/b/1"
@@ -175,9 +173,8 @@ struct kv_op {
     enum kv_condition condition;
     /* This field has two uses:
      *   - If `condition` is CONDITION_REVISION, the revision that the key must have.
-     *   - If `type` is KV_REVERT (restore keys to older values), the operation fails with
-     *     ERR_CONDITION_FAILED if one of the keys to restore has changed after this revision.  0
-     *     turns this check off. */
+     *   - If `type` is KV_REVERT, the operation fails with ERR_CONDITION_FAILED if one of the keys
+     *     to restore has changed after this revision.  0 turns this check off. */
     uint64_t revision;
 
     /* The id of the lease to attach the written key to, or 0 for none.  The lease must exist,
@@ -219,7 +216,7 @@ struct kv_op {
     /* Makes a KV_REVERT or a KV_POP change nothing.
      *   - A KV_REVERT only reports what it would change.
      *   - A KV_POP only checks whether at least `number` items could be taken from its queue.  If
-     *     not, a transaction that waits for items (`must_be_ready`) fails with ERR_NOT_READY. */
+     *     not, a transaction with `must_be_ready` fails with ERR_NOT_READY. */
     bool dry_run;
 
     /* A KV_GUARD compares one property of a key (`aspect`) with an operand, as in "version < 3".
@@ -267,9 +264,9 @@ static inline bool kv_op_overlaps_claims(const struct kv_op *op)
 /* Encodes up to PROGRAM_OPS_MAX operations.  Returns NULL if there are more, if an operation is
  * invalid, or if the command would exceed COMMAND_SIZE_MAX. */
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
-/* Encodes an if-then-else transaction.  `ops` holds `n_if` guards (conditions), then `n_then`
- * operations to apply if all guards hold, then `n_else` operations to apply otherwise.  The total
- * is at most BATCH_OPS_MAX.
+/* Encodes an if-then-else transaction.  `ops` holds `n_if` guards, then `n_then` operations to
+ * apply if all guards hold, then `n_else` operations to apply otherwise.  The total is at most
+ * BATCH_OPS_MAX.
  *
  * The function adds the jumps to the encoded program.  Each guard's `skip` leads to the "else"
  * branch.  A KV_SKIP, always inserted at index n_if + n_then, jumps over the "else" branch.
@@ -277,11 +274,7 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
 /* Returns a copy of the encoded transaction `command`, with the flag `must_be_ready` set or
- * cleared.
- *
- * The flag is for a client that wants to wait until its transaction's conditions hold, or until its
- * queues have items.  Until then, a transaction with the flag changes nothing and fails with
- * ERR_NOT_READY, so that the node can try it again later. */
+ * cleared. */
 struct blob *command_encode_must_be_ready(struct slice command, bool must_be_ready);
 /* Returns true if `command` is a transaction with the flag `must_be_ready`.  Only the first bytes
  * are examined, so the command may still be invalid. */

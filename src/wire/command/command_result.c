@@ -1,6 +1,4 @@
-/* command_result.c - encodes and decodes the result of a command.  The leader sends these bytes to
- * the follower that forwarded the command, and the state stores them for retries with an
- * idempotency key.
+/* command_result.c - encodes and decodes the result of a command.
  *
  * Each operation's result is encoded with only the fields that its type uses.  The other fields
  * decode as zero. */

@@ -74,9 +74,8 @@ struct kv_result {
     /* If `left_ms` is set, the id of the lease that implements the key's time to live.  No other
      * key shares that lease.  This field is not part of the encoded result. */
     uint64_t own_lease;
-    /* The position in the history at which a KV_GET must read.  Set only if the get was skipped
-     * when its log entry was applied (kv_result.deferred).  The node that serves the client then
-     * does the read afterwards. */
+    /* The position in the history at which a KV_GET must read.  Set only if the get was deferred
+     * (kv_result.deferred). */
     struct kv_position view;
     /* The bytes that the operation returns.  All results of a command together have at most
      * BATCH_RESULT_MAX bytes.
@@ -102,8 +101,7 @@ bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *
 struct command_result {
     /* OK, or the reason why the command changed nothing.
      *   - ERR_NO_SPACE: the command would exceed the quota on the size of all keys and values, or
-     *     the limit that keeps the members' disks from filling up.  The leader sets both with a
-     *     COMMAND_LIMITS entry.
+     *     the charge limit.  The leader sets both with a COMMAND_LIMITS entry.
      *   - ERR_IDEMPOTENCY_FULL: there is no space to store the result under the command's
      *     idempotency key.
      *
@@ -121,7 +119,7 @@ struct command_result {
     uint64_t revision; /* The revision of the store after the command. */
     raft_index index;  /* The index and the term of the command's log entry. */
     raft_term term;
-    /* True if one of the transaction's comparisons (guards) was false, so the `else` branch ran. */
+    /* True if one of the transaction's guards was false, so the `else` branch ran. */
     bool otherwise;
     /* True if the write was a retry: this whole result was stored by an earlier log entry with the
      * same idempotency key. */

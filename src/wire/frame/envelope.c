@@ -1,5 +1,4 @@
-/* envelope.c - encodes and validates the envelope.  The envelope is the start of each HTTP body
- * that one node sends to another, and names the sender and the receiver. */
+/* envelope.c - encodes and validates the envelope. */
 #include <wire/frame/envelope.h>
 
 #include <base/limits.h>

@@ -26,8 +26,8 @@ enum frame_type {
     FRAME_READ_INDEX_REPLY = 5,
     FRAME_INFO = 6, /* A follower asks the leader for the status of all members. */
     FRAME_INFO_REPLY = 7,
-    /* The leader asks a member for the digest (checksum) of its state at a log index, to detect
-     * diverged data. */
+    /* The leader asks a member for the digest of its state at a log index, to detect diverged
+     * data. */
     FRAME_DIGEST = 8,
     FRAME_SNAPSHOT_OPEN = 9, /* A follower asks another member for a snapshot that it can fetch. */
     FRAME_SNAPSHOT_OPEN_REPLY = 10,
@@ -50,7 +50,7 @@ enum frame_type {
 };
 enum { FRAME_TYPE_LAST = FRAME_REPORT_REPLY };
 
-/* A member's answer when the leader asks for the digest (checksum) of its state at a log index. */
+/* A member's answer when the leader asks for the digest of its state at a log index. */
 enum digest_status {
     DIGEST_TOO_OLD = 0, /* The member applied that entry too long ago to remember the digest. */
     DIGEST_KNOWN = 1,
@@ -68,10 +68,8 @@ struct frame {
     union {
         /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
         uint64_t request;
-        /* A follower's signature on a FRAME_ACKNOWLEDGED: a hash of the acknowledged log index,
-         * the term, and a secret that only the follower knows.  The leader keeps the signed
-         * frame, and sends it back after the follower restarts.  The follower can then detect
-         * that it has lost entries that it had acknowledged (lost_writes.c). */
+        /* A follower's signature on a FRAME_ACKNOWLEDGED: a hash of the acknowledged log index, the
+         * term, and a secret that only the follower knows (lost_writes.c). */
         uint64_t proof;
     };
     union {
@@ -167,12 +165,11 @@ struct frame {
         } snapshot_chunk;
         struct {
             raft_term term; /* The term in which the sender leads. */
-            /* The log index at which the leader wants a checksum (digest) of the receiver's state.
-             * Never 0. */
+            /* The log index at which the leader wants a digest of the receiver's state.  Never
+             * 0. */
             raft_index index;
             /* `agreed_index` is the latest log index at which a majority of the voters had the same
-             * digest (hash of the state), and `agreed` is that digest.  Both are 0 until the first
-             * agreement. */
+             * digest, and `agreed` is that digest.  Both are 0 until the first agreement. */
             raft_index agreed_index;
             uint64_t agreed;
             /* True if the members' digests at `index` differ, and no digest is shared by a

@@ -96,8 +96,7 @@ static void send_page(struct call *call)
         chunk.response.more = range->more;
     }
     /* `chunk.size` must cover only the RangeResponse, without the protobuf tag and length that
-     * precede it.  encode_chunk omits the tag and length while `chunk.field` is NULL, so compute
-     * the size before setting `chunk.field`. */
+     * precede it.  So compute the size before setting `chunk.field`. */
     chunk.size = encoded_size(encode_chunk, &chunk);
     chunk.field = &etcd__range_stream_response__descriptor.fields[0];
     if (!stream_fits(call, (size_t)chunk.size)) {

@@ -256,8 +256,7 @@ static void on_leader_read(struct call *call)
     }
 }
 
-/* Finds the election's leader, and passes it to `done`.  The leader is the candidate with the
- * oldest key. */
+/* Finds the election's leader, and passes it to `done`. */
 static void read_leader(struct call *call, void (*done)(struct call *, Etcd__LeaderResponse *))
 {
     struct observer *observer = call->rpc->state;

@@ -39,10 +39,9 @@
 
 enum {
     NO_WATCHER = -1,
-    /* While a client reads too slowly, its watchers discard their changes instead of buffering
-     * them.  Once the client has caught up, they reread those changes from the store.  At most this
-     * many watchers of one stream reread at a time.  Without a limit, they could overload the
-     * client again, and would have to discard the same changes a second time. */
+    /* At most this many watchers of one stream reread dropped changes at a time.  Without a limit,
+     * they could overload the client again, and would have to discard the same changes a second
+     * time. */
     REREADING_MAX = 16,
     HEAD_SIZE_MAX = 128, /* An upper bound on the bytes of a WatchResponse without its events. */
     DENIAL_TEXT_MAX = 128,
@@ -84,8 +83,7 @@ struct watcher {
      * is due.  Sending events postpones that time, but a change that the filters drop does not. */
     uint64_t notify_due_ms;
     bool wants_progress_notify;
-    /* True while the watcher reads changes for a second time.  It discarded them after the first
-     * read, because the client was receiving too slowly. */
+    /* True while the watcher rereads changes that it had to drop. */
     bool is_rereading;
     bool client_chose_id;
     struct watch_cursor cursor;
@@ -99,8 +97,7 @@ struct watcher {
 TAILQ_HEAD(watchers, watcher);
 RB_HEAD(watcher_tree, watcher);
 
-/* The state of one etcd Watch stream, on which a client may create many watchers.  `rpc->state`
- * points to it. */
+/* The state of one etcd Watch stream.  `rpc->state` points to it. */
 struct watching {
     struct watcher_tree all;
     int64_t next_id;
@@ -111,9 +108,7 @@ struct watching {
     bool busy;
     bool has_asked_leader;  /* True once `catch_up` has requested a read index. */
     uint64_t sent_revision; /* The highest revision in the header of any response so far. */
-    /* The revision that the pending progress response will report, or 0 if none is pending.  A
-     * progress response confirms to the client that all events up to that revision have been
-     * sent. */
+    /* The revision that the pending progress response will report, or 0 if none is pending. */
     uint64_t progress_revision;
     /* The number of watchers that have not yet sent all events up to `progress_revision`.  The
      * pending progress response is sent when this number reaches 0. */
@@ -375,10 +370,9 @@ static void events_send(struct call *stream, const struct event_format *format,
 
 /* Records that the watcher has sent all events before revision `next`.
  *
- * The client may have asked for a progress response, which promises that all events up to
- * `watching->progress_revision` were sent.  That response waits until every watcher of the stream
- * has passed that revision.  If this watcher is the last to do so, wakes the stream to send the
- * response. */
+ * A pending progress response waits until every watcher of the stream has passed
+ * `watching->progress_revision`.  If this watcher is the last to do so, wakes the stream to send
+ * the response. */
 static void advance(struct watcher *watcher, uint64_t next)
 {
     struct watching *watching = watching_of(watcher);
@@ -401,8 +395,7 @@ static void move_to_list(struct watcher *watcher, struct watchers *list)
         TAILQ_INSERT_TAIL(list, watcher, link);
 }
 
-/* A watcher drops changes while its client is too slow, and rereads them later.  This function
- * records that the watcher has finished rereading.  At most REREADING_MAX watchers may reread at
+/* Records that the watcher has finished rereading.  At most REREADING_MAX watchers may reread at
  * once, so the function also wakes the gRPC stream, which lets the next watcher start. */
 static void end_rereading(struct watcher *watcher)
 {
@@ -489,9 +482,8 @@ static void read_changes(struct watcher *watcher)
      *   - other watchers, while this one has the stream to itself for a large response;
      *   - a requested progress report, which cannot be sent until this watcher catches up. */
     bool holds_up_others = blocks_stream || delays_progress_response;
-    /* A watcher that dropped changes because its client was slow rereads them from the store.  That
-     * read must not block either: only REREADING_MAX watchers of a stream may reread at a time, and
-     * others may be waiting for their turn. */
+    /* A reread of dropped changes must not block either: only REREADING_MAX watchers of a stream
+     * may reread at a time, and others may be waiting for their turn. */
     watcher->cursor.no_wait = holds_up_others || watcher->is_rereading;
     watcher->read_from = watcher->cursor.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
@@ -576,9 +568,9 @@ static void end_sending(struct watcher *watcher)
     stream_wake(watcher->stream);
 }
 
-/* A revision with several pages of changes is read twice: first to compute the response's size, and
- * then to send it.  In the first pass, this function adds one page's bytes to that size.  If the
- * response is too large for gRPC, the function cancels the watcher and returns false. */
+/* In the first pass over a revision with several pages of changes, adds one page's bytes to the
+ * response's size.  If the response is too large for gRPC, cancels the watcher and returns
+ * false. */
 static bool on_page_to_measure(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -627,8 +619,7 @@ static void on_read_failed(struct watcher *watcher, enum err err)
 {
     struct watching *watching = watching_of(watcher);
     bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
-    /* A message's size must be sent before its content.  So a revision too large for one read takes
-     * two passes: the first (`keys_only`) sums the recorded sizes without loading values, and the
+    /* A revision too large for one read takes two passes: the first (`keys_only`) measures, and the
      * second sends.  The watcher has the stream to itself for both.  If the first pass has failed,
      * nothing has been sent yet, so give the stream back to the other watchers. */
     if (watching->exclusive_sender == watcher && watcher->cursor.keys_only)

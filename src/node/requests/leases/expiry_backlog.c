@@ -1,5 +1,5 @@
 /* expiry_backlog.c - sorts a large backlog of expired keys by name, and builds the COMMAND_EXPIRE
- * entries that delete them.  Deleting keys in ascending order rewrites fewer pages on disk.
+ * entries that delete them.
  *
  * Sorting a million keys at once would block the event loop, so this is a merge sort in small
  * steps.  Each iteration of the event loop reads some keys, and sorts them into a *run*.  The runs
@@ -116,9 +116,9 @@ static void end_collecting(struct expiry_backlog *backlog)
      * without a list of keys, and the state machine finds the expired keys itself. */
     if (backlog->n_keys < EXPIRY_SORTED_KEYS_MIN)
         free_runs(backlog);
-    /* A COMMAND_EXPIRE with a list of keys deletes those keys, but leaves their leases on disk.
-     * Estimate how many further commands, without a list, will be needed to remove the leases.  An
-     * underestimate is harmless: the leader's next check for expired leases finds the rest. */
+    /* Estimate how many further commands, without a list of keys, will be needed to remove the
+     * leases.  An underestimate is harmless: the leader's next check for expired leases finds the
+     * rest. */
     uint64_t commands_for_count_limit = backlog->cursor.n_leases / EXPIRE_KEYS_MAX;
     uint64_t commands_for_size_limit = backlog->key_bytes / EXPIRE_BYTES_MAX;
     backlog->lease_commands_left = 1 + max_u64(commands_for_count_limit, commands_for_size_limit);

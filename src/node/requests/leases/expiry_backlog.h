@@ -35,8 +35,8 @@ struct expiry_backlog {
     RB_HEAD(sorted_runs, sorted_run) runs;
     uint64_t n_keys, key_bytes; /* The number and total size of the collected keys. */
     uint64_t memory_bytes;      /* The memory that was allocated for `runs`. */
-    /* The leader deletes the collected keys first, and their leases in a second pass.  This field
-     * is the number of commands that remain to be proposed in the second pass. */
+    /* The number of commands that remain to be proposed in the second pass, which removes the
+     * leases. */
     uint64_t lease_commands_left;
 };
 

@@ -100,10 +100,9 @@ void leases_decode_keepalive(struct op *op)
     op->keepalive.remaining_ms = op->err == OK ? result->results->remaining_ms : 0;
 }
 
-/* Checks a keepalive for a per-key lease, which is the lease that a put with a time to live creates
- * for its key.  The lease must exist, and unless the keepalive is `readonly`, the client must be
- * allowed to renew it.  Fills `result` with the answer for the client, but does not renew the
- * lease: that takes a log entry. */
+/* Checks a keepalive for a per-key lease.  The lease must exist, and unless the keepalive is
+ * `readonly`, the client must be allowed to renew it.  Fills `result` with the answer for the
+ * client, but does not renew the lease: that takes a log entry. */
 static enum err check_per_key_lease(struct node *node, const struct command *command,
                                     struct kv_result *result)
 {
@@ -232,9 +231,8 @@ static void on_renewal_logged(struct op *logged)
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     const struct lease *granted = statemachine_lease(node->sm, id);
-    /* A put with a time to live creates a per-key lease.  statemachine_lease returns NULL for that
-     * kind of lease.  NULL cannot mean a missing lease here, because the caller has checked that
-     * the lease exists. */
+    /* statemachine_lease returns NULL for a per-key lease.  NULL cannot mean a missing lease here,
+     * because the caller has checked that the lease exists. */
     bool is_per_key = granted == NULL;
     /* The deadline of a per-key lease is part of the replicated state, so each keepalive needs a
      * log entry.
@@ -327,9 +325,9 @@ void leases_stop(struct node *node)
 /* Returns true if lease expiry is suspended, because this node is applying a slow entry or has just
  * finished one.
  *
- * The node answers no keepalives while it applies the entry.  A client that is waiting for an
- * answer sends no further keepalives, so its lease could run out although the client is healthy.
- * The suspension gives the client time to get its answer and renew the lease. */
+ * A client that is waiting for an answer sends no further keepalives, so its lease could run out
+ * although the client is healthy.  The suspension gives the client time to get its answer and renew
+ * the lease. */
 static bool is_suspended(struct node *node, uint64_t now_ms)
 {
     struct expiry *expiry = node->expiry;
@@ -371,9 +369,9 @@ enum {
     /* The pause between COMMAND_EXPIRE entries, unless there is a backlog.  Keys that expire during
      * the pause share one entry, instead of costing one entry each. */
     COMMAND_INTERVAL_MIN_MS = 20,
-    /* If the leader fails, the time since its last log entry may be lost, and leases expire late by
-     * that much.  To keep this error small, the log may stay idle for only 1/IDLE_TTL_DIVISOR of
-     * the time until the next expiry: for example, 10 s if a lease has 80 s left. */
+    /* To limit the time that is lost if the leader fails, the log may stay idle for only
+     * 1/IDLE_TTL_DIVISOR of the time until the next expiry: for example, 10 s if a lease has 80 s
+     * left. */
     IDLE_TTL_DIVISOR = 8,
     /* The leader normally waits at least this long after the last log entry before it appends an
      * entry just to record the passing time.  A client that writes every second thus causes no
@@ -405,11 +403,7 @@ static uint64_t shortest_countdown_ms(const struct node *node)
 }
 
 /* Returns the time by which the leader must append an entry to an idle log, or UINT64_MAX if no
- * entry is needed.
- *
- * The replicated clock for leases advances only with log entries.  After a change of leader, the
- * time since the last entry may go uncounted, and leases then expire late by that much.  Periodic
- * entries limit this delay. */
+ * entry is needed. */
 static uint64_t idle_deadline(const struct node *node)
 {
     uint64_t countdown_ms = shortest_countdown_ms(node);
@@ -418,10 +412,9 @@ static uint64_t idle_deadline(const struct node *node)
     if (countdown_ms == UINT64_MAX)
         return UINT64_MAX;
     bool may_have_inherited_leases = node->expiry->no_inherited_leases_term != node->term;
-    /* Lease time is recorded only by log entries, so a leader that fails may lose the time since
-     * its last entry.  If every leader failed within `max_idle_ms`, no time would be recorded, and
-     * no lease would expire.  So a newly elected leader lets the log idle only for a fraction of
-     * its time in office. */
+    /* If every leader failed within `max_idle_ms`, no time would be recorded, and no lease would
+     * expire.  So a newly elected leader lets the log idle only for a fraction of its time in
+     * office. */
     if (may_have_inherited_leases)
         max_idle_ms =
             min_u64(max_idle_ms, (last_entry_ms - node->led_since_ms) / IDLE_TERM_DIVISOR);

@@ -226,9 +226,8 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
     struct list_query query = op->list.query;
     struct auth_identity identity = { 0 };
     query.overdue_ms = op->read.overdue_ms;
-    /* A list with a delimiter groups keys into folders, like a directory listing.  access.c allows
-     * such a list even if the client may read only a part of the range.  So the list itself must
-     * skip the keys that the client may not read. */
+    /* access.c allows a list with a delimiter even if the client may read only a part of the range.
+     * So the list itself must skip the keys that the client may not read. */
     if (query.delimiter.size > 0 && token_of(op) != 0) {
         statemachine_identify(node->sm, &op->credential, &identity);
         query.reader = &identity.rights;

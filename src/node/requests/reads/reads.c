@@ -1,10 +1,10 @@
 /* reads.c - makes each client read wait until this node's state is recent enough, and then has
  * queries.c perform it.
  *
- * A linearizable read needs a *read index*: a log index that covers everything committed before the
- * read arrived (ReadIndex, thesis 6.4).  The read is served once that index is applied.  The leader
- * gets the index from its Raft core, and a follower gets it from the leader.  All reads of one
- * iteration of the event loop share one request for a read index, called a *round*.
+ * A linearizable read needs a read index, which covers everything committed before the read arrived
+ * (ReadIndex, thesis 6.4).  The leader gets the index from its Raft core, and a follower gets it
+ * from the leader.  All reads of one iteration of the event loop share one request for a read
+ * index, called a *round*.
  *
  * A read passes through these lists of `struct reads` in order, and skips those that it does not
  * need:
@@ -51,15 +51,14 @@ enum {
      * goes ahead of all queued reads until it is complete. */
     LARGE_RESULTS_MAX = 4,
     /* A large read runs in slices.  This is the estimated overhead of one slice, in units of work.
-     * It is subtracted from `node->work`, the event loop's budget of processor time. */
+     * It is subtracted from `node->work`. */
     WORK_TURN_OVERHEAD = 2048,
     /* While more than REVISION_WAITS_MAX reads wait for a future revision, a periodic check fails
      * the oldest ones with ERR_OVERLOADED.  One check fails at most this many. */
     EVICTIONS_PER_TICK = 16,
 };
 
-/* A round is one request for a read index.  A leader asks its own Raft core, and a follower asks
- * the leader.  All reads in `ops` share the answer. */
+/* One round.  All reads in `ops` share the answer. */
 struct round {
     uint64_t tag;
     uint64_t begun_ms;
@@ -81,9 +80,7 @@ struct reads {
      * the order in which their pages will arrive. */
     struct op_list cold;
     uint32_t n_behind;
-    /* The number of requests in the stage READ_AUTH_RECHECK, whichever list they are in.  These
-     * requests failed a permission check.  This node's copy of the permissions may be out of date,
-     * so they wait until the node has caught up, and are then checked again. */
+    /* The number of requests in the stage READ_AUTH_RECHECK, whichever list they are in. */
     uint32_t n_rechecks;
     /* The reads that are too large to serve at once.  They are served round-robin, in slices of
      * limited processor time. */
@@ -132,9 +129,9 @@ static void done(struct node *node, struct op *op, enum err err, uint64_t stalen
 
 /* ---- tracking how stale the applied state may be */
 
-/* Advances `node->fresh_ms`, the time as of which this node's state is known to be up to date, to
- * the argument `fresh_ms`.  If the entry `commit` is not applied yet, the update is postponed until
- * it is.  Every write committed before `fresh_ms` must have a log index of at most `commit`. */
+/* Advances `node->fresh_ms` to the argument `fresh_ms`.  If the entry `commit` is not applied yet,
+ * the update is postponed until it is.  Every write committed before `fresh_ms` must have a log
+ * index of at most `commit`. */
 static void note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
 {
     if (fresh_ms <= node->fresh_ms)
@@ -397,7 +394,7 @@ void reads_submit_index_only(struct node *node, struct op *op)
         queue_for_read_index(node, op);
 }
 
-/* ---- rounds: each is one request for a read index, which many reads share */
+/* ---- rounds */
 
 static struct round *free_round(struct node *node)
 {

@@ -1,6 +1,5 @@
-/* wait_condition.c - a write with ?wait= is held back until a condition holds, for example until a
- * queue has a job.  This file builds a read-only transaction that tests the condition.  It also
- * finds the keys whose changes can make the condition true. */
+/* wait_condition.c - builds a read-only transaction that tests the condition of a write with
+ * ?wait=.  It also finds the keys whose changes can make the condition true. */
 #include <node/requests/waiting/wait_condition.h>
 
 #include <base/arithmetic.h>
@@ -41,9 +40,8 @@ static bool may_supply(const struct kv_op *earlier, const struct kv_op *pop)
     return kv_op_writes(earlier) && may_overlap(earlier, pop->key);
 }
 
-/* `ops[index]` is a pop, which takes the first key from a queue (the keys under a prefix).  Returns
- * a read-only copy of that pop.  The copy only tests whether the queue has enough keys for this pop
- * and for the earlier pops from the same queue.
+/* `ops[index]` is a pop.  Returns a read-only copy of that pop.  The copy only tests whether the
+ * queue has enough keys for this pop and for the earlier pops from the same queue.
  *
  * Sets *depends_on_write if an earlier write in `ops` can change which keys are available to this
  * pop.  Earlier pops do not set the flag. */
@@ -150,8 +148,8 @@ bool wait_condition_accepts_count(const struct wake_range *range, int64_t count)
     return kv_relation_holds(range->relation, (count > range->operand) - (count < range->operand));
 }
 
-/* Returns the key range that holds the claims on the jobs under the prefix `jobs`.  A claim is a
- * key that marks a job as taken, so deleting the claim frees the job.
+/* Returns the key range that holds the claims on the jobs under the prefix `jobs`.  Deleting a
+ * claim frees its job.
  *
  * For example, if `claim_prefix` is "taken/" and `jobs` is "mail/", the claim on the job "mail/1"
  * is the key "taken/mail/1", and the result covers the prefix "taken/mail/". */
@@ -165,9 +163,8 @@ static struct wake_range range_of_claims(struct slice claim_prefix, struct slice
     return range_of(&claims, false, true);
 }
 
-/* Returns the key range to watch for new jobs, on behalf of `pop`.  A pop takes the first key (a
- * job) under a prefix.  `pops` is the array of all pops in the same request, and `pop` points into
- * it. */
+/* Returns the key range to watch for new jobs, on behalf of `pop`.  `pops` is the array of all pops
+ * in the same request, and `pop` points into it. */
 static struct wake_range range_of_new_jobs(const struct kv_op *pops, const struct kv_op *pop)
 {
     /* A new key under an earlier pop's wider prefix can also unblock `pop`, so watch the widest
@@ -202,8 +199,8 @@ static uint32_t ranges_of_pop(const struct kv_op *pops, const struct kv_op *pop,
     if (claim_prefix.size == 0)
         return 1;
 
-    /* `pop` skips the queue's key "mail/1" while a key such as "taken/mail/1" (a claim) marks it as
-     * taken.  Deleting the claim makes "mail/1" available again, so watch the claims too. */
+    /* `pop` skips a job that has a claim.  Deleting the claim makes the job available again, so
+     * watch the claims too. */
     struct slice job_prefix = out[0].lower;
     /* Watch the claims of all queues if an earlier operation of the request may free a job.  A
      * change to another queue's claim can then decide whether `pop` gets a job.

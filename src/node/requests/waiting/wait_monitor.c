@@ -1,5 +1,5 @@
-/* wait_monitor.c - a client can ask that its write wait for a condition, such as "the queue has a
- * job".  This file tests the condition, and watches for the changes that can make it true.
+/* wait_monitor.c - tests the condition for which a write waits, and watches for the changes that
+ * can make it true.
  *
  * The monitor submits ordinary reads and watches to this node, as a client would.  So reads.c and
  * watches.c take care of limits on processor time, compactions, snapshots and replication lag. */
@@ -14,9 +14,8 @@
 #include <wire/kv.h>
 
 enum {
-    /* A client's write can wait for a condition, such as "the queue has a job", which this node
-     * tests with a local read.  This timeout applies to that read if the node lags and must first
-     * catch up.  After a timeout, the write is submitted untested. */
+    /* The timeout for the read that tests the condition, if the node lags and must first catch up.
+     * After a timeout, the write is submitted untested. */
     LAGGING_CONDITION_TIMEOUT_MS = 5000,
     /* The timeout for testing a waiting write's condition on an up-to-date node.  The test can be
      * slow if it reads many keys.  Allow it as long as a watch may wait, because a timeout is

@@ -1,8 +1,6 @@
 /* waiters.c - queues the writes that wait for a condition, and decides when to submit each of them.
  *
- * Writes with the same condition share a *wait queue*.  When the condition holds, the first write
- * is submitted.  Each submission is called an *attempt*, because the condition may be false again
- * when the write is applied.  The write then continues to wait.
+ * The condition may be false again when an attempt is applied.  The write then continues to wait.
  *
  * While the condition keeps holding, the writes are submitted in *rounds*: first 1 write, then 2,
  * then 4, and so on.  A round begins when the previous one has ended.  If only one write can
@@ -116,10 +114,7 @@ struct wait_queue {
     /* How many of `waiters` are writes that followers have forwarded to this leader. */
     uint32_t n_forwarded;
     uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
-    /* How many writes of the current round have completed.  While this queue's condition holds, its
-     * writes are submitted in rounds of 1, 2, 4, ... writes.  Starting small saves log entries if
-     * the first write makes the condition false, for example by taking the only job.  Doubling
-     * drains a long queue quickly. */
+    /* How many writes of the current round have completed. */
     uint32_t n_completed;
     /* The highest revision in the results of this wait queue's completed writes.  This node must
      * reach that revision before it evaluates `monitor.condition` again.  Otherwise it could still
@@ -355,10 +350,9 @@ static bool may_attempt(const struct waiters *all)
     return all->in_flight_bytes < memory_budget(IN_FLIGHT_BYTES_MAX);
 }
 
-/* Updates `queue` when an attempt to execute one of its writes, `op`, has ended.  A write is
- * attempted once the condition that it waits for, such as "jobs/ has a key", is true.  `lost_race`
- * means that the condition was false again when the write ran, for example because another client
- * took the key first. */
+/* Updates `queue` when an attempt to execute one of its writes, `op`, has ended.  `lost_race` means
+ * that the condition was false again when the write ran, for example because another client took
+ * the key first. */
 static void queue_on_attempt_done(struct wait_queue *queue, const struct op *op, bool lost_race)
 {
     queue->n_attempting--;
@@ -604,10 +598,9 @@ void waiters_submit(struct node *node, struct op *op)
 void waiters_submit_forwarded(struct node *node, struct op *op)
 {
     struct waiters *all = node->waiters;
-    /* `op` is a write that waits for a condition, such as "jobs/ has a key".  Normally the leader
-     * holds it as a waiter and tests the condition first, to save a log entry.  Skip that if
-     * forwarded waiters already use too much memory.  Applying the write tests the condition too,
-     * and the follower does the waiting if it is false. */
+    /* Normally the leader holds `op` as a waiter and tests the condition first, to save a log
+     * entry.  Skip that if forwarded waiters already use too much memory.  Applying the write tests
+     * the condition too, and the follower does the waiting if it is false. */
     if (all->forwarded_bytes >= memory_budget(IN_FLIGHT_BYTES_MAX)) {
         writes_submit(node, op);
         return;
@@ -634,9 +627,9 @@ static bool has_stored_result(const struct waiter *waiter)
     return statemachine_has_result(waiter->node->sm, waiter->token, waiter->idempotency_key);
 }
 
-/* Puts a newly arrived write into the queue of the writes that wait for the same condition, such as
- * "jobs/ has a key".  If waiting cannot change the answer, for example because the client lacks
- * permission, executes the write at once instead. */
+/* Puts a newly arrived write into the queue of the writes that wait for the same condition.  If
+ * waiting cannot change the answer, for example because the client lacks permission, executes the
+ * write at once instead. */
 static void admit(struct node *node, struct waiter *waiter)
 {
     struct command command;
@@ -648,7 +641,7 @@ static void admit(struct node *node, struct waiter *waiter)
     waiter->idempotency_key = command.idempotency.key;
     waiter->auth_epoch = node->waiters->auth_epoch;
     /* Waiting is pointless if the client lacks permission, or if the write is a retry whose result
-     * is already stored.  Submit such a write at once, so that the client gets its answer. */
+     * is already stored. */
     if (!waiter->has_attempted &&
         (!statemachine_permits(node->sm, &command) || has_stored_result(waiter))) {
         attempt(waiter);
@@ -794,8 +787,8 @@ void waiters_run(struct node *node)
         all->auth_version = statemachine_auth_version(node->sm);
         all->auth_epoch++;
     }
-    /* `node->work` is the remaining budget of processor time.  Let scan() use only half of it, so
-     * that a long scan leaves time for the loop below. */
+    /* Let scan() use only half of `node->work`, so that a long scan leaves time for the loop
+     * below. */
     uint64_t half = node->work / 2;
     node->work -= half;
     scan(node);

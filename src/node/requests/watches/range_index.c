@@ -118,8 +118,7 @@ void ranges_remove(struct ranges *ranges, struct range_entry *node)
 struct range_entry *ranges_find_containing(const struct ranges *ranges, struct slice key)
 {
     struct range_entry *node = ranges->root;
-    /* The tree is sorted by lower bound, and `max_upper` is the highest upper bound in a subtree.
-     * If some range R in the left subtree ends after the key, only the left subtree needs to be
+    /* If some range R in the left subtree ends after the key, only the left subtree needs to be
      * searched.  Either R contains the key, or R begins after the key.  In the second case, this
      * node's range and all ranges to its right also begin after the key, so none of them can
      * match. */

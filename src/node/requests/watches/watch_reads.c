@@ -31,7 +31,7 @@ void watch_reads_clear(struct watch_reads *recent)
 }
 
 /* Empties the cache if the cached reads may be out of date: since the last call, entries were
- * applied, or the oldest readable revision (the horizon) has moved. */
+ * applied, or the horizon has moved. */
 static void clear_if_state_changed(struct watch_reads *recent, const struct statemachine *sm)
 {
     if (recent->applied != statemachine_applied(sm) || recent->horizon != statemachine_horizon(sm))

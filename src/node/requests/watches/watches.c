@@ -58,7 +58,6 @@ enum {
     CONNECTION_SLOTS = 4096,
 };
 
-/* A topic is a group of waiting watches that all have the same range of keys. */
 struct topic {
     /* This field must come first, because the range index returns a `struct range_entry *`, which
      * is cast to `struct topic *`. */
@@ -74,8 +73,7 @@ struct topic {
 };
 
 struct watches {
-    /* The topics (groups of watches on one key range) in which no key has changed since the watches
-     * began to wait. */
+    /* The topics in which no key has changed since the watches began to wait. */
     struct ranges idle;
     /* The groups of watches in whose key range a key has changed.  watches_run must still deliver
      * the changes to them. */
@@ -86,9 +84,8 @@ struct watches {
     /* Watches that have searched part of the history without finding a change, and must search
      * further.  Their op->watch.topic is NULL, because they are not waiting for new changes yet. */
     struct op_list behind;
-    /* A hash table that maps a client connection to its newest waiting watch, or to NULL.  park()
-     * uses the table to keep a connection's watches adjacent in a topic's list, so that one socket
-     * write can send all their events. */
+    /* Maps a client connection to its newest waiting watch, or to NULL.  park() uses the table to
+     * keep a connection's watches adjacent in a topic's list. */
     struct op *last_of_connection[CONNECTION_SLOTS];
     struct op_list ops; /* Every watch that has not completed yet, linked through op->link. */
     uint32_t n; /* The number of pending watches, without those that have `is_internal` set. */
@@ -122,7 +119,7 @@ uint32_t watches_count(const struct node *node)
     return node->watches->n;
 }
 
-/* ---- topics: groups of watches that wait for changes to the same range of keys */
+/* ---- topics */
 
 static struct topic *topic_of(struct watches *all, const struct watch_cursor *cursor)
 {
@@ -311,9 +308,8 @@ void watches_run(struct node *node)
          * deleted.  But watches read their events from the history, so they must wait until every
          * deletion is recorded there. */
         return;
-    /* `node->work` is this function's budget of processor time.  The first loop matches new changes
-     * against the watched key ranges, and may spend a quarter of the budget.  The two loops after
-     * it serve the watches with the rest. */
+    /* The first loop matches new changes against the watched key ranges, and may spend a quarter of
+     * the budget `node->work`.  The two loops after it serve the watches with the rest. */
     uint64_t quarter = node->work / 4;
     uint64_t work = quarter;
     statemachine_begin_batch(node->sm);

@@ -2,8 +2,7 @@
  *
  * A write that arrives just after a commit has started needs the time of two commits: the running
  * one, and then its own.  If the leader had waited a little, one commit would have covered that
- * write too.  But the wait is wasted if no write comes.  If recent waits have wasted more time than
- * they saved, the leader commits at once. */
+ * write too. */
 #include <node/requests/writes/batching.h>
 
 #include <base/arithmetic.h>
@@ -14,13 +13,11 @@ enum {
      * old batch predicts nothing.  So the leader does not wait if the last batch is older than
      * RECENT_COMMITS times the duration of a commit. */
     RECENT_COMMITS = 4,
-    /* The leader delays commits only while `balance_us`, the latency that past delays have saved
-     * minus the latency that they have wasted, is not negative.  That balance is clamped to the
-     * range from -BALANCE_COMMITS to +BALANCE_COMMITS commit durations, so that it changes sign
-     * soon after the load changes. */
+    /* `balance_us` is clamped to the range from -BALANCE_COMMITS to +BALANCE_COMMITS commit
+     * durations, so that it changes sign soon after the load changes. */
     BALANCE_COMMITS = 8,
-    /* The leader stops delaying batches if the delays waste more time than they save.  It tries a
-     * delay again after about this many batches, in case the load has changed. */
+    /* Once the leader has stopped delaying batches, it tries a delay again after about this many
+     * batches, in case the load has changed. */
     RETRY_BATCHES = 128,
 };
 

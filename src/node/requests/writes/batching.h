@@ -24,8 +24,7 @@
 struct batching {
     uint64_t arrived; /* How many writes have arrived since the last batch was proposed. */
     /* How many writes the leader expects for the next batch: the highest number of unanswered
-     * writes at any moment since the last batch.  That is roughly the number of active clients,
-     * because many clients send their next write as soon as their last one is answered. */
+     * writes at any moment since the last batch.  That is roughly the number of active clients. */
     uint64_t expected;
     uint64_t batch_us; /* When the last batch was proposed. */
     /* The start and the end of the current wait for more writes. `until_us` is 0 if no wait has

@@ -1,5 +1,4 @@
-/* charge_limit.c - on the leader, limits writes to what a majority of the voters can store.  The
- * limit applies to the total of the writes' *charges*, which are their worst-case sizes on disk.
+/* charge_limit.c - on the leader, limits writes to what a majority of the voters can store.
  *
  * This file collects the members' reports of free disk space.  It then admits, delays or refuses
  * each write, according to the policy in space_decide.c. */

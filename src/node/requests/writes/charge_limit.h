@@ -1,10 +1,9 @@
 /* charge_limit.h - the leader's side of space management (docs/internals/SPACE.md).
  *
- * The *charge* of a write is the most bytes that the write can add to the state's file.  The
- * cluster keeps a running total of all charges.  Each member reports how high that total may rise
- * before its own file is full.  The leader takes the highest value that a majority can store, and
- * writes it into the log as the *charge limit*.  It holds back any write that would raise the total
- * above this limit. */
+ * The cluster keeps a running total of all charges.  Each member reports how high that total may
+ * rise before its own file is full.  The leader takes the highest value that a majority can store,
+ * and writes it into the log as the *charge limit*.  It holds back any write that would raise the
+ * total above this limit. */
 #ifndef NODE_REQUESTS_WRITES_CHARGE_LIMIT_H
 #define NODE_REQUESTS_WRITES_CHARGE_LIMIT_H
 

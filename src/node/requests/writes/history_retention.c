@@ -32,7 +32,7 @@
 #include <inttypes.h>
 
 enum {
-    /* Old versions of keys are removed in two steps.  Each step normally waits for enough work:
+    /* Each of the two steps normally waits for enough work:
      *   - Compaction: the leader declares the versions obsolete, once at least 1/BATCH_DIVISOR of
      *     the history is beyond the configured size.
      *   - Deletion: each node deletes the obsolete versions, once they make up 1/BATCH_DIVISOR of
@@ -51,8 +51,8 @@ enum {
      * KEEP_RECENT_MS.  It then waits this long for the nodes to free that space.  If space is still
      * short, the leader may compact the younger revisions too. */
     KEEP_RECENT_WAIT_MS = KEEP_RECENT_MS / 16,
-    /* A sweep deletes compacted versions of keys.  A sweep that is not urgent gets only
-     * 1/RELAXED_SWEEP_DIVISOR of the available processor time. */
+    /* A sweep that is not urgent gets only 1/RELAXED_SWEEP_DIVISOR of the available processor
+     * time. */
     RELAXED_SWEEP_DIVISOR = 8,
     WARN_MS = 60 * 1000,
     /* After a lack of disk space has forced a compaction, the node's status mentions that
@@ -89,8 +89,7 @@ struct retention {
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
     /* A temporary cap on the history's size, or 0 for none.  It applies while a disk is filling up
-     * in a cluster of two data nodes and a witness.  If one data node ran out of space, the other
-     * would commit writes with just the witness, and have their only copy. */
+     * in a cluster of two data nodes and a witness. */
     uint64_t witness_cluster_cap_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: oldest_held[0] is for the current period, and oldest_held[1] for the
@@ -265,7 +264,7 @@ bool retention_compacted_early(const struct node *node)
     return node_now(node) < node->retention->report_shortage_until_ms;
 }
 
-/* ---- every node deletes ("sweeps") the compacted versions from its own state */
+/* ---- every node sweeps its own state */
 
 void retention_hold(struct node *node, uint64_t revision)
 {
@@ -287,10 +286,9 @@ static void expire_holds(struct retention *retention, uint64_t now_ms)
     retention->oldest_held[0] = UINT64_MAX;
 }
 
-/* Decides whether to begin a sweep.  A compaction only marks old versions of keys as obsolete, and
- * a sweep deletes them from the state.  A sweep rewrites pages all over the file, so it normally
- * waits until there is enough to delete.  It also waits for reads that still use old revisions.
- * The less disk space is free, the sooner the sweep begins. */
+/* Decides whether to begin a sweep.  A sweep rewrites pages all over the file, so it normally waits
+ * until there is enough to delete.  It also waits for reads that still use old revisions.  The less
+ * disk space is free, the sooner the sweep begins. */
 static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 {
     struct retention *retention = node->retention;

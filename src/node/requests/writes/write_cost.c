@@ -15,20 +15,19 @@ enum {
     /* If an expensive write took the time t from proposal to answer, the leader pauses for
      * PAUSE_FACTOR * t before it proposes the next expensive write. */
     PAUSE_FACTOR = 3,
-    /* While ordinary writes keep arriving, the leader extends its pause between expensive (slow to
-     * apply) writes, up to BUSY_PAUSE_FACTOR * t.  Here t covers only applying and answering the
-     * last expensive write.  Unlike for PAUSE_FACTOR, it excludes the time to commit. */
+    /* While ordinary writes keep arriving, the leader extends its pause between expensive writes,
+     * up to BUSY_PAUSE_FACTOR * t.  Here t covers only applying and answering the last expensive
+     * write.  Unlike for PAUSE_FACTOR, it excludes the time to commit. */
     BUSY_PAUSE_FACTOR = 30,
-    /* While ordinary writes keep arriving, the leader extends its pause between expensive (slow to
-     * apply) writes.  The extension ends once the next expensive write has been queued for this
-     * long, so that it does not time out. */
+    /* The leader stops extending a pause once the next expensive write has been queued for this
+     * long, so that the write does not time out. */
     BUSY_WAIT_US_MAX = 1000 * 1000,
     /* The cap on the basic pause between two expensive writes, so that the second write does not
      * time out.  Ordinary writes can extend a pause beyond this cap, but BUSY_WAIT_US_MAX then
      * prevents the timeout. */
     PAUSE_US_MAX = 3 * 1000 * 1000,
-    /* The leader proposes moderately expensive writes several at a time, as a group.  Applying one
-     * group should take about this long.  A larger group would delay ordinary writes too much. */
+    /* Applying one group should take about this long.  A larger group would delay ordinary writes
+     * too much. */
     GROUP_TARGET_US = 10 * 1000,
 };
 

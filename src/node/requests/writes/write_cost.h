@@ -14,9 +14,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A write that is expensive to apply (enum write_cost) delays all other writes.  So the leader
- * pauses after each expensive write, before it proposes the next expensive one.  This struct
- * describes that pause.  Initialise it with zeros.
+/* The pause after an expensive write (enum write_cost), before the leader proposes the next one.
+ * Initialise it with zeros.
  *
  * The leader extends the pause while ordinary writes keep arriving.  It stops extending the pause
  * once the next expensive write has been queued for one second, so that this write does not time
@@ -30,8 +29,7 @@ struct cost_pause {
     uint64_t ordinary_us;
 };
 
-/* An expensive write is one that takes long to apply.  After each one, the leader pauses before it
- * proposes the next.  Call this to begin that pause, when the write has been applied and
+/* Begins the pause after an expensive write.  Call this when the write has been applied and
  * answered. */
 void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,
                       uint64_t now_us);
@@ -40,9 +38,8 @@ void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t c
  * while ordinary writes keep arriving, but not beyond one second after `submitted_us`. */
 bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us);
 
-/* Paces the writes of the cost class MODERATELY_EXPENSIVE, which take somewhat longer to apply than
- * ordinary writes.  The leader proposes a group of them at once, and then pauses.  Initialise this
- * struct with zeros. */
+/* Paces the groups of writes of the cost class MODERATELY_EXPENSIVE.  Initialise this struct with
+ * zeros. */
 struct cost_groups {
     /* The most writes that the next group may have.  cost_groups_size treats 0 as 1. */
     uint32_t next_size;

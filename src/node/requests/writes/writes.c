@@ -236,9 +236,8 @@ static void enqueue(struct node *node, struct op *op)
 }
 
 /* Marks a write as expensive if that is evident from the command alone.  This is so for a
- * transaction with many operations, and for a revert, which restores any number of keys to an
- * earlier revision.  Applying either may read much data.  Whether any other write is expensive
- * shows only when it is applied. */
+ * transaction with many operations, and for a revert.  Applying either may read much data.  Whether
+ * any other write is expensive shows only when it is applied. */
 static void classify_cost(struct op *op, const struct command *command)
 {
     /* An encoded transaction has one extra operation, which jumps over its "else" branch. */
@@ -456,8 +455,8 @@ struct op *writes_take_keepalive(struct node *node)
     return op;
 }
 
-/* Returns true if every expensive (slow to apply) write proposed so far has been applied.  The
- * leader waits for that before it proposes the next one.
+/* Returns true if every expensive write proposed so far has been applied.  The leader waits for
+ * that before it proposes the next one.
  *
  * The reason is that the leader times each expensive write, and delays the following one in
  * proportion.  If an earlier write were still being applied, its time would be counted too, and

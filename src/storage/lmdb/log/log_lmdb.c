@@ -55,8 +55,7 @@ struct bounds {
     raft_index compacted; /* The index of the last entry that was compacted away, or 0. */
     /* The indexes of the first and the last stored entry. */
     raft_index first, last;
-    /* The sequence number for the next LMDB value ("part") written to the log.  The values are
-     * numbered so that a lost value is noticed (log_row.h). */
+    /* The sequence number for the next LMDB value ("part") written to the log (log_row.h). */
     uint32_t next_part;
 };
 
@@ -315,8 +314,7 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     log->bounds = group->before;
     log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
     /* ATTEMPT_ALL_SPACE and later attempts are last resorts on a full disk.  In those attempts,
-     * write only the group's first job (write request), which may fit where the whole group does
-     * not. */
+     * write only the group's first job, which may fit where the whole group does not. */
     bool alone = attempt >= ATTEMPT_ALL_SPACE;
     group->entries = group->bytes = 0;
     group->end = group->first;

@@ -14,8 +14,7 @@
 
 enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE, INDEX_SIZE = 8 };
 
-/* A log row may be split over several LMDB values, called parts.  This struct holds a copy of such
- * a row in one piece. */
+/* Holds a copy, in one piece, of a row that is split into parts. */
 struct joined_row {
     struct joined_row *older;
     raft_index last;
@@ -83,9 +82,8 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
     if (last == 0)
         return ERR_CORRUPT;
     uint64_t part = big_endian_get((const char *)key.data + INDEX_SIZE, LOG_KEY_SIZE - INDEX_SIZE);
-    /* A row (a batch of log entries) may be stored as several LMDB values, called parts.  They are
-     * numbered so that the final one is LOG_PART_LAST.  Count the parts from this one to the
-     * end. */
+    /* The parts of a row are numbered so that the final one is LOG_PART_LAST.  Count the parts from
+     * this one to the end. */
     uint32_t parts = LOG_PART_LAST - (uint32_t)part + 1;
     if (expected == 0 && parts == 1)
         return decode(last, 1, value, out) ? OK : ERR_CORRUPT;
@@ -161,8 +159,8 @@ int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uin
 
 /* ---- Writing rows */
 
-/* Writes the bytes of one log row in order.  A row may be split into several LMDB values, called
- * parts.  The writer starts a new part whenever the current part is full. */
+/* Writes the bytes of one log row in order.  The writer starts a new part whenever the current part
+ * is full. */
 struct row_writer {
     struct lmdb_txn *txn;
     MDB_dbi dbi;
@@ -237,9 +235,8 @@ void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const 
     }
 }
 
-/* A row may hold several log entries.  This function deletes each row whose last entry has an index
- * from `first` to `last`.  Returns the index of the last deleted entry, or 0 if nothing was
- * deleted. */
+/* Deletes each row whose last entry has an index from `first` to `last`.  Returns the index of the
+ * last deleted entry, or 0 if nothing was deleted. */
 static raft_index delete_rows(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last)
 {
     unsigned char buf[LOG_KEY_SIZE];
@@ -271,11 +268,10 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
     return false;
 }
 
-/* Rewrites `row`, a stored batch of log entries, so that only the entries `first` to `last` remain.
- * Entries may be removed from the front or from the back, but not from both.
+/* Rewrites `row` so that only the entries `first` to `last` remain.  Entries may be removed from
+ * the front or from the back, but not from both.
  *
- * A row is stored in one or more parts, each with a sequence number.  Returns the sequence number
- * of the rewritten row's last part, plus 1. */
+ * Returns the sequence number of the rewritten row's last part, plus 1. */
 static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                          raft_index last)
 {
@@ -287,8 +283,8 @@ static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, 
     row.records.size -= rest.records.size;
     /* Copy the records, because deleting the old row may free their pages. */
     struct blob *kept = blob_copy(row.records);
-    /* Store the remaining entries in parts (separate LMDB values) of at most one page.  A larger
-     * value would need adjacent free pages, which may not exist when the disk is full. */
+    /* Store the remaining entries in parts of at most one page.  A larger value would need adjacent
+     * free pages, which may not exist when the disk is full. */
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
     uint32_t new_parts = parts_left(&writer);

@@ -23,8 +23,7 @@
 
 #include <lmdb.h>
 
-/* LOG_ROW_SIZE_MAX limits the size of a row, a batch of log entries that is normally stored as one
- * LMDB value.  Only a row with a single entry may be larger.
+/* LOG_ROW_SIZE_MAX limits the size of a row.  Only a row with a single entry may be larger.
  *
  * With LMDB's page header, the limit is exactly 16 pages of 4 KiB.  A value needs adjacent pages,
  * so a much larger one might not fit into the gaps that deleted rows leave. */
@@ -35,9 +34,9 @@ enum {
 };
 
 struct log_row {
-    /* The sequence number of this row's first LMDB value.  (A row may be cut into several values.)
-     * All values in the log are numbered consecutively, modulo 2^32.  So a lost value is noticed
-     * without a scan: a log that runs from number 5 to number 9 must have five values. */
+    /* The sequence number of this row's first LMDB value.  All values in the log are numbered
+     * consecutively, modulo 2^32.  So a lost value is noticed without a scan: a log that runs from
+     * number 5 to number 9 must have five values. */
     uint32_t number;
     uint32_t parts; /* How many LMDB values store this row; normally 1. */
     /* The indexes of the first and the last entry in `records`.  log_row_take removes entries from
@@ -46,8 +45,7 @@ struct log_row {
     struct slice records; /* The encoded entries, each preceded by its size in 4 bytes. */
 };
 
-/* Builds an LMDB key of the log in `out`, and returns it.  A row of the log is a batch of entries,
- * stored in one or more LMDB values called parts.  The key has two big-endian fields:
+/* Builds an LMDB key of the log in `out`, and returns it.  The key has two big-endian fields:
  *
  *     index (8 bytes)  The index of the last entry in the row.
  *     part (2 bytes)   LOG_PART_LAST for the row's last part, LOG_PART_LAST - 1 for the part
@@ -58,22 +56,20 @@ struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_
 /* Returns the entry index in an LMDB key of the log, or 0 if the key has the wrong size. */
 raft_index log_key_index(struct slice key);
 
-/* A row of the log may be cut into several LMDB values, called parts.  This struct joins them, and
- * owns the joined copies until log_joiner_clear.  Zero it before its first use. */
+/* Joins the parts of a row, and owns the joined copies until log_joiner_clear.  Zero it before its
+ * first use. */
 struct log_joiner {
     struct joined_row *rows; /* The list of the copied rows, newest first. */
     uint32_t missing;        /* How many parts of the newest row have not been added yet. */
 };
 
-/* A row of the log may be stored as several LMDB values, called parts.  This function passes the
- * next LMDB key and value to the joiner.  Returns OK if they complete a row, which is then in *out.
- * The checksums of the row's records are not verified yet.  Returns ERR_NOT_FOUND if the row needs
- * more parts, and ERR_CORRUPT if it is malformed. */
+/* Passes the next LMDB key and value to the joiner.  Returns OK if they complete a row, which is
+ * then in *out.  The checksums of the row's records are not verified yet.  Returns ERR_NOT_FOUND if
+ * the row needs more parts, and ERR_CORRUPT if it is malformed. */
 enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slice value,
                         struct log_row *out);
-/* Reads the row (a batch of entries) that holds the entry `index`, or else the first row after that
- * index.  If `index` is 0, reads the row after the cursor's position.  Returns 0 or LMDB's error
- * code. */
+/* Reads the row that holds the entry `index`, or else the first row after that index.  If `index`
+ * is 0, reads the row after the cursor's position.  Returns 0 or LMDB's error code. */
 int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index index,
                     struct log_row *out);
 /* Frees the copies of rows that `joiner` has assembled, which invalidates all pointers to their
@@ -86,13 +82,12 @@ struct slice log_row_take(struct log_row *row);
 /* Appends the job's entries to the log.  If `single_pages` is true, writes no LMDB value that is
  * larger than one page.
  *
- * Each LMDB value gets a sequence number, so that a lost value can be detected.  *number is the
- * next sequence number, and this function advances it. */
+ * *number is the next sequence number, and this function advances it. */
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
-/* Deletes the entries from the beginning of the log up to the index `last`.  An LMDB row can hold
- * several entries.  If `last` is in the middle of a row, that row is read and rewritten with its
- * remaining entries.  All earlier rows are deleted without being read. */
+/* Deletes the entries from the beginning of the log up to the index `last`.  If `last` is in the
+ * middle of a row, that row is read and rewritten with its remaining entries.  All earlier rows are
+ * deleted without being read. */
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
 /* Deletes the entries from `first` to `last`.  `last` must be the log's last index.  Returns the
  * sequence number to pass as `*number` to the next log_rows_append. */
@@ -100,9 +95,7 @@ uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, 
 
 /* Sets *first and *last to the indexes of the log's first and last entry.
  *
- * Entries are stored in batches, and each LMDB value has a sequence number of its own, so that a
- * lost value is noticed.  Sets *next_number to the next unused sequence number, for
- * log_rows_append.
+ * Sets *next_number to the next unused sequence number, for log_rows_append.
  *
  * Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a value is
  * missing. */

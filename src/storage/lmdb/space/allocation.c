@@ -1,5 +1,5 @@
-/* allocation.c - chooses how a store reserves disk blocks, and passes each call on to the chosen
- * module: in_place.c for ordinary file systems, or copy_on_write.c for copy-on-write ones.
+/* allocation.c - chooses how a store reserves disk blocks, and passes each call on to in_place.c or
+ * copy_on_write.c.
  *
  * The file system's type does not show which is needed.  For example, XFS behaves as a
  * copy-on-write file system once someone makes a reflink copy of the file.  So a store starts with
@@ -9,7 +9,7 @@
  *   - Overwriting those blocks has changed their physical location on the disk.
  *   - fallocate succeeds without allocating any blocks.
  *   - A write to allocated blocks fails for lack of space.
- *   - An earlier run has switched, and left behind the filler file of copy_on_write.c. */
+ *   - An earlier run has switched, and left its ballast behind. */
 #include <storage/lmdb/space/allocation.h>
 
 #include <base/arithmetic.h>
@@ -140,7 +140,7 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
 }
 
 /* Returns the field that holds the errno with which the file system last refused to allocate disk
- * blocks.  Each of the two allocation strategies has its own field. */
+ * blocks. */
 static atomic_int *alloc_errno(struct allocation *allocation)
 {
     return allocation->copies_on_write ? &allocation->copy_on_write.alloc_errno
@@ -218,7 +218,7 @@ enum {
     SNAPSHOT_INSTEAD_OF_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES,
     /* The disk space that must remain free if the node deletes its old state before downloading a
      * snapshot, on a copy-on-write file system.  Half the usual margin is enough there, because the
-     * log has already reserved blocks in its ballast, a filler file (ballast.h). */
+     * log has already reserved blocks in its ballast. */
     SNAPSHOT_WITH_BALLAST_LEAVES_BYTES = DISK_RESERVE_BYTES / 2,
 };
 

@@ -46,8 +46,7 @@ struct allocation {
      * already in use.  The writer thread resets this field to 0 when it takes up the request. */
     atomic_uint_fast64_t requested_bytes;
     /* The bytes asked for in the latest allocation_request, minus the size of the pages in use.  On
-     * a copy-on-write file system, preallocating the data file reserves nothing, so the store
-     * reserves this many bytes in a filler file instead (ballast.h). */
+     * a copy-on-write file system, the store reserves this many bytes in the ballast. */
     atomic_uint_fast64_t requested_spare_bytes;
     /* After the file system has refused an allocation, store_space.was_refused stays true until
      * this time. */

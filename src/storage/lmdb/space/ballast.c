@@ -107,9 +107,8 @@ static int shorten(const char *path, uint64_t length)
     return truncate(name, (off_t)length) == 0 ? 0 : errno;
 }
 
-/* Removes the ballast file, a placeholder that reserves disk blocks, and returns true on success.
- * btrfs makes the freed blocks available only when it next commits its own transaction, so syncfs
- * is called to force that commit. */
+/* Removes the ballast file and returns true on success.  btrfs makes the freed blocks available
+ * only when it next commits its own transaction, so syncfs is called to force that commit. */
 static bool remove_and_sync(const char *path)
 {
     int code = 0;
@@ -127,7 +126,7 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
     uint64_t before = ballast_bytes(path);
     uint64_t target = bytes / piece_bytes * piece_bytes;
     while (lmdb_is_disk_full(shorten(path, target))) {
-        /* The disk is too full even to truncate the file.  Remove it, and create a smaller one. */
+        /* The disk is too full even to truncate the file. */
         if (!remove_and_sync(path))
             break;
         int code = ballast_create(path);

@@ -14,8 +14,7 @@
 
 #define BALLAST_FILE "ballast"
 
-/* Creates an empty ballast file (a placeholder that reserves disk blocks), unless it already
- * exists.  Returns 0 or an errno. */
+/* Creates an empty ballast file, unless it already exists.  Returns 0 or an errno. */
 int ballast_create(const char *path);
 /* Empties the ballast file if it has holes, which reserve no disk blocks.  That happens, for
  * example, if the data directory was copied with a tool that makes files sparse. */

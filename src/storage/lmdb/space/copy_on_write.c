@@ -4,7 +4,7 @@
  * To that end, it moves blocks between three places:
  *   - the file system's free space;
  *   - the free pages of the store's data file;
- *   - the ballast, a file that exists only to reserve blocks (ballast.h). */
+ *   - the ballast (ballast.h). */
 #include <storage/lmdb/space/copy_on_write.h>
 
 #include <base/arithmetic.h>
@@ -28,8 +28,8 @@
 #include <unistd.h>
 
 enum {
-    /* The disk space that a filler file (the ballast) keeps in reserve for deletes.  On a
-     * copy-on-write file system even a delete needs new blocks, and it must work on a full disk. */
+    /* The disk space that the ballast keeps in reserve for deletes, which must work on a full
+     * disk. */
     BALLAST_FOR_DELETES_BYTES = DISK_RESERVE_BYTES / 4,
     RETRY_MS = 1000, /* The pause before asking again for blocks that the file system refused. */
 };
@@ -64,9 +64,8 @@ static void note_alloc_errno(struct copy_on_write *blocks, int code)
         near_quota_until_ms = clock_monotonic_ms() + NEAR_QUOTA_MS;
 }
 
-/* Returns the free space that the store may count on.  The file system's figure, `reported_bytes`,
- * ignores some disk quotas.  So for a while after a quota has refused a write, the result is capped
- * at NEAR_QUOTA_FREE_BYTES. */
+/* Returns the free space that the store may count on: the file system's figure, `reported_bytes`,
+ * capped at NEAR_QUOTA_FREE_BYTES for a while after a quota has refused a write. */
 static uint64_t assumed_free_bytes(uint64_t reported_bytes)
 {
     bool is_near_quota = clock_monotonic_ms() < near_quota_until_ms;
@@ -94,8 +93,8 @@ static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t 
     blocks->unsynced_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->step_bytes);
 }
 
-/* Frees up to `piece_bytes` of disk space by truncating the ballast, a file that exists only to
- * reserve space.  Returns the number of bytes freed. */
+/* Frees up to `piece_bytes` of disk space by truncating the ballast.  Returns the number of bytes
+ * freed. */
 static uint64_t release_ballast_piece(const char *path, uint64_t piece_bytes)
 {
     uint64_t last_byte_offset = saturating_sub(ballast_bytes(path), 1);
@@ -251,9 +250,8 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
 {
     bool has_failed = code != 0;
     note_alloc_errno(blocks, code);
-    /* We punch holes in the file to release the disk blocks of LMDB's free pages.  A failed write
-     * may have filled some of those holes.  Resetting `punched_before_txn` makes
-     * punch_holes_and_sync punch them again. */
+    /* A failed write may have filled some of the holes that we punched for LMDB's free pages.
+     * Resetting `punched_before_txn` makes punch_holes_and_sync punch them again. */
     if (has_failed)
         blocks->punched_before_txn = 0;
     punch_holes_and_sync(blocks, env);
@@ -261,8 +259,8 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
     uint64_t needed = bytes + meta_page_margin(blocks);
     uint64_t ballast = ballast_bytes(lmdb_path(env));
     /* If a write has just failed for lack of space, do not trust the free space that the file
-     * system reports.  Assume that none is free, and shrink the ballast (our filler file) by
-     * `needed`.  If the ballast is smaller than that, empty it, because the write may still fit. */
+     * system reports.  Assume that none is free, and shrink the ballast by `needed`.  If the
+     * ballast is smaller than that, empty it, because the write may still fit. */
     uint64_t missing =
         has_failed ? MIN(needed, ballast) : saturating_sub(needed, unin_flight_bytes(env));
     if (missing > ballast)
@@ -274,8 +272,7 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
         return missing > 0;
     }
     /* Call this for its syncfs.  The caller checks the free disk space next, and without a sync the
-     * file system might not yet report the blocks freed by shrinking the filler file
-     * (shrink_ballast). */
+     * file system might not yet report the blocks freed by shrink_ballast. */
     punch_holes_and_sync(blocks, env);
     publish_ballast(blocks, env);
     return true;
@@ -310,7 +307,7 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     const char *path = dirname(copy);
     /* Overwriting the lock file has just failed for lack of space.  An overwrite in place needs no
      * space, so the file system must be copy-on-write.  Record that for the next startup by
-     * creating BALLAST_FILE, the filler file that reserves space.  Even an empty file is enough. */
+     * creating BALLAST_FILE.  Even an empty file is enough. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;

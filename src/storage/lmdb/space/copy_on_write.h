@@ -49,17 +49,16 @@ struct copy_on_write {
     size_t punched_before_txn;
 };
 
-/* Starts reserving disk space in a filler file, the ballast, which is created if missing.  Space
- * that was preallocated beyond the end of the data file is moved to the ballast.
+/* Starts reserving disk space in the ballast, which is created if missing.  Space that was
+ * preallocated beyond the end of the data file is moved to the ballast.
  *
  * `step_bytes` is the amount by which the ballast grows or shrinks at a time.  The ballast includes
- * space for deleting keys, because even a delete writes new pages.  A voter that stores no keys
- * (`is_witness`) does not need that space. */
+ * space for deleting keys, because even a delete writes new pages.  A witness does not need that
+ * space. */
 void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
                          bool is_witness);
 
-/* Tries to grow the ballast, the file that holds disk space in reserve, to `bytes`.  Returns false
- * if the disk lacks the space. */
+/* Tries to grow the ballast to `bytes`.  Returns false if the disk lacks the space. */
 bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes);
 
 /* Reserves free disk space for a write of `bytes`, and returns false if the disk has too little.

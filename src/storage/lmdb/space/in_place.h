@@ -13,9 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The disk space that is preallocated for the data file, on a file system that overwrites blocks in
- * place (such as ext4).  Only the writer thread changes these fields.  The event loop reads
- * them. */
+/* The disk space that is preallocated for the data file.  Only the writer thread changes these
+ * fields.  The event loop reads them. */
 struct in_place {
     atomic_uint_fast64_t allocated_end; /* The file has blocks from its start up to this offset. */
     atomic_int alloc_errno;             /* The last allocation's errno, or 0 on success. */

@@ -21,8 +21,8 @@ struct readers {
      * environment. */
     MDB_env *ignore_loop_in;
     size_t oldest; /* The id of the oldest read transaction found so far, or 0 if none was found. */
-    /* The pid field of the oldest read transaction's slot in LMDB's reader table.  A Holdfast
-     * process puts a random number there instead of its pid (see reader_own_id). */
+    /* The pid field of the oldest read transaction's slot in LMDB's reader table (see
+     * reader_own_id). */
     long oldest_id;
 };
 
@@ -46,8 +46,8 @@ size_t pinned_pages_oldest_read(MDB_env *env)
     return readers.oldest;
 }
 
-/* Sets `out->pinned_by` to the pid of the process whose read transaction keeps LMDB from reusing
- * free pages, or to 0 if that process runs in another container.
+/* Sets `out->pinned_by` to the pid of the process that pins pages, or to 0 if that process runs in
+ * another container.
  *
  * `id` identifies that process in LMDB's reader table.  The id need not be a pid, so
  * reader_find_process looks the pid up.  `used`, the bytes in pages that are in use, helps to
@@ -90,8 +90,7 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                      lmdb_path(env));
         pinned->logged = false;
     }
-    /* LMDB cannot reuse the pages that were freed since the oldest read transaction began.
-     * `pinned->pages` already includes those freed by the transactions up to `pinned->counted`, so
+    /* `pinned->pages` already includes those freed by the transactions up to `pinned->counted`, so
      * add only the pages that later transactions have freed. */
     if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);

@@ -22,15 +22,13 @@ struct pinned_pages {
      * pids are not unique across containers. */
     long pinning_id;
     long pinning_pid; /* The pid of that process, or 0 if it runs in another container. */
-    /* True once we have warned that a process in another container holds a read transaction open,
-     * which keeps free pages from being reused. */
+    /* True once we have warned that a process in another container pins pages. */
     bool logged;
 };
 
-/* Measures the free pages that open read transactions keep LMDB from reusing.  Sets
- * out->pinned_bytes to their size, and out->pinned_by to the pid of the oldest reader.  The other
- * fields of *out must be filled in already.  `used` is the size of the pages in use.  Call only on
- * the event loop's thread. */
+/* Sets out->pinned_bytes to the size of the pinned pages, and out->pinned_by to the pid of the
+ * oldest reader.  The other fields of *out must be filled in already.  `used` is the size of the
+ * pages in use.  Call only on the event loop's thread. */
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out);
 /* Returns the LMDB transaction id of the oldest snapshot that any thread or process is reading.  If

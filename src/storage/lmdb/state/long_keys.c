@@ -77,8 +77,7 @@ static struct slice row_key(const void *id, struct slice key, size_t depth,
     return slice_of(out, id_size + size);
 }
 
-/* What is needed to find the LMDB rows of one long key.  The key is split into fragments, and each
- * fragment has its own row. */
+/* What is needed to find the LMDB rows of one long key. */
 struct path {
     struct slice key;
     size_t leaf; /* The zero-based index of the key's last fragment, whose row holds the value. */
@@ -207,8 +206,8 @@ static void write_parts(struct lmdb_txn *txn, const MDB_dbi *dbis,
                 sizeof header + change->key.size + change->value.size + sum_size, id);
 }
 
-/* A large value is stored in the database `parts`, and its row holds only an id.  If `value` is
- * such an id, this function deletes the large value, copies the id to `id`, and returns true. */
+/* If `value` is the id of a large value, this function deletes the large value, copies the id to
+ * `id`, and returns true. */
 static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice value,
                          unsigned char id[PARTS_ID_SIZE])
 {
@@ -298,8 +297,7 @@ static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct sta
     size_t depth = path.leaf;
     while (depth > 0 && !has_children(txn, dbis, path.ids[depth]))
         depth--;
-    /* A long key is cut into fixed-size fragments, with one row for each.  Keys with a common
-     * prefix share rows, so create only the rows that do not exist yet. */
+    /* Keys with a common prefix share rows, so create only the rows that do not exist yet. */
     for (; depth < path.leaf; depth++)
         lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
                      slice_of(path.ids[depth + 1], ID_SIZE));
@@ -400,17 +398,15 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
-/* Long keys are cut into fragments, and stored as a tree with one level per fragment.  The cursor
- * visits the children of one parent in that tree.  Returns true if it has run out of children: the
- * move that led to `at` found no row, or a row with another parent. */
+/* The cursor visits the children of one link.  Returns true if it has run out of children: the move
+ * that led to `at` found no row, or a row with another parent. */
 static bool has_left_level(const struct table_cursor *cursor, const struct position *at)
 {
     return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
 }
 
-/* Long keys are cut into fragments, whose rows form a tree.  `at` must be on a row that has
- * children (a link).  Pushes that row onto `cursor->ancestors`, and increments `cursor->depth`. The
- * caller must then move to one of the children. */
+/* `at` must be on a link.  Pushes that row onto `cursor->ancestors`, and increments
+ * `cursor->depth`.  The caller must then move to one of the children. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_FRAGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
@@ -425,8 +421,7 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
                            &cursor->long_keys);
 }
 
-/* Long keys are stored as a tree, in which each row holds one fragment of a key.  `at` must point
- * to a row that has children.  Moves `at` down to that row's first child, or to its last child if
+/* `at` must point to a link.  Moves `at` down to that row's first child, or to its last child if
  * `backward` is true. */
 static void descend(struct table_cursor *cursor, struct position *at, bool backward)
 {
@@ -441,8 +436,7 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
         at->code = MDB_CORRUPTED;
 }
 
-/* A long key is stored as a path of fragments, so the rows form a tree (see the top of this file).
- * Call this when the cursor has passed all children of a parent row.  It moves the cursor up one
+/* Call this when the cursor has passed all children of a parent row.  It moves the cursor up one
  * level, to the row after the parent, or to the row before the parent if `backward` is true. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
@@ -497,9 +491,7 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* A long key is stored like a file path, with one LMDB row for each fragment.  Returns true if the
- * row at `at` is a link: like a directory, it leads to further fragments and holds no user value.
- */
+/* Returns true if the row at `at` is a link. */
 static bool is_on_link(const struct table_cursor *cursor, const struct position *at)
 {
     /* Below the tree's top level, a row's LMDB key begins with the id of its parent row. */
@@ -510,8 +502,7 @@ static bool is_on_link(const struct table_cursor *cursor, const struct position 
 }
 
 /* Moves the cursor to the first row at or after `at` that holds a value, or with `backward` to the
- * last such row at or before `at`.  A long key has one row for each of its fragments.  Only the
- * last fragment's row holds the value, and the others are links to the next fragment. */
+ * last such row at or before `at`. */
 static int move_to_value(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 && has_left_level(cursor, at))
@@ -532,8 +523,7 @@ int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backwa
     cursor->depth = 0;
     if (key.size == 0)
         move(cursor, &at, backward ? MDB_LAST : MDB_FIRST);
-    /* A long key is split into fragments, and each fragment has its own row.  Descend through the
-     * fragments of `key` for as long as a matching row exists. */
+    /* Descend through the fragments of `key` for as long as a matching row exists. */
     while (key.size > 0 && at.code == 0) {
         struct slice row = row_key(parent_id(cursor), key, cursor->depth, buf);
         move_to(cursor, &at, row, backward);

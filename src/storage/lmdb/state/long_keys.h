@@ -41,9 +41,8 @@ static inline size_t key_fragments(struct slice key)
 /* ---- Single keys */
 
 /* Looks up `key`, and sets *stored to the stored value, including its checksum.  A large value is
- * stored in parts, which are joined in a new buffer that is returned in *copy.  The caller must
- * release *copy even after a failure.  `parts` speeds up consecutive reads of large values, and may
- * be NULL. */
+ * joined in a new buffer that is returned in *copy.  The caller must release *copy even after a
+ * failure.  `parts` speeds up consecutive reads of large values, and may be NULL. */
 int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
               struct slice *stored, struct blob **copy, struct parts_reader *parts);
 /* Stores the change's key and value, followed by their checksum. */
@@ -57,9 +56,9 @@ struct table_cursor {
     /* The current key, and its value with the checksum.  Both are valid after a seek or a step has
      * returned 0. */
     struct slice key, stored;
-    /* A large value is stored in parts, which the cursor copies into one heap buffer.  The caller
-     * may still use the previous row after a step, so the cursor keeps the last two buffers, newest
-     * first.  Each may be NULL. */
+    /* The cursor copies a large value into one heap buffer.  The caller may still use the previous
+     * row after a step, so the cursor keeps the last two buffers, newest first.  Each may be
+     * NULL. */
     struct blob *copies[2];
     /* Optional: a reader for the parts of large values.  table_cursor_open sets this field to NULL,
      * and the caller may set it afterwards.  The reader keeps its position in LMDB from one large
@@ -72,8 +71,7 @@ struct table_cursor {
      * named `long_keys`, and is opened only when the first long key is met. */
     MDB_cursor *table, *long_keys;
     const MDB_dbi *dbis;
-    /* A long key is cut into fragments, and each fragment takes one LMDB row.  This is the number
-     * of fragments of the current key minus one, so it is 0 for a short key. */
+    /* The number of fragments of the current key minus one, so it is 0 for a short key. */
     size_t depth;
     /* The rows that hold the earlier fragments of the current key, in order.  `depth` of them are
      * valid. */
@@ -106,7 +104,7 @@ void table_cursor_join(struct table_cursor *cursor);
  * The cursor stays where it is if:
  *   - the page's last row is more than *steps rows ahead;
  *   - that row's key is at or above `bound` (an empty `bound` means no limit); or
- *   - the move would pass a long key (a key that is stored in several rows). */
+ *   - the move would pass a long key. */
 int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
 
 /* ---- Verifying the rows of a file that cannot be trusted */
@@ -129,8 +127,8 @@ struct table_row {
 /* Feeds one LMDB row into the consistency check, whose verdict comes from long_keys_check_finish.
  * Start with a zeroed `check`, and call this for every row of every database, in order.
  *
- * A long key is split over several LMDB rows.  Returns true if this row completes a key.  The whole
- * key and its value are then in *out until the next call. */
+ * Returns true if this row completes a key.  The whole key and its value are then in *out until the
+ * next call. */
 bool long_keys_check_row(struct long_keys_check *check, unsigned database, struct slice key,
                          struct slice value, struct table_row *out);
 /* Frees the memory in `check`.  Returns true if the rows were consistent: each was well-formed, and

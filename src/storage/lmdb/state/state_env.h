@@ -28,8 +28,8 @@ struct state_env {
 extern const char *const state_table_names[STATE_DATABASES];
 
 /* Creates the databases of a new state, and stores their handles in `dbis`.  Also writes the `meta`
- * rows `format` and `incarnation`.  The incarnation is the random id of the data directory, and
- * shows that the state belongs with this node's log. */
+ * rows `format` and `incarnation`.  The incarnation shows that the state belongs with this node's
+ * log. */
 void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB_dbi *dbis);
 /* Opens the state in the directory `path`, and returns it in *out with one reference.
  *

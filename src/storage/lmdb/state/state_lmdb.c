@@ -73,8 +73,7 @@ struct state_lmdb {
     atomic_uint_fast64_t revisions_bytes;
     struct committer committer;
 
-    /* The count of the freed pages in `env` that LMDB cannot reuse yet, because an older read
-     * transaction is still open. */
+    /* The count of the pinned pages in `env`. */
     struct pinned_pages pinned;
     /* The environment that the event loop reads.  Only the event loop changes this field and those
      * below. */
@@ -170,8 +169,7 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
      * roughly how many pages were rewritten. */
     uint64_t rewritten = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     bool is_large_commit = flush->used + rewritten >= flush->used_before + LARGE_FLUSH_BYTES;
-    /* Write a large commit to the disk a few pages at a time.  Flushing it all at once would delay
-     * writes to the Raft log. */
+    /* Flushing a large commit all at once would delay writes to the Raft log. */
     paced_flush_enable(is_large_commit);
     crash_point("state: before commit");
     /* A full store must still be able to delete data.  So a transaction that needs no more pages
@@ -658,8 +656,8 @@ static void state_close(struct state_store *store)
     prefetch_close(&state->prefetcher);
     if (state->writer != NULL)
         writer_close(state->writer, &left);
-    /* `writing` is the writer thread's LMDB environment, and `env` is the event loop's.  They
-     * differ if a snapshot was installed and the event loop has not switched to it yet. */
+    /* `writing` and `env` differ if a snapshot was installed and the event loop has not switched to
+     * it yet. */
     if (state->writing != state->env)
         state_env_unref(state->writing);
     state_env_unref(state->env);

@@ -1,11 +1,6 @@
 /* warm_rows.c - remembers which rows were recently in the page cache.
  *
- * A get on the event loop should not wait for the disk.  So if the state is too large for memory,
- * the get first asks the kernel whether its row is cached.  For a row that is remembered here, the
- * get skips that system call.
- *
- * Only a hash of each key is stored, so a collision can make a row seem cached.  The event loop
- * then merely waits for the disk once. */
+ * Only a hash of each key is stored, so a collision can make a row seem cached. */
 #include <storage/lmdb/state/warm_rows.h>
 
 #include <wire/checksum.h>

@@ -172,8 +172,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
     char lineage[LINEAGE_TEXT_MAX] = "";
     copy_text(json, "lineage", lineage, sizeof lineage);
-    /* Only a restored or recovered cluster reports a lineage, which names the cluster that its data
-     * first came from.  A cluster without a lineage is its own origin. */
+    /* Only a restored or recovered cluster reports a lineage.  A cluster without a lineage is its
+     * own origin. */
     if (!lineage_parse(lineage, &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
@@ -273,9 +273,8 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     cJSON_Delete(json);
 }
 
-/* If most members lose their disks, they may restart as a new, empty cluster.  A node's /status
- * then lists the members that still have the old data, under "survivors".  This function adds them
- * to cluster->survivors, without duplicates. */
+/* Adds the members that a node's /status lists under "survivors" to cluster->survivors, without
+ * duplicates. */
 static void read_survivors(struct holdfast_bytes bytes, struct observed_node *node,
                            struct observed_cluster *cluster)
 {
@@ -435,7 +434,7 @@ static bool any_down(const struct observed_cluster *cluster)
 }
 
 /* Returns true if doctor should query the nodes again, because `cluster` may show a transient
- * state.  Each round of queries is one sample. */
+ * state. */
 bool doctor_needs_another_sample(const struct observed_cluster *cluster,
                                  struct doctor_sampling *sampling)
 {

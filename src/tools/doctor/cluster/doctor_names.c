@@ -46,8 +46,7 @@ static void report_shared_name(struct report *report, const struct observed_memb
             first->raft_addr, second->raft_addr);
 }
 
-/* Warns about members that share a name.  The first member with a name may keep it, and the report
- * advises renaming the others. */
+/* The first member with a name may keep it, and the report advises renaming the others. */
 void doctor_check_names(struct report *report, const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++) {

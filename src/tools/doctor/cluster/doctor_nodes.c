@@ -1,6 +1,5 @@
-/* doctor_nodes.c - derives findings from each node's own /status: its alarms, the limits that it
- * has reached, and whether it accepts connections without TLS or authentication.  It also compares
- * the nodes' disks, clocks and versions. */
+/* doctor_nodes.c - derives findings from each node's own /status.  It also compares the nodes'
+ * disks, clocks and versions. */
 #include <tools/doctor/cluster/doctor_nodes.h>
 
 #include <base/encoding/text.h>

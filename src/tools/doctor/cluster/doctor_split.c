@@ -2,10 +2,9 @@
  * `holdfast recover` was run although the old majority was still alive.  Neither terms nor
  * revisions say which cluster has the writes that matter, so the operator has to choose.
  *
- * This file also reports fenced nodes, which neither vote nor serve.  `holdfast recover` and
- * `holdfast restore` make a new cluster from an old cluster's data.  A node of the old cluster
- * becomes fenced if it has reached a node of the new one, and the old cluster has no stable
- * leader. */
+ * This file also reports fenced nodes.  `holdfast recover` and `holdfast restore` make a new
+ * cluster from an old cluster's data.  A node of the old cluster becomes fenced if it has reached a
+ * node of the new one, and the old cluster has no stable leader. */
 #include <tools/doctor/cluster/doctor_split.h>
 
 #include <base/encoding/text.h>
@@ -83,8 +82,7 @@ static void report_other(struct report *report, const struct observed_node *node
 }
 
 /* Prints a single finding that covers all fenced nodes of the cluster `id`.  Returns false if there
- * are none.  A node is fenced if it has stopped voting and serving because a restored or recovered
- * copy has replaced its cluster. */
+ * are none. */
 static bool report_fence(struct report *report, const struct observed_cluster *all, const char *id)
 {
     char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", advice[2 * ADDRESS_MAX + 600];

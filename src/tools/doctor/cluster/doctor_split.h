@@ -22,7 +22,6 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster);
 
 /* If the cluster has no leader and some of its members are fenced, reports that and returns true.
- * A member is fenced if it has stopped voting because it found a newer copy of the cluster.
  *
  * After a result of true, the caller must not give the usual advice to start a majority of the
  * members, because the fenced members are already running. */

@@ -23,9 +23,7 @@
 
 enum { ADVICE_MAX = 4096 };
 
-/* What doctor knows about a split into two clusters.  Some members of a cluster have started a new
- * cluster at their old addresses, for example after losing their disks.  The new cluster is called
- * the new cluster.  The members that remain in the older cluster are called survivors. */
+/* What doctor knows about a split into a new cluster and the survivors of an older one. */
 struct situation {
     /* The survivor with the most data.  Witnesses store no data, so a witness is chosen only if all
      * survivors are witnesses. */
@@ -125,8 +123,7 @@ static void add_move_aside(char *advice, const struct survivor *survivor)
 }
 
 /* Reports that a new, empty cluster has formed at the addresses of an earlier cluster, and has
- * elected a leader.  The remaining members of the earlier cluster (the "survivors") still have the
- * data, but they have no leader. */
+ * elected a leader.  The survivors still have the data, but they have no leader. */
 static void report_displaced_data(struct report *report, const struct situation *situation)
 {
     const struct survivor *best = situation->best;
@@ -220,9 +217,9 @@ static bool is_talking_to_data_survivor(const struct observed_cluster *cluster)
 /* Looks for a witness that still has its old data directory, although all other members were just
  * restored from a backup.  Returns true, and fills *out, if there is one.
  *
- * A witness stores no keys, but its Raft log records the id of each member's data directory.  A
- * restore changes those ids, so normally the witness notices the restore itself.  This function
- * covers a witness that stopped before it had recorded any ids to compare with. */
+ * A witness's Raft log records the id of each member's data directory.  A restore changes those
+ * ids, so normally the witness notices the restore itself.  This function covers a witness that
+ * stopped before it had recorded any ids to compare with. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };

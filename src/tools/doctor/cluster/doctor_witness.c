@@ -4,8 +4,7 @@
  *   - A node is down, and the witness acknowledges writes in its place.  Those writes are stored on
  *     fewer disks than usual.
  *   - The witness refuses to vote for a node that has missed those writes.
- *   - The number of voters with data is odd.  The witness then does not help: 3 voters survive one
- *     failure, and so do 3 voters plus the witness. */
+ *   - The number of voters with data is odd, so the witness does not help. */
 #include <tools/doctor/cluster/doctor_witness.h>
 
 #include <tools/doctor/cluster/doctor_recovery.h>
@@ -38,8 +37,7 @@ bool doctor_is_node_plus_witness(const struct observed_cluster *cluster)
     return count_data_voters(cluster) == 1 && count_role(cluster, "witness") == 1;
 }
 
-/* Reports whether new writes are stored in the usual number of copies.  They have fewer copies
- * while the witness, which stores no data, acknowledges writes in place of a missing node.
+/* Reports whether new writes are stored in the usual number of copies.
  *
  * Also lists the nodes that could take over as leader.  Omits that list if a network link is broken
  * (another check reports that), because even a healthy node may then be unable to take over. */

@@ -60,12 +60,11 @@ struct observed_space {
  * authentication without locking out clients. */
 struct observed_optional {
     bool is_optional;
-    /* These fields describe the requests that lack the protection (TLS or authentication).
-     * `requests` counts them since the node started, and `open` counts those still in progress.
-     * `quiet_ms` is the time since one was last in progress. */
+    /* These fields describe the requests that lack the protection.  `requests` counts them since
+     * the node started, and `open` counts those still in progress.  `quiet_ms` is the time since
+     * one was last in progress. */
     uint64_t requests, open, quiet_ms;
-    /* The client address of the latest request that lacked this protection (TLS or
-     * authentication). */
+    /* The client address of the latest request that lacked this protection. */
     char last_from[64];
 };
 
@@ -102,12 +101,11 @@ struct observed_node {
     /* Another cluster may list this node as a member too.  If this node has noticed that, the field
      * holds the Raft address of a node of the other cluster.  Otherwise it is "". */
     char other_cluster_at[ADDRESS_MAX + 1];
-    /* True if the node has stopped voting and serving, because a restored or recovered cluster (at
-     * `newer_cluster_at`) has replaced the node's cluster. */
+    /* True if the node is fenced, because the cluster at `newer_cluster_at` has replaced the node's
+     * cluster. */
     bool is_fenced;
     bool can_vote;
-    /* True if the node is a *survivor*: it still has its cluster's data, while other nodes of that
-     * cluster have started over as a new cluster, for example after losing their disks. */
+    /* True if the node is a survivor. */
     bool is_survivor;
     bool knows_survivors; /* True if the node's /status lists any survivors. */
 
@@ -142,9 +140,7 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;
-    /* The path of the node's data directory if it contains set-aside data, and otherwise "".
-     * Set-aside data is old log entries, and possibly an old state, that the node saved before a
-     * snapshot replaced them.  They may be the only copy of some writes. */
+    /* The path of the node's data directory if it contains set-aside data, and otherwise "". */
     char set_aside_dir[512];
     uint64_t set_aside_states; /* The number of old states that were set aside. */
 
@@ -216,9 +212,7 @@ struct observed_cluster {
     uint32_t n_nodes, n_members;
     struct observed_node nodes[HOLDFAST_NODES_MAX];
     struct observed_member members[MEMBERS_MAX];
-    /* Suppose that some voters lose their disks, and form a new, empty cluster at their old
-     * addresses.  The other members, which still have the old cluster's data, are called survivors.
-     * This list has every survivor that a queried node has reported. */
+    /* Every survivor that a queried node has reported. */
     uint32_t n_survivors;
     struct survivor survivors[MEMBERS_MAX];
     /* True if the list of members came from the leader, directly or through the queried node.

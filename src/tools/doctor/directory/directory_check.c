@@ -1,6 +1,4 @@
-/* directory_check.c - helpers for doctor's checks of a data directory.  The helpers make sure that
- * the repair advice is printed only once.  They also prepare the message that doctor prints if a
- * damaged page makes LMDB crash. */
+/* directory_check.c - helpers for doctor's checks of a data directory. */
 #include <tools/doctor/directory/directory_check.h>
 
 #include <base/panic.h>

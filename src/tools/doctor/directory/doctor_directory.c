@@ -219,7 +219,7 @@ static void check_install(struct directory_check *check)
 
 /* Checks that the log still has every entry that the state has not applied.  A running node may
  * compact its log while doctor reads its files.  That causes no false alarm: doctor has read `base`
- * (the start of the log) before `applied`, and `applied` only grows. */
+ * before `applied`, and `applied` only grows. */
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)

@@ -1,6 +1,4 @@
-/* doctor_meta.c - checks the metadata of the log and the state for `holdfast doctor --data-dir`.
- * It reports files that belong to different nodes, faults that the node has recorded earlier, a
- * nearly full LMDB map, and processes that keep a read transaction open. */
+/* doctor_meta.c - checks the metadata of the log and the state for `holdfast doctor --data-dir`. */
 #include <tools/doctor/directory/doctor_meta.h>
 
 #include <base/encoding/text.h>
@@ -63,9 +61,8 @@ static void check_identity(struct directory_check *check)
         passed(check->report, "identity", "node %s, id %s, cluster %s", name, id, cluster);
 }
 
-/* Checks a witness's mark.  A witness is a voter that stores no log entries, only one log position
- * (index and term), called its mark.  The witness refuses to vote for a node whose log ends before
- * the mark. */
+/* Checks a witness's mark.  The witness refuses to vote for a node whose log ends before the
+ * mark. */
 static void check_mark(struct directory_check *check)
 {
     char text[META_TEXT_MAX];

@@ -79,8 +79,8 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
     return check->damaged_values < check->damaged_changes;
 }
 
-/* Reports the damaged rows of the history, the table that stores every change of a key.  A row with
- * a key's current value is reported by key.  Rows with old values are only counted.
+/* Reports the damaged rows of the history.  A row with a key's current value is reported by key.
+ * Rows with old values are only counted.
  *
  * The key inside a damaged row cannot be trusted.  So walk the separate table of keys, and read the
  * current value that each key points to.  The damaged rows not found this way must be old
