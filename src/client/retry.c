@@ -399,7 +399,7 @@ static bool switch_token(struct client_call *call)
     const struct holdfast_result *r = &call->result->public;
     if (call->switched_token || !handle_renew_token(call->db, r, call->token_version))
         return false;
-    /* The cluster stores idempotency keys per token, so it would not recognize the write. */
+    /* The cluster stores idempotency keys per identity, so it would not recognize the write. */
     if (call->key.outcome_unknown || r->outcome != HOLDFAST_NOT_APPLIED)
         return false;
     wipe_secret(call->key.token, sizeof(call->key.token));

@@ -1,4 +1,4 @@
-/* transport.h - defines struct transport, for transport.c and the tests.  holdfast/peer.h declares
+/* transport.h - defines struct transport, for transport.c and the tests.  peer.h declares
  * its functions. */
 #ifndef PEER_TRANSPORT_H
 #define PEER_TRANSPORT_H

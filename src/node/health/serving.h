@@ -1,5 +1,5 @@
 /* serving.h - decides whether this node can serve clients, and which requests it must refuse
- * (holdfast/obstacle.h). */
+ * (node/obstacle.h). */
 #ifndef NODE_HEALTH_SERVING_H
 #define NODE_HEALTH_SERVING_H
 

@@ -161,8 +161,8 @@ struct command {
  * Returns ERR_CORRUPT if the command is invalid, or needs a cluster version that this build does
  * not support. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
-/* Like command_decode, for the payload of a log entry.  Returns false if the command is invalid.  A
- * lease keepalive counts as invalid here, because keepalives are never written to the log. */
+/* Like command_decode, for the payload of a log entry.  Returns false if the command is invalid.
+ * COMMAND_KEEP_LEASE counts as invalid here, because it is never written to the log. */
 bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);
 /* Returns true if the command can be served as a read, without a log entry.  That is so for a
  * transaction (COMMAND_PROGRAM) that has no write in any branch, and no idempotency data in its

@@ -1,6 +1,6 @@
 /* leases.c - renews leases, and ends them when their time is up.
  *
- * There are two kinds of lease.  The first is a *per-key lease*, which a put with a time to live
+ * There are two kinds of lease.  The first is a *own lease*, which a put with a time to live
  * creates for its one key.  The lease's deadline is replicated, and the state machine checks it
  * against a replicated clock (lease_clock.h).  The leader only has to propose a COMMAND_EXPIRE at
  * the right time.
@@ -100,7 +100,7 @@ void leases_decode_keepalive(struct op *op)
     op->keepalive.remaining_ms = op->err == OK ? result->results->remaining_ms : 0;
 }
 
-/* Checks a keepalive for a per-key lease.  The lease must exist, and unless the keepalive is
+/* Checks a keepalive for an own lease.  The lease must exist, and unless the keepalive is
  * `readonly`, the client must be allowed to renew it.  Fills `result` with the answer for the
  * client, but does not renew the lease: that takes a log entry. */
 static enum err check_per_key_lease(struct node *node, const struct command *command,
@@ -214,7 +214,7 @@ static void on_renewal_logged(struct op *logged)
     } else if (logged->err == ERR_NO_LEADER) {
         writes_submit(node, waiting.op);
     } else if (waiting.is_per_key) {
-        /* A per-key lease is renewed by the log entry itself, so the keepalive has the same outcome
+        /* An own lease is renewed by the log entry itself, so the keepalive has the same outcome
          * as that entry.  After a timeout, for example, the outcome can be unknown: the entry may
          * still commit. */
         waiting.op->outcome = logged->outcome;
@@ -231,10 +231,10 @@ static void on_renewal_logged(struct op *logged)
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     const struct lease *granted = statemachine_lease(node->sm, id);
-    /* statemachine_lease returns NULL for a per-key lease.  NULL cannot mean a missing lease here,
+    /* statemachine_lease returns NULL for an own lease.  NULL cannot mean a missing lease here,
      * because the caller has checked that the lease exists. */
     bool is_per_key = granted == NULL;
-    /* The deadline of a per-key lease is part of the replicated state, so each keepalive needs a
+    /* The deadline of an own lease is part of the replicated state, so each keepalive needs a
      * log entry.
      *
      * For any other lease, only the first keepalive of each term is logged.  From that entry,

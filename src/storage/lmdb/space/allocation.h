@@ -3,17 +3,17 @@
  *
  * There are two strategies.  At first the data file holds the blocks (in_place.h):
  *
- *     | pages in use, and free pages | not written yet          | tail |
+ *     | pages in use, and free pages | not written yet          | end  |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
  * If the file system turns out to be copy-on-write, the blocks are held in a separate filler file,
  * the *ballast* (copy_on_write.h):
  *
- *     | pages in use |  +  | ballast                            | tail |
+ *     | pages in use |  +  | ballast                            | end  |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
- * The *tail* is a reserve of 1 MiB that the store does not report to the node.  It is kept for
- * LMDB's list of free pages, and for transactions that free space. */
+ * The *end reserve* is one step of growth that the store does not report to the node.  It is kept
+ * for LMDB's list of free pages, and for transactions that free space. */
 #ifndef STORAGE_LMDB_SPACE_ALLOCATION_H
 #define STORAGE_LMDB_SPACE_ALLOCATION_H
 
