@@ -307,7 +307,7 @@ static void put_peer_failures(FILE *out, const struct collected *collected)
     for (uint32_t i = 0; i < cluster->n; i++)
         if (cluster->at[i].id != collected->status.id)
             fprintf(out, "etcd_network_peer_sent_failures_total{To=\"%" PRIx64 "\"} %" PRIu64 "\n",
-                    cluster->at[i].id, cluster->at[i].probes_unanswered);
+                    cluster->at[i].id, cluster->at[i].reports_unanswered);
 }
 
 static const char *type_of_method(const char *service, const char *method)
