@@ -1,4 +1,4 @@
-# The manual as a web site.  scripts/manual builds it, and "Document it" in HACKING.md explains how.
+# The manual as a web site.  scripts/manual builds it, and docs/contributing/manual.md explains how.
 site_name: Holdfast
 site_description: A distributed key-value store for configuration, service discovery and coordination
 site_dir: build-manual
@@ -35,8 +35,10 @@ nav:
       - reference/*
   - Internals:
       - ARCHITECTURE.md
-      - source/HACKING.md
       - internals/*
+  - Contributing:
+      - source/HACKING.md
+      - contributing/*
 
 theme:
   name: material

@@ -8,8 +8,8 @@
  * belongs to the cluster version.  So after an upgrade, the previous release can still read the
  * files until `holdfast upgrade finalize` raises that number.
  *
- * A node sends frames only in a version that the receiver has announced.  HACKING.md, "Change a
- * format", has the rules. */
+ * A node sends frames only in a version that the receiver has announced.
+ * docs/contributing/extend.md has the rules. */
 #ifndef WIRE_FORMATS_H
 #define WIRE_FORMATS_H
 

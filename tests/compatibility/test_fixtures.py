@@ -1,7 +1,7 @@
 """This build opens the data directory and the backup of every release, and finds exactly what was written to them.
 It writes their files and backups in the versions that it has found.
 
-make_fixture.py writes the archives.  HACKING.md ("Release") says when.  before-0.2.0.tar.xz was written in the
+make_fixture.py writes the archives.  docs/contributing/release.md says when.  before-0.2.0.tar.xz was written in the
 same way by the program of commit 7306d79.  Only its backup must stay usable, so that archive has no data directory.
 before-0.2.0-ttl.backup is a backup by the same program, whose keys have a time to live."""
 import base64

@@ -12,8 +12,8 @@ import sources
 
 # The tests in tests/docs go through all blocks of these pages, and fail for a new page that they do not know.
 CHECKED_BY_TESTS = "docs/tutorial.md", "docs/about/performance.md", "docs/recipes/", "docs/clients/"
-# The blocks of these pages are diagrams, formats and excerpts of the code.
-FOR_DEVELOPERS = "docs/ARCHITECTURE.md", "docs/internals/"
+# The blocks of these pages are diagrams, formats, excerpts of the code, and commands that run the tests.
+FOR_DEVELOPERS = "docs/ARCHITECTURE.md", "docs/contributing/", "docs/internals/"
 # The commands that no test runs from the page's text, with the reasons.
 EXCEPTIONS = {
     ("docs/operations/kubernetes.md", "Build the image"): "needs a registry; `scripts/check --kubernetes` builds the same image",

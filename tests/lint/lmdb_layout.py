@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Only src/storage/lmdb_internals goes beyond LMDB's documented interface, and HACKING.md lists each of its files.
+"""Only src/storage/lmdb_internals goes beyond LMDB's documented interface, and docs/contributing/libraries.md lists each of its files.
 
 So a port to another version of LMDB changes one folder, and begins with a complete list.  Only src/storage may include
 lmdb.h (includes.py), but a function of the C library could be overridden anywhere, so all of src is searched for that.
@@ -43,7 +43,7 @@ def is_home(path):
 
 
 def unlisted_files(top, paths):
-    section = "\n".join(sources.lines_of(top, "HACKING.md")).partition(SECTION)[2].partition("\n## ")[0]
+    section = "\n".join(sources.lines_of(top, "docs/contributing/libraries.md")).partition(SECTION)[2].partition("\n## ")[0]
     first_column = " ".join(line.split("|")[1] for line in section.split("\n") if line.startswith("|"))
     modules = re.findall(r"`(\w+)\.[ch]`", first_column)
     return [path for path in paths
@@ -57,7 +57,7 @@ def check(top):
                   for path in paths if not is_home(path)
                   for number, line in enumerate(sources.lines_of(top, path), 1)
                   for what in findings(path, line)]
-    complaints += [f'{path}: add it to the first table under "{SECTION}" in HACKING.md'
+    complaints += [f'{path}: add it to the first table under "{SECTION}" in docs/contributing/libraries.md'
                    for path in unlisted_files(top, paths)]
     return complaints, len(paths)
 

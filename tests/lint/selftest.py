@@ -299,10 +299,10 @@ class LogMembers(unittest.TestCase):
 
 
 class LmdbLayout(unittest.TestCase):
-    HACKING = "## Change to another LMDB\n\n| `a.c` | what it does |\n\n## Next\n\n| `b.c` | another table |\n"
+    PAGE = "## Change to another LMDB\n\n| `a.c` | what it does |\n\n## Next\n\n| `b.c` | another table |\n"
 
     def complaints(self, path, text):
-        tree = Tree(**{"HACKING.md": self.HACKING, f"src/storage/{path}": text})
+        tree = Tree(**{"docs/contributing/libraries.md": self.PAGE, f"src/storage/{path}": text})
         return lmdb_layout.check(tree.top)[0]
 
     def test_only_one_folder_may_go_beyond_the_interface(self):
@@ -316,8 +316,8 @@ class LmdbLayout(unittest.TestCase):
     def test_ordinary_code_passes(self):
         self.assertEqual(self.complaints("lmdb/a.c", "int lmdb_fd(MDB_env *env)\n{\n    return getpid();\n}\n"), [])
 
-    def test_hacking_must_list_each_file_of_the_folder(self):
-        self.assertIn("HACKING.md", self.complaints("lmdb_internals/b.c", "")[0])
+    def test_the_page_must_list_each_file_of_the_folder(self):
+        self.assertIn("docs/contributing/libraries.md", self.complaints("lmdb_internals/b.c", "")[0])
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 /* lmdb_numbers.h - undocumented constants of LMDB 0.9 that code outside this folder needs.
- * HACKING.md lists everything that relies on more than LMDB's public interface. */
+ * docs/contributing/libraries.md lists everything that relies on more than LMDB's public interface.
+ */
 #ifndef STORAGE_LMDB_INTERNALS_LMDB_NUMBERS_H
 #define STORAGE_LMDB_INTERNALS_LMDB_NUMBERS_H
 
