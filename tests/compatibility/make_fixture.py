@@ -2,9 +2,11 @@
 
     tests/run tests/compatibility/make_fixture.py
 
-The archive VERSION.tar.xz has the data directory of a node that was killed, a backup, and expected.json.  That file
+The archive VERSION.tar.xz has the data directory of a node that was killed, a backup, the folder of a continuous
+backup, and expected.json.  That file
 records what was written, not what the node returned.
 """
+import contextlib
 import copy
 import json
 import os
@@ -16,6 +18,7 @@ import tarfile
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import PATIENT, TOP, Cluster, ask, holdfast
 from support.commands import backup, output_of
+from support.follower import Follower
 
 # The data directory records this address.  The node listens on another, which the kernel chooses.
 RAFT_ADDR = "localhost:9001"
@@ -104,23 +107,36 @@ def write_unflushed(writer):
     writer.add_identity("reader", {"key": "app/config", "access": "read"})
 
 
+@contextlib.contextmanager
+def following(cluster):
+    """The continuous backup saves all that is written in the block."""
+    node = cluster.nodes[0]
+    with Follower(f"{cluster.directory}/folder", [node], f"--token-file={root_file(cluster)}") as follower:
+        follower.wait_following()
+        yield
+        follower.wait_saved(node.status()["revision"])
+        follower.stop()
+
+
 def fill(cluster):
-    """Leaves `data` and `backup` in the cluster's directory; returns what each contains."""
+    """Leaves `data`, `backup` and `folder` in the cluster's directory; returns what each contains."""
     node, cluster.token = cluster.nodes[0], ROOT
     cluster.extra = (f"--raft-addr={RAFT_ADDR}", f"--raft-listen={node.raft_addr}", "--flush-interval=60s",
                      "--auth", f"--root-token-file={root_file(cluster)}")
     writer = Writer(cluster.start().wait_leader())
-    write_flushed(writer)
+    with following(cluster):
+        write_flushed(writer)
     taken = backup(node, f"{cluster.directory}/backup", f"--token-file={root_file(cluster)}")
     assert taken.returncode == 0, taken.stderr
     flushed = copy.deepcopy(writer.expected)
     assert node.stop() == 0
     cluster.start().wait_leader()
-    write_unflushed(writer)
+    with following(cluster):
+        write_unflushed(writer)
     node.kill()
     state = output_of("inspect", "state", f"--data-dir={cluster.directory}/data", f"--id={node.name}")
     assert "app/again" in state and "app/new" not in state, f"only the first writes must be in the state:\n{state}"
-    return {"backup": flushed, "data": writer.expected}
+    return {"backup": flushed, "data": writer.expected, "folder": writer.expected}
 
 
 def without_owner(member):
@@ -138,7 +154,7 @@ def main():
     try:
         pathlib.Path(cluster.directory, "expected.json").write_text(json.dumps(fill(cluster), indent=1), "utf-8")
         with tarfile.open(path, "w:xz") as archive:
-            for name in "expected.json", "backup", "data":
+            for name in "expected.json", "backup", "data", "folder":
                 archive.add(os.path.join(cluster.directory, name), name, filter=without_owner)
     except BaseException:
         cluster.keep = True

@@ -1,4 +1,4 @@
-"""This build opens the data directory and the backup of every release, and finds exactly what was written to them.
+"""This build opens the data directory, the backup and the backup folder of every release, and finds exactly what was written to them.
 It writes their files and backups in the versions that it has found.
 
 make_fixture.py writes the archives.  docs/contributing/release.md says when.  before-0.2.0.tar.xz was written in the
@@ -125,6 +125,18 @@ class Fixtures(unittest.TestCase):
                 self.check_present(cluster.start().wait_leader(), expected)
                 for moment in expected["history"][0], expected["history"][2]:
                     self.assertEqual(exported(file, f"--at={moment['revision']}"),
+                                     {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()})
+
+    def test_the_backup_folder_is_restored_and_is_exported_at_each_revision(self):
+        for archive in RELEASES:
+            with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
+                expected, folder = contents["folder"], f"{cluster.directory}/folder"
+                output_of("doctor", f"--backup={folder}", "--max-age=0")
+                shutil.rmtree(f"{cluster.directory}/data")
+                restore(cluster, folder, "--min-revision=1")
+                self.check_present(cluster.start().wait_leader(), expected)
+                for moment in expected["history"]:
+                    self.assertEqual(exported(folder, f"--at={moment['revision']}"),
                                      {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()})
 
     def test_keys_of_an_early_backup_keep_their_time_to_live(self):
