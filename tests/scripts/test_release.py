@@ -1,0 +1,95 @@
+#!/usr/bin/env python3
+"""scripts/release runs each step until it has passed with the present product, and only then collects the files.
+
+The checks take hours, so here they are replaced by a script that notes its calls and leaves the usual files."""
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+TOP = pathlib.Path(__file__).parents[2]
+CHECK = """#!/bin/sh
+step=${0##*/}
+[ "$step" != check ] || step=${1#--}
+echo "$step" >>build-calls
+[ "$step" != "$FAILS" ] || exit 1
+[ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
+mkdir -p build-distcheck build-deb build-static/release
+touch build-distcheck/holdfast-1.2.3.tar.xz build-static/release/holdfast
+[ "$step" != deb ] || [ "$FORGETS" = deb ] || touch build-deb/holdfast_1.2.3_amd64.deb
+"""
+HELM = '#!/bin/sh\ntouch "$4/holdfast-1.2.3.tgz"\n'
+CAN_PACK = shutil.which("git") and shutil.which("npm") and list(pathlib.Path("/usr/share/python-wheels").glob("wheel-*"))
+
+
+@unittest.skipUnless(CAN_PACK, "git, npm or python3-wheel-whl is not installed")
+class Release(unittest.TestCase):
+    def setUp(self):
+        self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="holdfast-test-")))
+        self.folder = self.top / "build-release/holdfast-1.2.3"
+        self.environment = {**os.environ, "HOME": str(self.top / "build-home"), "PYTHONPATH": ""}
+        for role in "AUTHOR", "COMMITTER":
+            self.environment |= {f"GIT_{role}_NAME": "test", f"GIT_{role}_EMAIL": "test@example.org"}
+        for name in "scripts", "clients":
+            shutil.copytree(TOP / name, self.top / name)
+        subprocess.run(["chmod", "-R", "u+w", self.top], check=True)
+        for name in "check", "style", "fuzz":
+            self.write(f"scripts/{name}", CHECK)
+        self.write("build-kubernetes/helm4/bin/helm", HELM)
+        self.write(".gitignore", "/build-*\n")
+        self.write("configure.ac", "AC_INIT([holdfast], [1.2.3])\n")
+        self.git("init")
+        self.commit("src/a.c")
+
+    def write(self, name, text):
+        path = self.top / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, "utf-8")
+        path.chmod(0o755)
+
+    def git(self, *arguments):
+        subprocess.run(["git", *arguments], cwd=self.top, env=self.environment, check=True, capture_output=True)
+
+    def commit(self, name):
+        self.write(name, "new\n")
+        self.git("add", "--all")
+        self.git("commit", "--message", name)
+
+    def release(self, *steps, says="all steps have passed", **environment):
+        """Returns the checks that were run."""
+        self.write("build-calls", "")
+        ran = subprocess.run(["scripts/release", "--no-install", *steps], cwd=self.top, env=self.environment | environment,
+                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        self.assertIn(says, ran.stdout)
+        is_complete = says == "all steps have passed"
+        self.assertEqual((ran.returncode == 0, self.folder.exists()), (is_complete, is_complete), ran.stdout)
+        return (self.top / "build-calls").read_text("utf-8").split()
+
+    def test_a_run_resumes_until_all_steps_have_passed_with_one_product(self):
+        every_check = self.release(FAILS="tsan", says="not passed yet: tsan.")
+        self.assertLessEqual({"all", "tsan", "distcheck", "fuzz", "long"}, set(every_check))
+        self.assertEqual(self.release(), ["tsan"])
+        self.assertEqual(self.release(), [])
+        listed = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=self.folder, text=True)
+        for ending in ".tar.xz", ".deb", f"-linux-{os.uname().machine}.tar.gz", "-chart.tgz", "-npm.tgz", ".whl":
+            self.assertIn(f"{ending}: OK", listed)
+        self.assertEqual(len(listed.splitlines()), 6, listed)
+
+        self.commit("docs/page.md")
+        self.assertEqual(self.release(), ["style", "distcheck", "deb"])
+        self.commit("src/b.c")
+        self.assertEqual(self.release("tsan", says="not passed yet: style chart"), ["tsan"])
+        self.assertCountEqual(self.release() + ["tsan"], every_check)
+
+    def test_a_step_does_not_pass_without_its_files_or_with_changed_sources(self):
+        self.release("deb", FORGETS="deb", says="deb FAILED")
+        self.release("tsan", EDITS="tsan", says=" tsan ")
+        self.assertEqual(self.release("tsan", says="tsan passed"), ["tsan"])
+        self.write("src/uncommitted.c", "")
+        self.assertEqual(self.release(says="a release is made of a commit"), [])
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
