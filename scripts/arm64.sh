@@ -21,6 +21,7 @@ fetch_arm64() {
     # LMDB's table of readers differs between processors, so the native tools cannot share it.
     mkdir "$folder/emulated"
     for file in mdb_stat mdb_dump; do
+        # shellcheck disable=SC2016 # the written script expands these
         printf '#!/bin/sh\nexec qemu-aarch64 "${0%%/*}/../usr/bin/%s" "$@"\n' $file >"$folder/emulated/$file"
         chmod +x "$folder/emulated/$file"
     done

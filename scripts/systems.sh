@@ -56,7 +56,7 @@ link_libraries() {
     local folder=$1 file name triplet
     shift
     triplet=$(gcc -print-multiarch)
-    rm -rf "$folder"/{include,lib}
+    rm -rf "${folder:?}"/{include,lib}
     while read -r file; do
         name=${file#/usr/} name=${name/\/$triplet/}
         mkdir -p "$folder/${name%/*}"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # manual: mandoc and groff report no warnings for the manual pages.
-cd "$top_srcdir" || exit 1
+cd "${top_srcdir:?}" || exit 1
 programs=$(for program in mandoc groff; do command -v $program; done)
 [ -n "$programs" ] || {
     echo "SKIPPED: mandoc is not installed, nor is groff"
@@ -16,4 +16,4 @@ output=$(
     echo "manual: fix these lines; see mdoc(7)"
     exit 1
 }
-echo "manual: $(ls man | wc -l) page(s), all well"
+echo "manual: $(find man -type f | wc -l) page(s), all well"

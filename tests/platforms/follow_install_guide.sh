@@ -7,6 +7,7 @@
 #     follow_install_guide.sh make [FLAG-OF-configure...]
 set -eu
 tests=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck disable=SC2034 # the commands of the guide use the flags
 way=${1-} flags=("${@:2}")
 
 # This folder stands for the root directory of the reader's machine.
@@ -39,6 +40,7 @@ follow() {
     mapfile -t lines <<<"$text"
     for line in "${lines[@]}"; do
         echo "\$ $line"
+        # shellcheck disable=SC2124 # the array is expanded later, when the line runs
         [ $# -lt 3 ] || line=${line/"$3"/"$3 \"\${flags[@]}\""}
         eval "$line" || fail "$1, \"$2\": this command failed: $line"
     done

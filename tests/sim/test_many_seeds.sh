@@ -4,7 +4,7 @@
 # HOLDFAST_SEEDS: how many of tiers 1 and 2; HOLDFAST_CASES: how many of tier 3;
 # HOLDFAST_JOBS: processes.
 set -eu
-sim=$top_builddir/tests/sim/holdfast-sim
+sim=${top_builddir:?}/tests/sim/holdfast-sim
 slow=no seeds=1500
 # Sanitizers are slow; what they should find does not take many seeds.
 if nm "$sim" | grep -q -e '__asan_init' -e '__tsan_init' -e '__gcov_'; then

@@ -4,7 +4,7 @@
 #
 # HOLDFAST_MUTANTS: --all for the slow bugs too, or names of bugs; HOLDFAST_JOBS: processes.
 set -eu
-sim=$top_builddir/tests/sim/holdfast-sim-mutants
+sim=${top_builddir:?}/tests/sim/holdfast-sim-mutants
 if nm "$sim" | grep -q -e '__asan_init' -e '__tsan_init' -e '__gcov_'; then
     echo "SKIPPED: an instrumented build is too slow for the search"
     exit 77

@@ -75,6 +75,7 @@ function readIfNamed(option, path) {
     return path === undefined ? undefined : readFileSync(path);
   } catch (/** @type {any} */ problem) {
     // The message does not repeat `path`, which may be a private key that was passed by mistake.
+    // eslint-disable-next-line preserve-caught-error -- the cause quotes the option, which may be a private key
     throw new TypeError(`${option} must be the name of a file that can be read: ${problem.code}`);
   }
 }

@@ -1,4 +1,6 @@
 // Configures the search of the Material theme, which reads the global `__search`.  scripts/site/search.py says why.
+/* global searchWorkerCode */
+/* eslint-disable no-unused-vars -- other scripts of the page use these variables */
 var receiveSearchIndex; // search/index.js calls this function
 
 var __search = {
