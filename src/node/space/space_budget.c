@@ -206,7 +206,7 @@ enum {
  * they are flushed. */
 static uint64_t largest_flush(const struct state_stats *state, const struct buffer_usage *changes)
 {
-    uint64_t copied_for_rows = pages(&state->space, STATE_ROW_REWRITE_PAGES * changes->segments);
+    uint64_t copied_for_rows = pages(&state->space, STATE_ROW_REWRITE_PAGES * changes->fragments);
     uint64_t copied_at_most = PAGES_AFTER_SPLIT * state->used_bytes;
     return changes->charge + min_u64(copied_for_rows, copied_at_most);
 }
