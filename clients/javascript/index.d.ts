@@ -327,8 +327,8 @@ export interface Transaction<Then = Iterable<Operation>, Else = Iterable<Operati
 }
 /** Test `succeeded` to get the types of that branch's results. */
 export type BranchResult<Then extends readonly Operation[], Else extends readonly Operation[]> =
-  | TxnResult<ResultsOf<Then>> & { readonly succeeded: true }
-  | TxnResult<ResultsOf<Else>> & { readonly succeeded: false };
+  | (TxnResult<ResultsOf<Then>> & { readonly succeeded: true })
+  | (TxnResult<ResultsOf<Else>> & { readonly succeeded: false });
 
 /** Builds operations, which work like the methods of `Client`. Conditions are for batches only. */
 export const op: {
@@ -429,13 +429,17 @@ export class Client {
 
   /** Applies operations in order, all or none. With `wait`, as soon as each of its pops finds a key. */
   batch<Operations extends readonly Operation[]>(
-    operations: readonly [...Operations], options?: WaitOptions): Promise<TxnResult<ResultsOf<Operations>>>;
+    operations: readonly [...Operations],
+    options?: WaitOptions,
+  ): Promise<TxnResult<ResultsOf<Operations>>>;
   /**
    * Atomically applies `then` if all comparisons hold, and otherwise `else`. With `wait`, it applies
    * `then` as soon as they hold, and `else` when the time is up.
    */
   txn<Then extends readonly Operation[] = [], Else extends readonly Operation[] = []>(
-    transaction: Transaction<readonly [...Then], readonly [...Else]>, options?: WaitOptions): Promise<BranchResult<Then, Else>>;
+    transaction: Transaction<readonly [...Then], readonly [...Else]>,
+    options?: WaitOptions,
+  ): Promise<BranchResult<Then, Else>>;
   txn(transaction: Transaction, options?: WaitOptions): Promise<TxnResult>;
 
   /** Watches a prefix, or one key. Resolves once the watch has begun, so it sees every later write. */
@@ -461,10 +465,14 @@ export class Client {
    * Sends any other request of holdfast-api(7). Resolves to its JSON, in which an integer is a bigint
    * if a number would round it, or else to its bytes. A write with an unknown outcome is not repeated.
    */
-  request(method: "GET" | "PUT" | "POST" | "DELETE", path: string, options?: CallOptions & {
-    query?: Record<string, Data | Integer | boolean | undefined> | undefined;
-    body?: Record<string, unknown> | Uint8Array | undefined;
-  }): Promise<any>;
+  request(
+    method: "GET" | "PUT" | "POST" | "DELETE",
+    path: string,
+    options?: CallOptions & {
+      query?: Record<string, Data | Integer | boolean | undefined> | undefined;
+      body?: Record<string, unknown> | Uint8Array | undefined;
+    },
+  ): Promise<any>;
 
   /** Closes the connections. Requests fail, watches end, and leases are no longer renewed. */
   close(): void;

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Configuration that reloads on change, with asyncio. Settings of one batch change together.
 
-    configuration.py config/shop/
-    holdfast put config/shop/currency EUR
+configuration.py config/shop/
+holdfast put config/shop/currency EUR
 """
+
 import asyncio
 import json
 import sys

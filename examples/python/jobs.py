@@ -9,6 +9,7 @@ claim is a key bound to the worker's lease. The library renews the lease, so the
 long the job takes. If the worker dies, the claim ends and another worker runs the job again. After
 three attempts the job moves to jobs/failed/, so a job that kills its workers cannot stop the queue.
 """
+
 import sys
 import time
 

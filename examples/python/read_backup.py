@@ -2,6 +2,7 @@
 """Lists the keys of a backup, with the sizes of their values: read_backup.py FILE
 
 Follows docs/reference/backup-format.md, and needs only libxxhash."""
+
 import ctypes
 import struct
 import sys
@@ -51,7 +52,7 @@ def contents(file: BinaryIO) -> dict[bytes, bytes]:
         elif table == REVISIONS and int.from_bytes(key[:8], "big") <= int(meta.get(b"revision", 1)):
             flags, key_size = struct.unpack_from("<BH", value)
             at = 19 + sum(size for flag, size in ((PUT, 16), (LEASE, 8), (PREVIOUS, 12)) if flags & flag)
-            values[value[at:at + key_size]] = value[at + key_size:] if flags & PUT else None
+            values[value[at : at + key_size]] = value[at + key_size :] if flags & PUT else None
     return {key: value for key, value in sorted(values.items()) if value is not None}
 
 

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """A service registry: an instance is listed for as long as its process runs.
 
-    registry.py announce web 10.0.0.7:80 [TTL]
-    registry.py follow web
+registry.py announce web 10.0.0.7:80 [TTL]
+registry.py follow web
 """
+
 import sys
 
 import holdfast

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """A semaphore: at most LIMIT processes hold a slot. A slot ends with its holder's lease.
 
-    semaphore.py NAME LIMIT SECONDS [TTL]       waits for a slot, and holds it for so long
+semaphore.py NAME LIMIT SECONDS [TTL]       waits for a slot, and holds it for so long
 """
+
 import sys
 from urllib.parse import quote
 

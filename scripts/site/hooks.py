@@ -1,7 +1,9 @@
 """The functions that MkDocs calls while it builds the manual; mkdocs.yml names this file.
 
-The modules in this folder make the HTML of every page: from Markdown (file_pages.py), from the manual pages (man_pages.py) and from
-openapi.json (openapi_page.py).  MkDocs puts that HTML into the theme, and adds the navigation and the search index."""
+The modules in this folder make the HTML of every page: from Markdown (file_pages.py), from the manual pages
+(man_pages.py) and from openapi.json (openapi_page.py).  MkDocs puts that HTML into the theme, and adds the navigation
+and the search index."""
+
 import html
 import logging
 import os
@@ -10,7 +12,9 @@ import sys
 from mkdocs.structure.files import File
 from mkdocs.structure.toc import get_toc
 
-sys.path.insert(0, os.path.dirname(__file__)) # MkDocs loads this file by its path, so Python would not find the other modules
+sys.path.insert(
+    0, os.path.dirname(__file__)
+)  # MkDocs loads this file by its path, so Python would not find the other modules
 
 import file_pages
 import links
@@ -22,7 +26,8 @@ from references import References
 
 ICON = "src/api/console/icon.svg"
 
-# MkDocs would list each linked source file as missing from the navigation.  navigation.py reports the pages that really are.
+# MkDocs would list each linked source file as missing from the navigation.  navigation.py reports the pages that really
+# are.
 logging.getLogger("mkdocs.structure.nav").setLevel(logging.WARNING)
 
 # The pages of the current build, by their paths in the repository and by their paths in the site.
@@ -31,12 +36,17 @@ pages, pages_in_site = {}, {}
 
 def read_pages(top, files):
     """Returns all pages by their paths in the repository, and the paths of the pictures that they show."""
-    manuals = {f"man/{name}": man_pages.read_page(top, f"man/{name}") for name in sorted(os.listdir(os.path.join(top, "man")))}
+    manuals = {
+        f"man/{name}": man_pages.read_page(top, f"man/{name}") for name in sorted(os.listdir(os.path.join(top, "man")))
+    }
     references = References(top, manuals.values())
     for page in manuals.values():
-        references.add_links(page) # before follow_links, because these links can lead to further files
+        references.add_links(page)  # before follow_links, because these links can lead to further files
     guides = [file_pages.read_page(top, f"docs/{file.src_uri}") for file in files.documentation_pages()]
-    found = {page.origin: page for page in (*guides, *manuals.values(), openapi_page.read_page(top, manuals["man/holdfast-api.7"]))}
+    found = {
+        page.origin: page
+        for page in (*guides, *manuals.values(), openapi_page.read_page(top, manuals["man/holdfast-api.7"]))
+    }
     pictures = links.follow_links(top, found)
     for origin in found.keys() - manuals.keys():
         references.add_links(found[origin])

@@ -1,12 +1,14 @@
 """Gives each file of the repository its place in the site, and makes the links between the pages lead to those places.
 
-Authors write links that work in the repository.  The site includes every file to which a page links, also from outside docs/:
+Authors write links that work in the repository.  The site includes every file to which a page links, also from outside
+docs/:
 
     docs/about/why.md       about/why.html
     man/holdfast.1          reference/holdfast.1.html
     examples/python/a.py    source/examples/python/a.py.html
 
 A link to a missing file or heading is logged as a warning, which fails the build."""
+
 import html
 import logging
 import os
@@ -43,7 +45,8 @@ def parse(page, link):
 
 
 def follow_links(top, pages):
-    """Adds each file and folder that the pages lead to, directly or not, to `pages`.  Returns the paths of the linked pictures."""
+    """Adds each file and folder that the pages lead to, directly or not, to `pages`.  Returns the paths of the linked
+    pictures."""
     pictures, unread = set(), list(pages.values())
     while unread:
         page = unread.pop()
@@ -69,7 +72,7 @@ def body_for_site(page, pages, files):
         target, anchor = parse(page, match[2])
         file = target and files.get_file_from_path(site_path(target))
         if not file:
-            return match[0] # another site, or a missing file that follow_links has reported
+            return match[0]  # another site, or a missing file that follow_links has reported
         if anchor and target in pages and not any(heading.anchor == anchor for heading in pages[target].headings):
             log.warning("%s links to %s, but %s has no heading for #%s", page.origin, match[2], target, anchor)
         path = "" if file is here and anchor else file.url_relative_to(here)

@@ -1,7 +1,8 @@
 """Makes pages of the manual pages in man/.
 
-mandoc converts a manual page to HTML, which imitates a terminal.  This module reshapes that HTML into an ordinary web page.  Each command,
-flag, metric and alert becomes a heading, so it has an anchor and is a search result of its own."""
+mandoc converts a manual page to HTML, which imitates a terminal.  This module reshapes that HTML into an ordinary web
+page.  Each command, flag, metric and alert becomes a heading, so it has an anchor and is a search result of its own."""
+
 import html
 import os
 import re
@@ -11,7 +12,15 @@ from xml.etree import ElementTree
 from page import Page, anchor_for, code_block
 
 SECTIONS_OF_ENTRIES = "COMMANDS", "FLAGS", "METRICS", "ALERTS"
-PROPER_NAMES = {"api": "API", "etcd": "etcd", "http": "HTTP", "json": "JSON", "lmdb": "LMDB", "systemd": "systemd", "tls": "TLS"}
+PROPER_NAMES = {
+    "api": "API",
+    "etcd": "etcd",
+    "http": "HTTP",
+    "json": "JSON",
+    "lmdb": "LMDB",
+    "systemd": "systemd",
+    "tls": "TLS",
+}
 # The mdoc macros that mark text which a user types or a program prints.  mandoc names the macro in an element's class.
 LITERAL_MACROS = "Va", "Pa", "Vt"
 
@@ -36,13 +45,14 @@ def sentence_case(heading):
 
 
 def entries(definitions, level):
-    """Turns each term of a list into a heading.  Its anchor is the term's first word, such as `--join` for `--join=address,...`."""
+    """Turns each term of a list into a heading.  Its anchor is the term's first word, such as `--join` for
+    `--join=address,...`."""
     for element in definitions:
         if element.tag == "dt":
             term = text_of(element)
             anchor = anchor_for(re.split(r"[ =,]", term)[0])
             yield f'<h{level} id="{anchor}"><code>{html.escape(term)}</code></h{level}>\n'
-        elif text_of(element): # several terms in a row share the description of the last
+        elif text_of(element):  # several terms in a row share the description of the last
             yield f'<div class="entry">{contents_of(element)}</div>\n'
 
 
@@ -80,7 +90,7 @@ def simplify(root):
         elif macro in ("permalink", "Xr", "In") and element.tag == "a":
             element.tag, element.attrib = "span", {}
         elif macro == "Bl-column":
-            element.attrib = {} # the theme styles only tables without a class
+            element.attrib = {}  # the theme styles only tables without a class
             if all(cell.find(".//i") is not None for cell in element[0]):
                 for cell in element[0]:
                     cell.tag, cell[:], cell.text = "th", [], text_of(cell)
@@ -88,22 +98,35 @@ def simplify(root):
 
 def tidy(body):
     """Leaves each paragraph on one line, and references to other pages as plain text, which references.py finds."""
-    body = re.sub(r'<div class="Bd[^"]*">\s*<pre>(.*?)</pre>\s*</div>',
-                  lambda block: code_block(html.unescape(re.sub(r"<[^>]*>", "", block[1]))), body, flags=re.S)
-    body = re.sub(r'<div class="Bd[^"]*"><code class="Li">([^<]*)</code></div>',
-                  lambda line: code_block(html.unescape(" ".join(line[1].split()))), body)
+    body = re.sub(
+        r'<div class="Bd[^"]*">\s*<pre>(.*?)</pre>\s*</div>',
+        lambda block: code_block(html.unescape(re.sub(r"<[^>]*>", "", block[1]))),
+        body,
+        flags=re.S,
+    )
+    body = re.sub(
+        r'<div class="Bd[^"]*"><code class="Li">([^<]*)</code></div>',
+        lambda line: code_block(html.unescape(" ".join(line[1].split()))),
+        body,
+    )
     body = re.sub(r"(<pre>.*?</pre>)|\s+", lambda part: part[1] or " ", body, flags=re.S)
     body = re.sub(r"<span>([\w.-]+\(\d\))</span>", r"\1", body)
     body = re.sub(r'<a class="Sx"[^>]*>([^<]*)</a>', r"<cite>\1</cite>", body)
-    return re.sub(r"‘(<code[^‘’]*</code>)’", r"\1", body) # code has its own background, and needs no quotes
+    return re.sub(r"‘(<code[^‘’]*</code>)’", r"\1", body)  # code has its own background, and needs no quotes
 
 
 def read_page(top, origin):
-    output = subprocess.run(["mandoc", "-Thtml", "-Ofragment", os.path.join(top, origin)], check=True, capture_output=True, text=True)
+    output = subprocess.run(
+        ["mandoc", "-Thtml", "-Ofragment", os.path.join(top, origin)], check=True, capture_output=True, text=True
+    )
     root = ElementTree.fromstring(f"<div>{output.stdout}</div>")
     description = text_of(root.find(".//*[@class='Nd']"))
     simplify(root)
     _name_section, *sections = root.findall("div/section")
     title = "{}({})".format(*os.path.basename(origin).rsplit(".", 1))
     body = tidy("".join(part for element in sections for part in section(element, 2)))
-    return Page(origin, title, f'<h1>{title}</h1>\n<p class="subtitle">{html.escape(description[0].upper() + description[1:])}</p>\n{body}')
+    return Page(
+        origin,
+        title,
+        f'<h1>{title}</h1>\n<p class="subtitle">{html.escape(description[0].upper() + description[1:])}</p>\n{body}',
+    )

@@ -1,7 +1,9 @@
 """Expands the patterns in the `nav` of mkdocs.yml, so that a new page appears in the navigation by itself.
 
-A pattern such as `recipes/*` stands for the pages in that folder that no other entry names.  The folder's index comes first.  The other
-pages follow in the order in which that index, or else docs/index.md, links to them, and then by name."""
+A pattern such as `recipes/*` stands for the pages in that folder that no other entry names.  The folder's index comes
+first.  The other pages follow in the order in which that index, or else docs/index.md, links to them, and then by
+name."""
+
 import fnmatch
 import logging
 import os
@@ -22,13 +24,16 @@ def named_paths(entries):
 def in_reading_order(paths, folder, pages):
     """Sorts paths in the site.  `pages` has the site's pages by those paths."""
     indexes = [path for path in (*(f"{folder}/{name}" for name in INDEX_NAMES), "index.md") if path in pages]
-    targets = (links.parse(pages[index], link)[0] for index in indexes for _, link in links.LINK.findall(pages[index].body))
+    targets = (
+        links.parse(pages[index], link)[0] for index in indexes for _, link in links.LINK.findall(pages[index].body)
+    )
     order = indexes + [links.site_path(target) for target in targets if target]
     return sorted(paths, key=lambda path: (order.index(path) if path in order else len(order), path))
 
 
 def expand_entries(entries, unlisted, pages):
-    """Moves the pages that match a pattern from the set `unlisted` to the result.  Leaves out sections without pages."""
+    """Moves the pages that match a pattern from the set `unlisted` to the result.  Leaves out sections without
+    pages."""
     expanded = []
     for entry in entries:
         if isinstance(entry, str) and "*" in entry:
@@ -45,7 +50,8 @@ def expand_entries(entries, unlisted, pages):
 
 
 def expand(nav, pages):
-    """Returns the navigation without patterns.  A page of docs/ or man/ that it lacks is logged as a warning, which fails the build."""
+    """Returns the navigation without patterns.  A page of docs/ or man/ that it lacks is logged as a warning, which
+    fails the build."""
     by_path = {links.site_path(origin): page for origin, page in pages.items()}
     unlisted = {path for path in by_path if path not in named_paths(nav) and not path.startswith("source/")}
     expanded = expand_entries(nav, unlisted, by_path)

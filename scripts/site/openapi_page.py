@@ -1,6 +1,7 @@
 """Makes a page of src/api/openapi.json: the requests, their parameters, and the fields of each JSON object.
 
 src/api/rest/admin/openapi.c explains the form of that file."""
+
 import json
 import logging
 import os
@@ -11,8 +12,10 @@ from page import Page, anchor_for
 ORIGIN = "src/api/openapi.json"
 TITLE = "Requests and JSON schemas"
 API_PAGE = "../../man/holdfast-api.7"
-INTRODUCTION = """<p>This page lists each request of the REST API, and the fields of the JSON objects that the requests take and return.
-holdfast-api(7) explains what the requests do. Every node serves the same description as OpenAPI 3.1 at <code>/openapi.json</code>.</p>
+INTRODUCTION = """<p>This page lists each request of the REST API, and the fields of the JSON objects
+that the requests take and return.
+holdfast-api(7) explains what the requests do. Every node serves the same description
+as OpenAPI 3.1 at <code>/openapi.json</code>.</p>
 <p>A request that fails returns a <a href="#failure">Failure</a>.</p>
 """
 
@@ -43,7 +46,9 @@ def type_of(schema):
     if "items" in schema:
         return f"array of {type_of(schema['items'])}"
     if "properties" in schema:
-        return "object with " + ", ".join(f"{code(name)} ({type_of(member)})" for name, member in schema["properties"].items())
+        return "object with " + ", ".join(
+            f"{code(name)} ({type_of(member)})" for name, member in schema["properties"].items()
+        )
     names = schema["type"] if isinstance(schema["type"], list) else [schema["type"]]
     details = [f"{word} {code(schema[word])}" for word in ("format", "minimum", "pattern") if word in schema]
     return ", ".join([" or ".join(names), *details])
@@ -55,7 +60,8 @@ def bodies(names):
 
 
 def request_link(request, api_page):
-    """Links to the section of holdfast-api(7) that has the request in its heading.  A request without a section fails the build."""
+    """Links to the section of holdfast-api(7) that has the request in its heading.  A request without a section fails
+    the build."""
     for heading in api_page.headings:
         if request in (title.partition("?")[0] for title in heading.text.split(", ")):
             return f'<a href="{API_PAGE}#{heading.anchor}">{code(request)}</a>'
@@ -69,7 +75,11 @@ def request_row(operation, api_page):
     if "may_take" in operation:
         takes = f"optional {bodies(operation['may_take'])}"
     returns = "<br>".join(f"{status}: {bodies(names)}" for status, names in operation["returns"].items())
-    return f"{request_link(method + ' ' + operation.get('path', path), api_page)}<br>{escape(operation['summary'])}", takes, returns
+    return (
+        f"{request_link(method + ' ' + operation.get('path', path), api_page)}<br>{escape(operation['summary'])}",
+        takes,
+        returns,
+    )
 
 
 def schema_section(name, schema):
@@ -78,21 +88,33 @@ def schema_section(name, schema):
         parts.append(f"<p>{escape(schema['description'])}</p>\n")
     if "properties" not in schema:
         return "".join(parts) + f"<p>Type: {type_of(schema)}.</p>\n"
-    rows = [(code(member) + (" <small>required</small>" if member in schema.get("required", ()) else ""),
-             "<br>".join(filter(None, (type_of(value), escape(value.get("description", ""))))))
-            for member, value in schema["properties"].items()]
+    rows = [
+        (
+            code(member) + (" <small>required</small>" if member in schema.get("required", ()) else ""),
+            "<br>".join(filter(None, (type_of(value), escape(value.get("description", ""))))),
+        )
+        for member, value in schema["properties"].items()
+    ]
     return "".join(parts) + table(("Field", "Type"), rows)
 
 
 def read_page(top, api_page):
     with open(os.path.join(top, ORIGIN), encoding="utf-8") as file:
         api = json.load(file)
-    requests = table(("Request", "Takes", "Returns"), (request_row(operation, api_page) for operation in api["operations"].values()))
+    requests = table(
+        ("Request", "Takes", "Returns"), (request_row(operation, api_page) for operation in api["operations"].values())
+    )
     parameters = sorted(api["components"]["parameters"].values(), key=lambda parameter: parameter["name"])
     body = [f"<h1>{TITLE}</h1>\n", INTRODUCTION, "<h2>Requests</h2>\n", requests]
     for title, place in ("Query parameters", "query"), ("Request headers", "header"):
-        rows = [(code(parameter["name"]), type_of(parameter["schema"]), escape(parameter["description"]))
-                for parameter in parameters if parameter["in"] == place]
+        rows = [
+            (code(parameter["name"]), type_of(parameter["schema"]), escape(parameter["description"]))
+            for parameter in parameters
+            if parameter["in"] == place
+        ]
         body += [f"<h2>{title}</h2>\n", table(("Name", "Type", "Meaning"), rows)]
-    body += ["<h2>Schemas</h2>\n", *(schema_section(name, schema) for name, schema in sorted(api["components"]["schemas"].items()))]
+    body += [
+        "<h2>Schemas</h2>\n",
+        *(schema_section(name, schema) for name, schema in sorted(api["components"]["schemas"].items())),
+    ]
     return Page(ORIGIN, TITLE, "".join(body))

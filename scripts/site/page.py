@@ -1,4 +1,5 @@
 """A page of the site, and the pieces of HTML that all kinds of pages share."""
+
 import collections
 import dataclasses
 import html
@@ -16,8 +17,8 @@ Heading = collections.namedtuple("Heading", "level anchor text")
 
 @dataclasses.dataclass
 class Page:
-    """`origin` is the path of the file in the repository from which the page is made.  The links in `body`, which is HTML,
-    are relative to that file, as they are in the repository.  links.py turns them into links within the site."""
+    """`origin` is the path of the file in the repository from which the page is made.  The links in `body`, which is
+    HTML, are relative to that file, as they are in the repository.  links.py turns them into links within the site."""
 
     origin: str
     title: str

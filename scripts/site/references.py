@@ -1,4 +1,6 @@
-"""Turns references in plain text into links, such as "holdfast(1)", "UPGRADES in holdfast-server(8)" or a flag in a manual page."""
+"""Turns references in plain text into links, such as "holdfast(1)", "UPGRADES in holdfast-server(8)" or a flag in a
+manual page."""
+
 import html
 import os
 import re
@@ -7,7 +9,8 @@ from page import anchor_for
 
 # Text in these elements never becomes a link.
 UNLINKED = r"<(?P<tag>a|pre|code|h[1-6])\b.*?</(?P=tag)>"
-# A section is named in capitals, by mdoc's macro Sx (which man_pages.py turns into <cite>), or as code if its heading is a request.
+# A section is named in capitals, by mdoc's macro Sx (which man_pages.py turns into <cite>), or as code if its heading
+# is a request.
 SECTION = r"<cite>[^<]*</cite>|<code[^>]*>[A-Z]+ /[^<]*</code>|\b[A-Z]{3,}(?: [A-Z]+\b)*"
 COMMAND_LINE_PAGE, SERVER_PAGE = "man/holdfast.1", "man/holdfast-server.8"
 
@@ -22,7 +25,10 @@ class References:
 
     def add_links(self, page):
         """Changes the page's body.  Only manual pages get links to their own sections, to flags and to files."""
-        own = rf'|(?P<own>{SECTION})|<code class="Fl">(?P<flag>--[\w-]+)</code>|<code class="Pa">(?P<file>[\w/.-]+)</code>'
+        own = (
+            rf'|(?P<own>{SECTION})|<code class="Fl">(?P<flag>--[\w-]+)</code>|<code'
+            r' class="Pa">(?P<file>[\w/.-]+)</code>'
+        )
         pattern = self.to_other_page + (own if page.origin in self.anchors else "") + f"|{UNLINKED}"
         page.body = re.sub(pattern, lambda match: self._link(page, match), page.body, flags=re.S)
 
@@ -39,7 +45,8 @@ class References:
         if parts.get("own"):
             return self._section(page.origin, parts["own"])
         if parts.get("flag"):
-            # The command line and the server have flags of the same name.  All pages but that of the command line mean the server's.
+            # The command line and the server have flags of the same name.  All pages but that of the command line mean
+            # the server's.
             has_own_flags = page.origin == COMMAND_LINE_PAGE
             return self._section(page.origin if has_own_flags else SERVER_PAGE, parts["flag"])
         path = parts.get("file") or ""

@@ -1,7 +1,10 @@
 """Makes the theme's search work in a site that is opened from files, without a web server.
 
-The theme fetches its index as JSON, and runs the search in a worker.  A browser allows neither for a page from file://, but it does load
-scripts.  So this module wraps the index and the worker's code in scripts, and theme/assets/search.js hands both to the theme."""
+The theme fetches its index as JSON, and runs the search in a worker.  A browser allows neither for a page from file://,
+but it does load scripts.  So this module wraps the index and the worker's code in scripts, and theme/assets/search.js
+hands both to the theme.
+"""
+
 import glob
 import json
 import os
@@ -17,5 +20,8 @@ def write_scripts(site, unsearchable_urls):
         file.write(f"receiveSearchIndex({json.dumps(index)});\n")
 
     (worker_path,) = glob.glob(os.path.join(glob.escape(site), "assets", "javascripts", "workers", "search.*.min.js"))
-    with open(worker_path, encoding="utf-8") as worker, open(os.path.join(site, "search", "worker.js"), "w", encoding="ascii") as file:
+    with (
+        open(worker_path, encoding="utf-8") as worker,
+        open(os.path.join(site, "search", "worker.js"), "w", encoding="ascii") as file,
+    ):
         file.write(f"var searchWorkerCode = {json.dumps(worker.read())};\n")

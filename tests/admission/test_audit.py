@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The audit log's line for every route and every method of etcd's API, allowed or refused."""
+
 import base64
 import contextlib
 import datetime
@@ -15,8 +16,8 @@ from support.etcd_auth import TABLE, by_gateway, by_grpc, call
 from support.grpc_client import KEEP, WATCH, Channel, Status
 
 SECRET = "precious"
-LEASE, ABSENT = "0000000000abcdef", "0000000000000123" # no lease and no member has this id
-BOUND = "0000000000fedcba" # a lease with keys, which the guest may not renew
+LEASE, ABSENT = "0000000000abcdef", "0000000000000123"  # no lease and no member has this id
+BOUND = "0000000000fedcba"  # a lease with keys, which the guest may not renew
 GRANT = [{"prefix": "p/", "access": "read"}]
 # The identities that are refused, and whether a served request is logged.
 READ, WRITE = ({"anonymous", "guest"}, False), ({"anonymous", "guest"}, True)
@@ -50,21 +51,42 @@ ROUTES = {
     "DELETE /locks/{lock}": (WRITE, f"/locks/l?lease={LEASE}", None, {"lock": "l", "lease": LEASE}),
     "POST /cluster/members": (ADMIN, "/cluster/members", {"raft_addr": "nowhere"}, {"raft_addr": "nowhere"}),
     "DELETE /cluster/members/{member}": (ADMIN, "/cluster/members/m", None, {"member": "m"}),
-    "POST /cluster/members/{member}/promote|replace":
-        (ADMIN, "/cluster/members/m/replace", {"to": "n"}, {"member": "m", "verb": "replace", "to": "n"}),
+    "POST /cluster/members/{member}/promote|replace": (
+        ADMIN,
+        "/cluster/members/m/replace",
+        {"to": "n"},
+        {"member": "m", "verb": "replace", "to": "n"},
+    ),
     "POST /cluster/leader": (ADMIN, "/cluster/leader", {"to": "m"}, {"to": "m"}),
     "GET /auth/roles/{role}": (ADMIN, "/auth/roles/r", None, {"role": "r"}),
     "PUT /auth/roles/{role}": (ADMIN, "/auth/roles/r", {"permissions": GRANT}, {"role": "r"}),
     "DELETE /auth/roles/{role}": (ADMIN, "/auth/roles/r", None, {"role": "r"}),
     "POST /auth/tokens": (ADMIN, "/auth/tokens", {"name": "t", "roles": ["guest"]}, {"name": "t"}),
     "DELETE /auth/tokens/{token}": (ADMIN, "/auth/tokens/t", None, {"name": "t"}),
-    **{route: (kind, route.split()[1], None, {}) for kind, routes in [
-        (ADMIN, ["GET /snapshot", "GET /auth/roles", "GET /auth/tokens", "POST /admin/reload"]),
-        (ADMIN, ["POST /snapshot/verified", "POST /defrag", "POST /import", "POST /cluster/finalize"]),
-        (ANY_READ, ["GET /cluster/info", "GET /cluster/members", "GET /auth/whoami", "GET /status", "GET /stats",
-                    "GET /metrics", "GET /version", "GET /openapi.json", "GET /"]),
-        (ANY_WRITE, ["POST /watch/cookie"]),
-        (OPEN, ["GET /health", "GET /livez", "GET /readyz", "GET /leader", "GET /ui", "DELETE /watch/cookie"])] for route in routes},
+    **{
+        route: (kind, route.split()[1], None, {})
+        for kind, routes in [
+            (ADMIN, ["GET /snapshot", "GET /auth/roles", "GET /auth/tokens", "POST /admin/reload"]),
+            (ADMIN, ["POST /snapshot/verified", "POST /defrag", "POST /import", "POST /cluster/finalize"]),
+            (
+                ANY_READ,
+                [
+                    "GET /cluster/info",
+                    "GET /cluster/members",
+                    "GET /auth/whoami",
+                    "GET /status",
+                    "GET /stats",
+                    "GET /metrics",
+                    "GET /version",
+                    "GET /openapi.json",
+                    "GET /",
+                ],
+            ),
+            (ANY_WRITE, ["POST /watch/cookie"]),
+            (OPEN, ["GET /health", "GET /livez", "GET /readyz", "GET /leader", "GET /ui", "DELETE /watch/cookie"]),
+        ]
+        for route in routes
+    },
     **{f"GET /{probe}/{{check}}": (OPEN, f"/{probe}/serializable_read", None, {}) for probe in ("livez", "readyz")},
     "GET /snapshot/entries": (ADMIN, "/snapshot/entries?after=0", None, {}),
     "GET /ui/{file}": (OPEN, "/ui/console.js", None, {}),
@@ -88,29 +110,45 @@ METHODS = {
     "Watch": (READ, {"create_request": RANGE}, {"end": "l"}),
     "LeaseGrant": (ANY_WRITE, {"ID": 7, "TTL": 600}, {"lease": f"{7:016x}"}),
     "LeaseRevoke": (ANY_WRITE, {"ID": 7}, {"lease": f"{7:016x}"}),
-    "LeaseKeepAlive": (ANY_WRITE, *ONE_LEASE), "LeaseTimeToLive": (ANY_READ, *ONE_LEASE),
+    "LeaseKeepAlive": (ANY_WRITE, *ONE_LEASE),
+    "LeaseTimeToLive": (ANY_READ, *ONE_LEASE),
     "MemberAdd": (ADMIN, {"peerURLs": [b"nowhere"]}, {"raft_addr": "nowhere"}),
-    "MemberRemove": (ADMIN, *ONE_MEMBER), "MemberUpdate": (ADMIN, *ONE_MEMBER),
+    "MemberRemove": (ADMIN, *ONE_MEMBER),
+    "MemberUpdate": (ADMIN, *ONE_MEMBER),
     "MemberPromote": (ADMIN, *ONE_MEMBER),
     "MoveLeader": (ADMIN, {"targetID": int(ABSENT, 16)}, {"member": ABSENT}),
     "Authenticate": (({"anonymous", "guest", "root"}, True), {**USER[0], "name": b"nobody"}, {"name": "nobody"}),
-    "UserAdd": (ADMIN, *USER), "UserChangePassword": (ADMIN, *USER),
+    "UserAdd": (ADMIN, *USER),
+    "UserChangePassword": (ADMIN, *USER),
     "RoleAdd": (ADMIN, {"name": b"r"}, {"role": "r"}),
     "UserGrantRole": (ADMIN, {"user": b"u", "role": b"r"}, {"name": "u", "role": "r"}),
     "UserRevokeRole": (ADMIN, {"name": b"u", "role": b"r"}, {"name": "u", "role": "r"}),
-    "RoleGrantPermission": (ADMIN, {"name": b"r", "perm": {"permType": 2, **RANGE}},
-                            {"role": "r", "access": "READWRITE", **SHOWN_RANGE}),
+    "RoleGrantPermission": (
+        ADMIN,
+        {"name": b"r", "perm": {"permType": 2, **RANGE}},
+        {"role": "r", "access": "READWRITE", **SHOWN_RANGE},
+    ),
     "RoleRevokePermission": (ADMIN, {"role": b"r", **RANGE}, {"role": "r", **SHOWN_RANGE}),
-    "UserGet": (READ, {"name": b"u"}, {"name": "u"}), "RoleGet": (READ, *ROLE),
-    "UserDelete": (ADMIN, *USER), "RoleDelete": (ADMIN, *ROLE),
-    "Lock": (WRITE, *LOCK), "Campaign": (WRITE, *LOCK),
-    "Leader": (READ, {"name": b"e"}, {"lock": "e"}), "Observe": (READ, {"name": b"e"}, {"lock": "e"}),
-    "Proclaim": (WRITE, *LEADER), "Resign": (WRITE, *LEADER),
+    "UserGet": (READ, {"name": b"u"}, {"name": "u"}),
+    "RoleGet": (READ, *ROLE),
+    "UserDelete": (ADMIN, *USER),
+    "RoleDelete": (ADMIN, *ROLE),
+    "Lock": (WRITE, *LOCK),
+    "Campaign": (WRITE, *LOCK),
+    "Leader": (READ, {"name": b"e"}, {"lock": "e"}),
+    "Observe": (READ, {"name": b"e"}, {"lock": "e"}),
+    "Proclaim": (WRITE, *LEADER),
+    "Resign": (WRITE, *LEADER),
     "Unlock": (WRITE, {"key": b"e/1"}, {"key": "e/1"}),
-    **{name: (ADMIN, {}, {}) for name in
-       ("Defragment", "Hash", "HashKV", "Snapshot", "AuthEnable", "AuthDisable", "UserList", "RoleList")},
-    **{name: (ANY_READ, {}, {}) for name in ("LeaseLeases", "MemberList", "Status", "Alarm", "AuthStatus", "Downgrade")},
-    "Check": (OPEN, {}, {}), "HealthWatch": (OPEN, {}, {}),
+    **{
+        name: (ADMIN, {}, {})
+        for name in ("Defragment", "Hash", "HashKV", "Snapshot", "AuthEnable", "AuthDisable", "UserList", "RoleList")
+    },
+    **{
+        name: (ANY_READ, {}, {}) for name in ("LeaseLeases", "MemberList", "Status", "Alarm", "AuthStatus", "Downgrade")
+    },
+    "Check": (OPEN, {}, {}),
+    "HealthWatch": (OPEN, {}, {}),
 }
 
 
@@ -125,8 +163,12 @@ class Audit(SharedCluster):
     @classmethod
     def start(cls):
         cls.path = os.path.join(cls.cluster.directory, "audit.log")
-        cls.cluster.extra = ("--auth", f"--root-token-file={root_file(cls.cluster)}", f"--audit-log={cls.path}",
-                             *cls.FLAGS)
+        cls.cluster.extra = (
+            "--auth",
+            f"--root-token-file={root_file(cls.cluster)}",
+            f"--audit-log={cls.path}",
+            *cls.FLAGS,
+        )
         cls.cluster.token = ROOT
         cls.node = cls.cluster.start().wait_ready()
         expect_status(set_role(cls.node, "guest", {"prefix": "own/", "access": "write"}), 201)
@@ -149,6 +191,7 @@ class Audit(SharedCluster):
                 file.seek(self.offset)
                 text = file.read()
             return marker.encode() in text and text.endswith(b"\n") and text
+
         text = wait_for("the audit log has the marker", read, every=0.002)
         self.offset += len(text)
         for secret in SECRET, ROOT, self.tokens["guest"][20:]:
@@ -160,6 +203,7 @@ class Audit(SharedCluster):
             if len(members) != len(dict(members)):
                 self.fail(f"a member appears twice: {text}")
             return dict(members)
+
         return json.loads(text, object_pairs_hook=unique)
 
     def expect(self, **wanted):
@@ -176,20 +220,31 @@ class Audit(SharedCluster):
             self.assertEqual(self.new_lines(), [])
             return
         known = identity != "anonymous" and not action.endswith("Authenticate")
-        line = self.expect(action=action, address="127.0.0.1", identity=identity if known else None, **named,
-                           **(known and verified or {}))
+        line = self.expect(
+            action=action,
+            address="127.0.0.1",
+            identity=identity if known else None,
+            **named,
+            **(known and verified or {}),
+        )
         self.assertEqual(line["status"] in (401, 403), identity in refused, line)
 
     def send(self, token, method, target, body=None):
         with contextlib.closing(self.node.connect()) as connection:
-            return connection.request(method, target, body and json.dumps(body),
-                                      {"Authorization": f"Bearer {token}"} if token else {})
+            return connection.request(
+                method, target, body and json.dumps(body), {"Authorization": f"Bearer {token}"} if token else {}
+            )
 
     def test_every_route_is_audited(self):
-        self.assertEqual(sorted(expect_status(self.send(ROOT, "GET", "/"), 200)["routes"]), sorted(ROUTES),
-                         "each route needs a row in ROUTES")
+        self.assertEqual(
+            sorted(expect_status(self.send(ROOT, "GET", "/"), 200)["routes"]),
+            sorted(ROUTES),
+            "each route needs a row in ROUTES",
+        )
         for route, (kind, target, body, *named) in ROUTES.items():
-            self.assertTrue(route.startswith(("GET", "DELETE /watch/cookie")) or kind[1], f"{route} may change something")
+            self.assertTrue(
+                route.startswith(("GET", "DELETE /watch/cookie")) or kind[1], f"{route} may change something"
+            )
             for identity, token in self.tokens.items():
                 with self.subTest(route=route, identity=identity):
                     self.send(token, route.split()[0], target, body)
@@ -215,12 +270,20 @@ class Audit(SharedCluster):
 
     def test_a_refused_transaction_names_its_reads_and_the_missing_permission(self):
         gets = [{"type": "get", "key": f"own/{i}"} for i in range(8)]
-        expect_status(self.send(self.tokens["guest"], "POST", "/txn", {"then": [*gets, {"type": "get", "key": "k"}]}), 403)
+        expect_status(
+            self.send(self.tokens["guest"], "POST", "/txn", {"then": [*gets, {"type": "get", "key": "k"}]}), 403
+        )
         self.expect(operations=[{**get, "type": "read"} for get in gets], cut=True, needs='read on key "k"')
 
     def test_a_transaction_that_reads_a_range_is_logged_once_with_the_branch_taken(self):
-        call(self.node, "Txn", ROOT, compare=[{"key": b"absent", "version": 0}], failure=[{"request_put": {"key": b"else"}}],
-             success=[{"request_put": {"key": b"then"}}, {"request_range": {"key": b"t", "range_end": b"u"}}])
+        call(
+            self.node,
+            "Txn",
+            ROOT,
+            compare=[{"key": b"absent", "version": 0}],
+            failure=[{"request_put": {"key": b"else"}}],
+            success=[{"request_put": {"key": b"then"}}, {"request_range": {"key": b"t", "range_end": b"u"}}],
+        )
         self.expect(operations=[{"type": "set", "key": "then"}], status=200)
 
     def test_long_names_are_truncated(self):
@@ -230,22 +293,37 @@ class Audit(SharedCluster):
                 self.assertEqual("cut" in self.expect(key="k" * limit), size > limit)
 
     def test_a_request_with_many_long_keys_still_gets_its_line(self):
-        keys = [f"{i:03}" + "\1" * 8189 for i in range(190)] # 9 MB as JSON
-        expect_status(self.send(ROOT, "POST", "/batch", {"operations": [{"type": "delete", "key": key} for key in keys]}), 200)
-        self.assertEqual([operation["key"][:3] for operation in self.expect(cut=True)["operations"]], [key[:3] for key in keys])
+        keys = [f"{i:03}" + "\1" * 8189 for i in range(190)]  # 9 MB as JSON
+        expect_status(
+            self.send(ROOT, "POST", "/batch", {"operations": [{"type": "delete", "key": key} for key in keys]}), 200
+        )
+        self.assertEqual(
+            [operation["key"][:3] for operation in self.expect(cut=True)["operations"]], [key[:3] for key in keys]
+        )
 
     def test_padding_does_not_hide_a_write(self):
-        padding = [{"type": "append", "prefix": "own/" + "\1" * 16, "value": ""}] * 5000 # each result adds a second key
-        writes = [*padding, {"type": "set", "key": "own/payee", "value": SECRET}, *padding, {"type": "delete_prefix", "prefix": "own/"}]
+        padding = [
+            {"type": "append", "prefix": "own/" + "\1" * 16, "value": ""}
+        ] * 5000  # each result adds a second key
+        writes = [
+            *padding,
+            {"type": "set", "key": "own/payee", "value": SECRET},
+            *padding,
+            {"type": "delete_prefix", "prefix": "own/"},
+        ]
         expect_status(self.send(self.tokens["guest"], "POST", "/batch?timeout=50s", {"operations": writes}), 200)
         logged = self.expect(identity="guest", cut=True)["operations"]
         self.assertEqual((len(logged), logged[len(padding)]), (len(writes), {"type": "set", "key": "own/payee"}))
 
     def test_a_role_with_long_keys_still_gets_its_line(self):
-        grants = [{"start": f"{i:02}" + "\1" * 8000, "end": f"{i:02}" + "\2" * 8000, "access": "read"} for i in range(32)]
+        grants = [
+            {"start": f"{i:02}" + "\1" * 8000, "end": f"{i:02}" + "\2" * 8000, "access": "read"} for i in range(32)
+        ]
         encoded = [{"start_b64": b64(one["start"]), "end_b64": b64(one["end"]), "access": "read"} for one in grants]
         expect_status(set_role(self.node, "long", *encoded), 201)
-        self.assertEqual([one["start"][:2] for one in self.expect(cut=True)["permissions"]], [one["start"][:2] for one in grants])
+        self.assertEqual(
+            [one["start"][:2] for one in self.expect(cut=True)["permissions"]], [one["start"][:2] for one in grants]
+        )
 
     def test_each_refused_watcher_of_a_stream_is_logged(self):
         with contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
@@ -258,8 +336,10 @@ class Audit(SharedCluster):
 
     def test_streams_ended_by_a_revocation_are_logged(self):
         made = make_token(self.node, "brief", "guest")
-        with contextlib.closing(self.node.connect()) as connection, \
-                contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
+        with (
+            contextlib.closing(self.node.connect()) as connection,
+            contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel,
+        ):
             connection.http.request("GET", "/watch?prefix=own/", headers={"Authorization": f"Bearer {made['token']}"})
             watch = connection.http.getresponse()
             renewals = channel.open(KEEP, token=made["token"])
@@ -270,8 +350,10 @@ class Audit(SharedCluster):
             self.assertIn(b"unauthenticated", watch.read())
             self.assertRaises(Status, renewals.send(**ONE_LEASE[0]).receive)
         refused = [line for line in self.new_lines() if line["status"] == 401]
-        self.assertEqual([(line["action"], line["token"], line.get("start"), line.get("lease")) for line in refused],
-                         [("GET /watch", made["id"], "own/", None), (KEEP.path[1:], made["id"], None, LEASE)])
+        self.assertEqual(
+            [(line["action"], line["token"], line.get("start"), line.get("lease")) for line in refused],
+            [("GET /watch", made["id"], "own/", None), (KEEP.path[1:], made["id"], None, LEASE)],
+        )
         logged = datetime.datetime.strptime(refused[0]["time"], "%Y-%m-%dT%H:%M:%S.%f%z")
         self.assertGreaterEqual(logged.timestamp(), before - 0.002, "the time is that of the refusal")
 
@@ -286,9 +368,9 @@ class SlowDisk(unittest.TestCase):
         path = os.path.join(cluster.directory, "audit.log")
         os.mkfifo(path)
         cluster.extra = (f"--audit-log={path}",)
-        with open(path, "rb+", buffering=0) as pipe, cluster: # nothing reads the pipe until all writes are done
+        with open(path, "rb+", buffering=0) as pipe, cluster:  # nothing reads the pipe until all writes are done
             node = cluster.wait_ready()
-            for number in range(12): # each has a line of 1.2 MB, and the queue holds 8 MiB
+            for number in range(12):  # each has a line of 1.2 MB, and the queue holds 8 MiB
                 deletes = [{"type": "delete", "key": f"{number:02}{i:02}" + "\1" * 8000} for i in range(25)]
                 expect_status(node.request("POST", "/batch", json.dumps({"operations": deletes})), 200)
             node.put("last", b"")
@@ -298,6 +380,7 @@ class SlowDisk(unittest.TestCase):
             def has_last_line():
                 text.extend(pipe.read(1 << 20) or b"")
                 return b'"last"' in text[-1000:] and text.endswith(b"\n")
+
             wait_for("the line of the last write", has_last_line, every=0.001)
         lines = [json.loads(line) for line in text.splitlines() if b"POST /batch" in line]
         self.assertEqual([line["operations"][0]["key"][:2] for line in lines], [f"{number:02}" for number in range(12)])

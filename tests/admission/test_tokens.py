@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Roles and tokens are replicated state: they work during a rolling switch to --auth, and are part of backups."""
+
 import os
 import shutil
 import unittest
@@ -82,8 +83,10 @@ class Tokens(unittest.TestCase):
             expect_status(set_role(leader, "app", {"prefix": "", "access": "read"}), 201)
             app = {"Authorization": "Bearer " + make_token(leader, "app", "app", ttl="2s")["token"]}
             for node in cluster.nodes:
-                wait_for("it has expired",
-                         lambda node=node: node.request("GET", "/kv/ready?consistency=stale", None, app).status == 401)
+                wait_for(
+                    "it has expired",
+                    lambda node=node: node.request("GET", "/kv/ready?consistency=stale", None, app).status == 401,
+                )
 
 
 if __name__ == "__main__":

@@ -1,12 +1,13 @@
 """Valid requests for each REST operation and each of etcd's methods: test_every_route.py varies their fields.
 
-Each is a function of the fixture, which creates whatever the request needs.  It is called again after a request that may
-have used that up.  A request must succeed, unless "expect" has its status."""
+Each is a function of the fixture, which creates whatever the request needs.  It is called again after a request that
+may have used that up.  A request must succeed, unless "expect" has its status."""
+
 from route_fields import fresh
 
 JSON_VALUE = {"value": "v"}
 SET = {"type": "set", "key": "a", "value": "v"}
-LEARNER = "127.0.0.1:1" # nothing listens there
+LEARNER = "127.0.0.1:1"  # nothing listens there
 FAILED_PRECONDITION = 9
 
 
@@ -29,9 +30,14 @@ def repeatable(request):
 
 def bounded_and_claiming():
     """The first is repeated up to the limit, which pops cannot reach."""
-    return [{"type": "add", "key": fresh(), "max": str(2**63 - 1)}, {"type": "add", "key": fresh(), "min": 0},
-            {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1s"}, {"type": "pop", "prefix": "q/", "to_b64": "r/", "ttl": "1s"},
-            {"type": "list", "prefix": "a", "match": "*", "delimiter": "/"}, {"type": "list", "prefix": "a", "match_b64": "*", "delimiter_b64": "/"}]
+    return [
+        {"type": "add", "key": fresh(), "max": str(2**63 - 1)},
+        {"type": "add", "key": fresh(), "min": 0},
+        {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1s"},
+        {"type": "pop", "prefix": "q/", "to_b64": "r/", "ttl": "1s"},
+        {"type": "list", "prefix": "a", "match": "*", "delimiter": "/"},
+        {"type": "list", "prefix": "a", "match_b64": "*", "delimiter_b64": "/"},
+    ]
 
 
 def lock_release(f):
@@ -63,31 +69,62 @@ REST = {
     "putKeyByQuery": [lambda f: repeatable({"query": {"key": fresh()}, "body": JSON_VALUE})],
     "deleteKeys": [lambda f: repeatable({"query": {"key": f.key()}}), lambda f: {"query": {"prefix": f.key()}}],
     "touch": [lambda f: repeatable({"query": {"key": f.key(query="?ttl=10m"), "ttl": "10m"}})],
-    "batch": [lambda f: repeatable(body(operations=[SET])),
-              lambda f: body(operations=[{"type": "add", "key": fresh(), "by": 1},
-                                         {"type": "get", "key": "a"}, {"type": "delete", "key": "a"},
-                                         {"type": "list", "prefix": "a", "limit": 1},
-                                         {"type": "delete_prefix", "prefix_b64": "a"}]),
-              lambda f: body(operations=bounded_and_claiming())],
-    "txn": [lambda f: repeatable(body(**{"if": [{"key": "a", "exists": False}], "then": [SET]})),
-            lambda f: body(**{"if": [{"key": "none", "version": 0}, # repeated up to the limit, which prefixes cannot reach
-                                     {"prefix": "a", "version": {"gte": 1}}, {"prefix_b64": "a", "value": {"ne": ""}},
-                                     {"key": "none", "number": {"lt": 1}}, {"prefix": "a", "count": 0}],
-                              "else": [{"type": "list", "prefix": "a", "limit": 1},
-                                       {"type": "delete_prefix", "prefix_b64": "a"},
-                                       {"type": "add", "key": fresh(), "by": 1}]}),
-            lambda f: body(then=bounded_and_claiming()),
-            # a transaction has comparisons instead
-            lambda f: {**body(then=[{"type": "get", "key": "a", "if_revision": 1, "if_match": "*", "if_none_match": "*"}]),
-                       "expect": 400}],
-    "watch": [long_poll, lambda f: {"query": {"key": f.key(), "initial": "1", "heartbeat": "1s"}},
-              lambda f: {"query": {"start": "a", "end": "z", "match": "**"},
-                         "headers": {"Accept": "text/event-stream", "Last-Event-ID": f.revision()}}],
-    "history": [lambda f: {"query": {"key": f.key()}}, lambda f: {"query": {"prefix": f.key(), "limit": 1, "match": "**"}}],
+    "batch": [
+        lambda f: repeatable(body(operations=[SET])),
+        lambda f: body(
+            operations=[
+                {"type": "add", "key": fresh(), "by": 1},
+                {"type": "get", "key": "a"},
+                {"type": "delete", "key": "a"},
+                {"type": "list", "prefix": "a", "limit": 1},
+                {"type": "delete_prefix", "prefix_b64": "a"},
+            ]
+        ),
+        lambda f: body(operations=bounded_and_claiming()),
+    ],
+    "txn": [
+        lambda f: repeatable(body(**{"if": [{"key": "a", "exists": False}], "then": [SET]})),
+        lambda f: body(
+            **{
+                "if": [
+                    {"key": "none", "version": 0},  # repeated up to the limit, which prefixes cannot reach
+                    {"prefix": "a", "version": {"gte": 1}},
+                    {"prefix_b64": "a", "value": {"ne": ""}},
+                    {"key": "none", "number": {"lt": 1}},
+                    {"prefix": "a", "count": 0},
+                ],
+                "else": [
+                    {"type": "list", "prefix": "a", "limit": 1},
+                    {"type": "delete_prefix", "prefix_b64": "a"},
+                    {"type": "add", "key": fresh(), "by": 1},
+                ],
+            }
+        ),
+        lambda f: body(then=bounded_and_claiming()),
+        # a transaction has comparisons instead
+        lambda f: {
+            **body(then=[{"type": "get", "key": "a", "if_revision": 1, "if_match": "*", "if_none_match": "*"}]),
+            "expect": 400,
+        },
+    ],
+    "watch": [
+        long_poll,
+        lambda f: {"query": {"key": f.key(), "initial": "1", "heartbeat": "1s"}},
+        lambda f: {
+            "query": {"start": "a", "end": "z", "match": "**"},
+            "headers": {"Accept": "text/event-stream", "Last-Event-ID": f.revision()},
+        },
+    ],
+    "history": [
+        lambda f: {"query": {"key": f.key()}},
+        lambda f: {"query": {"prefix": f.key(), "limit": 1, "match": "**"}},
+    ],
     "usage": [lambda f: {"query": {"prefix": f.key(), "start": "a"}}],
-    "revert": [lambda f: repeatable(body(key=f.key(), to="now")),
-               lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),
-               lambda f: body(prefix_b64="reverted", to="now")],
+    "revert": [
+        lambda f: repeatable(body(key=f.key(), to="now")),
+        lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),
+        lambda f: body(prefix_b64="reverted", to="now"),
+    ],
     "compact": [lambda f: body(to="now", dry_run=True)],
     # takes over an import, but there is none
     "importStep": [lambda f: {**repeatable(body(step_b64="\x12\x01" + "\0" * 6 + "\1" + "\0" * 23)), "expect": 412}],
@@ -97,31 +134,70 @@ REST = {
     "renewLease": [lambda f: {"path": {"lease": f.lease}}],
     "revokeLease": [lambda f: repeatable({"path": {"lease": f.new_lease()}})],
     "getLock": [lambda f: {"path": lock_release(f)["path"]}],
-    "acquireLock": [lambda f: {"path": {"lock": fresh()}, "body": JSON_VALUE},
-                    lambda f: repeatable({"path": {"lock": fresh()}, "query": {"wait": "1s"}, "body": JSON_VALUE})],
+    "acquireLock": [
+        lambda f: {"path": {"lock": fresh()}, "body": JSON_VALUE},
+        lambda f: repeatable({"path": {"lock": fresh()}, "query": {"wait": "1s"}, "body": JSON_VALUE}),
+    ],
     "releaseLock": [lambda f: repeatable(lock_release(f))],
     "addMember": [lambda f: body(raft_addr=LEARNER, learner=True)],
     "removeMember": [lambda f: {"path": {"member": f.learner()}}],
-    "promoteMember": [lambda f: {"path": {"member": f.leader_node.name}},
-                      lambda f: {"path": {"member": f.learner()}, "expect": 409}], # the leader has not heard from it
+    "promoteMember": [
+        lambda f: {"path": {"member": f.leader_node.name}},
+        lambda f: {"path": {"member": f.learner()}, "expect": 409},
+    ],  # the leader has not heard from it
     "replaceMember": [replacement],
     "transferLeadership": [lambda f: body(to=f.leader_node.name)],
     "finalizeUpgrade": [plain],
     "getRole": [lambda f: {"path": {"role": "guest"}}],
-    "putRole": [lambda f: repeatable({"path": {"role": fresh()}, **body(permissions=[
-        {"key": "a", "access": "read"}, {"prefix": "a", "access": "write"}, {"prefix_b64": "a", "access": "read"},
-        {"start": "a", "end": "z", "access": "read"}, {"start_b64": "a", "end_b64": "z", "access": "read"},
-        {"admin": ["backup"]}])})],
+    "putRole": [
+        lambda f: repeatable(
+            {
+                "path": {"role": fresh()},
+                **body(
+                    permissions=[
+                        {"key": "a", "access": "read"},
+                        {"prefix": "a", "access": "write"},
+                        {"prefix_b64": "a", "access": "read"},
+                        {"start": "a", "end": "z", "access": "read"},
+                        {"start_b64": "a", "end_b64": "z", "access": "read"},
+                        {"admin": ["backup"]},
+                    ]
+                ),
+            }
+        )
+    ],
     "deleteRole": [lambda f: repeatable({"path": {"role": f.role()}})],
     "createToken": [lambda f: repeatable(body(name=fresh(), roles=["guest"]))],
     "deleteToken": [lambda f: repeatable({"path": {"token": f.user()}})],
     "isLeader": [lambda f: {"expect": 200 if f.node is f.leader_node else 503}],
     **dict.fromkeys(["livezCheck", "readyzCheck"], [lambda f: {"path": {"check": "serializable_read"}}]),
     "GET /ui/{file}": [lambda f: {"path": {"file": "console.js"}}],
-    "GET /raft/whois": [lambda f: {"expect": 404}], # not for clients
-    **dict.fromkeys(["getCluster", "listMembers", "whoami", "listRoles", "listTokens", "getStatus", "getStats",
-                     "getMetrics", "reload", "getHealth", "livez", "readyz", "getVersion", "getOpenApi", "listRoutes",
-                     "GET /ui", "backupVerified", "defrag", "setWatchCookie", "deleteWatchCookie"], [plain]),
+    "GET /raft/whois": [lambda f: {"expect": 404}],  # not for clients
+    **dict.fromkeys(
+        [
+            "getCluster",
+            "listMembers",
+            "whoami",
+            "listRoles",
+            "listTokens",
+            "getStatus",
+            "getStats",
+            "getMetrics",
+            "reload",
+            "getHealth",
+            "livez",
+            "readyz",
+            "getVersion",
+            "getOpenApi",
+            "listRoutes",
+            "GET /ui",
+            "backupVerified",
+            "defrag",
+            "setWatchCookie",
+            "deleteWatchCookie",
+        ],
+        [plain],
+    ),
 }
 
 
@@ -132,14 +208,21 @@ def candidate(f):
 def elected(f):
     name, lease = fresh(), int(f.lease, 16)
     key = f"{name}/{lease:x}"
-    return {"name": name, "key": key, "lease": lease,
-            "rev": f.ask("PUT", f"/kv/{key}?lease={f.lease}", JSON_VALUE)["revision"]}
+    return {
+        "name": name,
+        "key": key,
+        "lease": lease,
+        "rev": f.ask("PUT", f"/kv/{key}?lease={f.lease}", JSON_VALUE)["revision"],
+    }
 
 
 def login(f):
     """A token serves as its user's password."""
     made = f.ask("POST", "/auth/tokens", {"name": fresh(), "roles": []})
-    return {**body(name=made["name"], password=made["token"], options={}), "expect": 0 if f.everything else FAILED_PRECONDITION}
+    return {
+        **body(name=made["name"], password=made["token"], options={}),
+        "expect": 0 if f.everything else FAILED_PRECONDITION,
+    }
 
 
 def user(f):
@@ -147,19 +230,29 @@ def user(f):
 
 
 ETCD = {
-    "Range": [lambda f: body(key=f.key()), lambda f: body(key=f.key(), range_end="z", limit=1, sort_target=4, revision=0)],
+    "Range": [
+        lambda f: body(key=f.key()),
+        lambda f: body(key=f.key(), range_end="z", limit=1, sort_target=4, revision=0),
+    ],
     "RangeStream": [lambda f: body(key=f.key(), range_end="z", limit=1)],
     "Put": [lambda f: body(key=fresh(), value="v")],
     "DeleteRange": [lambda f: body(key=f.key()), lambda f: body(key=f.key(), range_end="z", prev_kv=False)],
-    "Txn": [lambda f: body(
-        compare=[{"key": "a", "target": 3, "result": 3}],
-        success=[{"request_range": {"key": "a"}}],
-        failure=[{"request_put": {"key": "a", "prev_kv": True}},
-                 {"request_txn": {"success": [{"request_delete_range": {"key": "z"}}]}}])],
+    "Txn": [
+        lambda f: body(
+            compare=[{"key": "a", "target": 3, "result": 3}],
+            success=[{"request_range": {"key": "a"}}],
+            failure=[
+                {"request_put": {"key": "a", "prev_kv": True}},
+                {"request_txn": {"success": [{"request_delete_range": {"key": "z"}}]}},
+            ],
+        )
+    ],
     "Compact": [lambda f: body(revision=f.revision())],
-    "Watch": [lambda f: body(create_request={"key": "k", "filters": [1]}),
-              lambda f: body(create_request={"key": "k", "range_end": "z", "start_revision": f.revision()}),
-              lambda f: body(cancel_request={})],
+    "Watch": [
+        lambda f: body(create_request={"key": "k", "filters": [1]}),
+        lambda f: body(create_request={"key": "k", "range_end": "z", "start_revision": f.revision()}),
+        lambda f: body(cancel_request={}),
+    ],
     "LeaseGrant": [lambda f: body(TTL=2)],
     "LeaseRevoke": [lambda f: body(ID=int(f.new_lease(), 16))],
     "LeaseKeepAlive": [lambda f: body(ID=int(f.lease, 16))],
@@ -167,13 +260,19 @@ ETCD = {
     "MemberAdd": [lambda f: body(peerURLs=["http://" + LEARNER], isLearner=True)],
     "MemberRemove": [lambda f: body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER])],
     "MemberUpdate": [lambda f: body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER])],
-    "MemberPromote": [lambda f: {**body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER]),
-                                 "expect": FAILED_PRECONDITION}], # the leader says that it is not in sync
+    "MemberPromote": [
+        lambda f: {**body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER]), "expect": FAILED_PRECONDITION}
+    ],  # the leader says that it is not in sync
     "MoveLeader": [lambda f: body(targetID=int(f.ask("GET", "/status")["id"], 16))],
     "Downgrade": [lambda f: {"expect": FAILED_PRECONDITION}],
     "Authenticate": [login],
-    "UserAdd": [lambda f: body(name=fresh(), options={"no_password": True}), lambda f: body(name=fresh(), password="p")],
-    "UserDelete": [user], "UserChangePassword": [lambda f: body(name=f.user())], "UserGet": [user],
+    "UserAdd": [
+        lambda f: body(name=fresh(), options={"no_password": True}),
+        lambda f: body(name=fresh(), password="p"),
+    ],
+    "UserDelete": [user],
+    "UserChangePassword": [lambda f: body(name=f.user())],
+    "UserGet": [user],
     "UserGrantRole": [lambda f: body(user=f.user(), role="guest")],
     "UserRevokeRole": [lambda f: body(name=f.user(), role="guest")],
     "RoleAdd": [lambda f: body(name=fresh(), options={})],
@@ -181,16 +280,59 @@ ETCD = {
     "RoleGet": [lambda f: body(role="guest")],
     "RoleGrantPermission": [lambda f: body(name=f.role(), perm={"key": "a"})],
     "RoleRevokePermission": [lambda f: body(role=f.role(), key="a")],
-    "Lock": [candidate], "Campaign": [candidate],
+    "Lock": [candidate],
+    "Campaign": [candidate],
     "Unlock": [lambda f: body(key=elected(f)["key"])],
-    "Proclaim": [lambda f: body(leader=elected(f))], "Resign": [lambda f: body(leader=elected(f))],
-    "Leader": [lambda f: body(name=elected(f)["name"])], "Observe": [lambda f: body(name=elected(f)["name"])],
-    **dict.fromkeys(["LeaseLeases", "MemberList", "Status", "Alarm", "Defragment", "Hash", "HashKV", "Snapshot", "Check",
-                     "HealthWatch", "AuthStatus", "AuthEnable", "AuthDisable", "UserList", "RoleList"], [plain]),
+    "Proclaim": [lambda f: body(leader=elected(f))],
+    "Resign": [lambda f: body(leader=elected(f))],
+    "Leader": [lambda f: body(name=elected(f)["name"])],
+    "Observe": [lambda f: body(name=elected(f)["name"])],
+    **dict.fromkeys(
+        [
+            "LeaseLeases",
+            "MemberList",
+            "Status",
+            "Alarm",
+            "Defragment",
+            "Hash",
+            "HashKV",
+            "Snapshot",
+            "Check",
+            "HealthWatch",
+            "AuthStatus",
+            "AuthEnable",
+            "AuthDisable",
+            "UserList",
+            "RoleList",
+        ],
+        [plain],
+    ),
 }
 # After these, the fixture restores the members and the leader.
-CHANGE_MEMBERS = {"addMember", "removeMember", "promoteMember", "replaceMember", "transferLeadership", "MemberAdd",
-                  "MemberRemove", "MemberUpdate", "MemberPromote", "MoveLeader"}
+CHANGE_MEMBERS = {
+    "addMember",
+    "removeMember",
+    "promoteMember",
+    "replaceMember",
+    "transferLeadership",
+    "MemberAdd",
+    "MemberRemove",
+    "MemberUpdate",
+    "MemberPromote",
+    "MoveLeader",
+}
 # Nothing has to be created again after these.
-USE_NOTHING_UP = {"Range", "RangeStream", "Watch", "Leader", "Observe", "Proclaim", "Authenticate", "AuthEnable", "UserGet",
-                  "UserChangePassword", "MemberUpdate", "RoleGrantPermission"}
+USE_NOTHING_UP = {
+    "Range",
+    "RangeStream",
+    "Watch",
+    "Leader",
+    "Observe",
+    "Proclaim",
+    "Authenticate",
+    "AuthEnable",
+    "UserGet",
+    "UserChangePassword",
+    "MemberUpdate",
+    "RoleGrantPermission",
+}

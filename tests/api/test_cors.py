@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Cross-origin requests and unknown Host headers are refused unless they are allowed."""
+
 import contextlib
 import unittest
 
@@ -12,8 +13,9 @@ APP = "https://app.example.com"
 class CrossOrigin(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(1, f"--allow-origin={APP}", "--allow-host=db.example.net,.cluster.local",
-                              environment=PATIENT).__enter__()
+        cls.cluster = Cluster(
+            1, f"--allow-origin={APP}", "--allow-host=db.example.net,.cluster.local", environment=PATIENT
+        ).__enter__()
         cls.node = cls.cluster.wait_ready()
 
     @classmethod
@@ -25,9 +27,12 @@ class CrossOrigin(unittest.TestCase):
         return self.node.request(method, "/kv/ready?raw", b"" if method == "PUT" else None, names)
 
     def test_other_origins_can_neither_read_nor_write(self):
-        for headers in ({"Origin": "https://evil.example.org"}, {"Origin": "null"},
-                        {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Mode": "no-cors"},
-                        {"Host": "evil.example.org:8001"}):
+        for headers in (
+            {"Origin": "https://evil.example.org"},
+            {"Origin": "null"},
+            {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Mode": "no-cors"},
+            {"Host": "evil.example.org:8001"},
+        ):
             for method in "GET", "PUT":
                 response = self.ask(method, **headers)
                 self.assertEqual((response.status, response.code()), (403, "forbidden"), headers)
@@ -57,7 +62,9 @@ class CrossOrigin(unittest.TestCase):
         for path in "/stats", "/status", "/kv":
             self.assertEqual(self.node.request("GET", path, None, name).status, 403, path)
         self.assertEqual(self.node.request("POST", "/v3/kv/range", b'{"key":"YQ=="}', name).status, 200)
-        response = self.node.request("POST", "/v3/kv/range", b'{"key":"YQ=="}', {**name, "Origin": "http://" + name["Host"]})
+        response = self.node.request(
+            "POST", "/v3/kv/range", b'{"key":"YQ=="}', {**name, "Origin": "http://" + name["Host"]}
+        )
         self.assertEqual(response.status, 403)
         self.assertIn(b"--allow-host", response.body)
         wait_for("the log names a flag", lambda: "with --allow-" in self.node.log())
@@ -78,7 +85,10 @@ class CrossOrigin(unittest.TestCase):
             self.assertEqual(node.request("GET", path, None, name).json(), {"healthy": True, "health": "true"})
         guesses = [{"Authorization": "Basic eDp5"}, {"Authorization": f"Bearer {token[:20]}{'A' * 43}"}]
         self.assertEqual([node.request("GET", "/health", None, guess).status for guess in guesses], [401, 401])
-        wait_for("guesses are limited", lambda: 429 in [node.request("GET", "/health", None, guess).status for guess in guesses * 20])
+        wait_for(
+            "guesses are limited",
+            lambda: 429 in [node.request("GET", "/health", None, guess).status for guess in guesses * 20],
+        )
         self.assertEqual(node.request("GET", "/health").status, 200)
         self.assertIn("alarms", node.request("GET", "/health", None, {"Authorization": f"Bearer {token}"}).json())
 

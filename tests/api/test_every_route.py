@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """Every REST route and every gRPC method, with each field empty, at its limit and above it.
 
-The tables in the sources say what there is (route_fields.py), and route_requests.py has valid requests for each.  One field
-at a time is varied.  HOLDFAST_ROUTES=REGEX selects operations by name.  Each variation goes to the leader or to a follower;
-with HOLDFAST_ROUTES_ON_BOTH (check-long) to both."""
+The tables in the sources say what there is (route_fields.py), and route_requests.py has valid requests for each.  One
+field at a time is varied.  HOLDFAST_ROUTES=REGEX selects operations by name.  Each variation goes to the leader or to a
+follower; with HOLDFAST_ROUTES_ON_BOTH (check-long) to both."""
+
 import base64
 import collections
 import contextlib
+import http.client
+import http.server
 import itertools
 import json
 import os
@@ -16,20 +19,29 @@ import sys
 import threading
 import time
 import unittest
-import http.client
-import http.server
 import urllib.parse
 
-from route_fields import (ACCEPTED, MAX, OPENAPI, REFUSED, etcd_operations, fresh, rest_operations, routes,
-                          variations, vary)
+from route_fields import (
+    ACCEPTED,
+    MAX,
+    OPENAPI,
+    REFUSED,
+    etcd_operations,
+    fresh,
+    rest_operations,
+    routes,
+    variations,
+    vary,
+)
 from route_requests import CHANGE_MEMBERS, ETCD, LEARNER, REST, USE_NOTHING_UP
+
 from support import grpc_client, ram_disk
 from support.cluster import PATIENT, main, wait_for
 from support.secure_cluster import SecureCluster
 
 SELECTED = re.compile(os.environ.get("HOLDFAST_ROUTES", ""))
 ON_BOTH = "HOLDFAST_ROUTES_ON_BOTH" in os.environ
-STAYS_CLOSED = "`auth enable` is undone" # the answer to AuthDisable with --auth
+STAYS_CLOSED = "`auth enable` is undone"  # the answer to AuthDisable with --auth
 ROOT_PASSWORD = "secret"
 GRPC_INVALID, GRPC_OUT_OF_RANGE, GRPC_INTERNAL, GRPC_DATA_LOSS = 3, 11, 13, 15
 # `status` is HTTP's or gRPC's.  `invalid`: refused for its form or size.  `fault`: what is wrong with the response.
@@ -39,6 +51,7 @@ setUpModule = ram_disk.use_in_module
 
 
 # ---- three ways to send a request
+
 
 def with_base64(tree, encode=False):
     if isinstance(tree, dict):
@@ -51,15 +64,27 @@ def with_base64(tree, encode=False):
 def convert(message, tree, scalar):
     def one(kind, value):
         return convert(kind, value, scalar) if isinstance(value, dict) else scalar(kind, value)
+
     types = grpc_client.TYPES[message]
-    return {name: [one(types[name].type, element) for element in value] if isinstance(value, list)
-            else one(types[name].type, value) for name, value in tree.items()}
+    return {
+        name: (
+            [one(types[name].type, element) for element in value]
+            if isinstance(value, list)
+            else one(types[name].type, value)
+        )
+        for name, value in tree.items()
+    }
 
 
 def grpc_reply(code, text):
     fault = "an internal error" if code in (-1, GRPC_INTERNAL, GRPC_DATA_LOSS) else None
-    return Reply(code, code == 0, code in (GRPC_INVALID, GRPC_OUT_OF_RANGE), text,
-                 fault or ("an error without a message" if code != 0 and not text else None))
+    return Reply(
+        code,
+        code == 0,
+        code in (GRPC_INVALID, GRPC_OUT_OF_RANGE),
+        text,
+        fault or ("an error without a message" if code != 0 and not text else None),
+    )
 
 
 class Rest:
@@ -72,7 +97,7 @@ class Rest:
 
     def exchange(self, method, target, content, headers):
         headers = {name: str(value) for name, value in headers.items()}
-        if time.monotonic() - self.used > 2: # the node closes idle connections
+        if time.monotonic() - self.used > 2:  # the node closes idle connections
             self.close()
         self.used = time.monotonic()
         self.http.request(method, target, content, {**self.credential, **headers})
@@ -81,11 +106,12 @@ class Rest:
     def send(self, operation, request, _wait_for_leader=False):
         def quote(value):
             return urllib.parse.quote(str(value), safe="", encoding="latin-1")
+
         target = operation.path.format(**{name: quote(value) for name, value in request.get("path", {}).items()})
         query = "&".join(f"{name}={quote(value)}" for name, value in request.get("query", {}).items())
         content = json.dumps(with_base64(request["body"])) if "body" in request else None
         headers = request.get("headers", {})
-        if "size" in request: # a body that is too large is refused before it is sent
+        if "size" in request:  # a body that is too large is refused before it is sent
             content = content.ljust(request["size"]) if 0 < request["size"] <= MAX["REQUEST_BODY_MAX"] else ""
             headers = {**headers, "Content-Length": request["size"]}
         method = request.get("method", operation.method)
@@ -114,12 +140,13 @@ class Gateway(Rest):
     def send(self, operation, request, wait_for_leader=False):
         def scalar(kind, value):
             return with_base64(value, True) if kind == "bytes" else value
+
         content = json.dumps(convert(operation.message, request.get("body", {}), scalar))
         if operation.name == "Watch":
-            content += '{"create_request":{"start_revision":-1}}' # so that there is always a response
+            content += '{"create_request":{"start_revision":-1}}'  # so that there is always a response
         headers = {"Grpc-Metadata-" + name: value for name, value in request.get("headers", {}).items()}
         response = self.exchange("POST", "/v3" + operation.gateway, content, headers)
-        if response.chunked and operation.name == "Observe" and not wait_for_leader: # silent without a leader
+        if response.chunked and operation.name == "Observe" and not wait_for_leader:  # silent without a leader
             self.close()
             return Reply(0, True, False, "")
         if response.chunked and operation.name in ("Watch", "Observe"):
@@ -148,6 +175,7 @@ class Grpc:
     def send(self, operation, request, wait_for_leader=False):
         def scalar(_kind, value):
             return value.encode("latin-1") if isinstance(value, str) else value
+
         method = grpc_client.Method(operation.path, operation.message, None)
         stream = self.channel.open(method, **{**self.credential, **request.get("headers", {})})
         stream.send(**convert(operation.message, request.get("body", {}), scalar))
@@ -155,7 +183,9 @@ class Grpc:
             stream.send(create_request={"start_revision": -1})
         stream.end()
         awaited = stream
-        if operation.name == "Observe" and not wait_for_leader: # silent without a leader: wait for a later read instead
+        if (
+            operation.name == "Observe" and not wait_for_leader
+        ):  # silent without a leader: wait for a later read instead
             awaited = self.channel.open(grpc_client.RANGE, **self.credential).send(key=b"k").end()
         while awaited.status is None and not (operation.name in ("Watch", "HealthWatch", "Observe") and awaited.input):
             self.channel.read_frame()
@@ -166,6 +196,7 @@ class Grpc:
 
 
 # ---- the cluster
+
 
 class Collector(http.server.BaseHTTPRequestHandler):
     received = 0
@@ -183,7 +214,9 @@ class Fixture(SecureCluster):
     """A cluster with all features or none, and what requests need in it."""
 
     def __init__(self, secure):
-        super().__init__(3, lambda node: self.features(node) if secure else [], "--history-size=16MiB", environment=PATIENT)
+        super().__init__(
+            3, lambda node: self.features(node) if secure else [], "--history-size=16MiB", environment=PATIENT
+        )
         self.everything = secure
         self.leader_node = self.node = self.admin = self.lease = self.guest = self.collector = None
         if secure:
@@ -196,10 +229,17 @@ class Fixture(SecureCluster):
             self.tls = self.tls_context("http/1.1")
 
     def features(self, node):
-        return [f"--tls-cert={self.path('server.crt')}", f"--tls-key={self.path('server.key')}",
-                f"--cluster-key-file={self.path('cluster.key')}", "--auth", f"--root-token-file={self.path('root.token')}",
-                f"--audit-log={node.file('audit')}", "--http-threads=2", "--trace-rate=1000000",
-                f"--trace-collector=http://127.0.0.1:{self.collector.server_address[1]}/v1/traces"]
+        return [
+            f"--tls-cert={self.path('server.crt')}",
+            f"--tls-key={self.path('server.key')}",
+            f"--cluster-key-file={self.path('cluster.key')}",
+            "--auth",
+            f"--root-token-file={self.path('root.token')}",
+            f"--audit-log={node.file('audit')}",
+            "--http-threads=2",
+            "--trace-rate=1000000",
+            f"--trace-collector=http://127.0.0.1:{self.collector.server_address[1]}/v1/traces",
+        ]
 
     def tls_context(self, protocol):
         if not self.everything:
@@ -211,8 +251,15 @@ class Fixture(SecureCluster):
     def prepare(self):
         self.leader_node = self.node = self.wait_announced()
         self.admin = Rest(self.leader_node, self.token)
-        wait_for("all members support roles", lambda: self.leader_node.request(
-            "PUT", "/auth/roles/guest", '{"permissions":[{"key":"k","access":"read"}]}').status < 300)
+        wait_for(
+            "all members support roles",
+            lambda: (
+                self.leader_node.request(
+                    "PUT", "/auth/roles/guest", '{"permissions":[{"key":"k","access":"read"}]}'
+                ).status
+                < 300
+            ),
+        )
         self.guest = self.ask("POST", "/auth/tokens", {"name": "guest", "roles": ["guest"]})["token"]
         self.lease = self.new_lease()
         self.etcd("auth/user/add", name="root", password=ROOT_PASSWORD)
@@ -264,10 +311,13 @@ class Fixture(SecureCluster):
                 if member["raft_addr"] not in [node.raft_addr for node in self.nodes]:
                     self.admin.exchange("DELETE", f"/cluster/members/{member['id']}?force", None, {}).read()
                     return False
-            if not any(member["role"] == "leader" and member["name"] == self.leader_node.name for member in found["members"]):
+            if not any(
+                member["role"] == "leader" and member["name"] == self.leader_node.name for member in found["members"]
+            ):
                 self.admin.exchange("POST", "/cluster/leader", json.dumps({"to": self.leader_node.name}), {}).read()
                 return False
             return not found["change_under_way"]
+
         wait_for("the members and the leader are as before", restored, every=0.002)
 
     def clean_up(self, operation):
@@ -279,7 +329,7 @@ class Fixture(SecureCluster):
             self.wait_applied()
         if operation.name in CHANGE_MEMBERS:
             self.restore_members()
-        if "role" in operation.path.lower(): # their number is limited
+        if "role" in operation.path.lower():  # their number is limited
             for role in self.ask("GET", "/auth/roles")["roles"]:
                 if role["role"] not in ("guest", "root"):
                     self.etcd("auth/role/delete", role=role["role"])
@@ -287,6 +337,7 @@ class Fixture(SecureCluster):
 
 
 # ---- the test
+
 
 def describe(where, location, value):
     return f"{where}, {'.'.join(map(str, location))} {value.label}"
@@ -311,6 +362,7 @@ class Walk(unittest.TestCase):
 
     def try_as_root(self, fixture, client, where, operation, make, changes):
         """The valid request, then each variation of it."""
+
         def renew(base, reply):
             """A request that changed something may have used up what the next one needs."""
             if not reply.ok or operation.method == "GET" or operation.name in USE_NOTHING_UP:
@@ -318,6 +370,7 @@ class Walk(unittest.TestCase):
             if operation.name in CHANGE_MEMBERS:
                 fixture.restore_members()
             return make(fixture)
+
         base = make(fixture)
         reply = self.send(client, where, operation, base, wait_for_leader=True)
         if not (reply.status == base["expect"] if "expect" in base else reply.ok or STAYS_CLOSED in str(reply.text)):
@@ -325,7 +378,10 @@ class Walk(unittest.TestCase):
         has_verdict, base = not reply.invalid, renew(base, reply)
         for location, value in changes:
             request = vary(base, location, value)
-            base = renew(base, self.send(client, describe(where, location, value), operation, request, has_verdict and value.verdict))
+            base = renew(
+                base,
+                self.send(client, describe(where, location, value), operation, request, has_verdict and value.verdict),
+            )
         fixture.clean_up(operation)
 
     def try_as_other(self, client, where, operation, base, changes):
@@ -335,7 +391,10 @@ class Walk(unittest.TestCase):
 
     def try_operation(self, fixture, operation, makers, identities):
         transports = [Rest] if operation.message is None else [Grpc, Gateway] if operation.gateway else [Grpc]
-        nodes = {"leader": fixture.leader_node, "follower": next(n for n in fixture.nodes if n is not fixture.leader_node)}
+        nodes = {
+            "leader": fixture.leader_node,
+            "follower": next(n for n in fixture.nodes if n is not fixture.leader_node),
+        }
         bases = [make(fixture) for make in makers]
         all_changes = list(variations(operation, bases))
         for identity, role, transport in itertools.product(identities, nodes, transports):
@@ -343,21 +402,26 @@ class Walk(unittest.TestCase):
             with contextlib.closing(transport(fixture.node, identities[identity])) as client:
                 for i, changes in enumerate(all_changes):
                     where = f"{operation.name} #{i + 1} by {transport.__name__}, {identity} at the {role}"
-                    if not ON_BOTH: # the other cluster, and the other transport, take the other half
-                        changes = changes[(role == "leader") ^ fixture.everything ^ (transport is Gateway)::2]
+                    if not ON_BOTH:  # the other cluster, and the other transport, take the other half
+                        changes = changes[(role == "leader") ^ fixture.everything ^ (transport is Gateway) :: 2]
                     if identity == "root" or not fixture.everything:
                         self.try_as_root(fixture, client, where, operation, makers[i], changes)
                     else:
                         self.try_as_other(client, where, operation, bases[i], changes)
 
     def try_all(self, fixture, identities):
-        self.assertLessEqual(set(fixture.ask("GET", "/")["routes"]), set(routes()), "all rows of routes.c are understood")
+        self.assertLessEqual(
+            set(fixture.ask("GET", "/")["routes"]), set(routes()), "all rows of routes.c are understood"
+        )
         operations = [*rest_operations(fixture.ask("GET", "/openapi.json")), *etcd_operations()]
         requests = {**REST, **ETCD}
-        self.assertEqual({operation.name for operation in operations}, set(requests),
-                         "route_requests.py has requests for exactly the routes and methods that exist")
+        self.assertEqual(
+            {operation.name for operation in operations},
+            set(requests),
+            "route_requests.py has requests for exactly the routes and methods that exist",
+        )
         try:
-            for operation in sorted(operations, key=lambda one: one.name not in ("backup", "Snapshot")): # while small
+            for operation in sorted(operations, key=lambda one: one.name not in ("backup", "Snapshot")):  # while small
                 if SELECTED.search(operation.name):
                     self.try_operation(fixture, operation, requests[operation.name], identities)
         finally:

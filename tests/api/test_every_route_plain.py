@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""The requests of test_every_route.py, to a cluster without optional features.  Both are long, so they run side by side."""
+"""The requests of test_every_route.py, to a cluster without optional features.  Both are long, so they run side by
+side."""
+
+from test_every_route import Fixture, Walk
+
 from support import ram_disk
 from support.cluster import main
-from test_every_route import Fixture, Walk
 
 setUpModule = ram_disk.use_in_module
 

@@ -2,6 +2,7 @@
 """A greedy client takes all of a budget.  Other clients must still be served, and the operator must learn of it.
 
 The nodes have little --memory, so that their budgets are small."""
+
 import contextlib
 import http.client
 import re
@@ -12,12 +13,13 @@ import threading
 import time
 import unittest
 
-from support import auth, commands, grpc_client as g, ram_disk
+from support import auth, commands, ram_disk
+from support import grpc_client as g
 from support.cluster import HANG_S, PATIENT, SANITIZED, Cluster, main, metrics, series, wait_for
 from support.hostile import MIB
 from support.watcher import Watch
 
-OTHER = "127.0.0.2" # the greedy client's address, where there are no identities
+OTHER = "127.0.0.2"  # the greedy client's address, where there are no identities
 LARGE = bytes(500_000)
 
 setUpModule = ram_disk.use_in_module
@@ -36,7 +38,9 @@ class Shares(unittest.TestCase):
     def identity(self, name):
         auth.set_role(self.node, name, {"prefix": "", "access": "read"})
         token = auth.make_token(self.node, name, name)["token"]
-        self.assertEqual(self.node.request("GET", "/kv/ready", headers={"Authorization": f"Bearer {token}"}).status, 200)
+        self.assertEqual(
+            self.node.request("GET", "/kv/ready", headers={"Authorization": f"Bearer {token}"}).status, 200
+        )
         return token
 
     def channel(self):
@@ -52,7 +56,7 @@ class Shares(unittest.TestCase):
         client.settimeout(HANG_S)
         client.bind((address, 0))
         client.connect((self.node.host, self.node.http_port))
-        with contextlib.suppress(ConnectionError): # refused halfway
+        with contextlib.suppress(ConnectionError):  # refused halfway
             client.sendall(request)
         return client
 
@@ -61,11 +65,15 @@ class Shares(unittest.TestCase):
 
     def assert_reported(self, limit, flag):
         self.assertIn(limit, [each["limit"] for each in self.node.status()["limits_reached"]])
-        wait_for("the log names the limit and its flag",
-                 lambda: any(f"limit={limit} " in line and flag in line for line in self.node.log().splitlines()))
+        wait_for(
+            "the log names the limit and its flag",
+            lambda: any(f"limit={limit} " in line and flag in line for line in self.node.log().splitlines()),
+        )
         token = [f"--token-file={auth.root_file(self.cluster)}"] if self.cluster.token else []
-        self.assertRegex(commands.run("doctor", f"--endpoints={self.node.http_addr}", "--timeout=60s", *token).stdout,
-                         rf"(?s)has turned clients away.*{flag}")
+        self.assertRegex(
+            commands.run("doctor", f"--endpoints={self.node.http_addr}", "--timeout=60s", *token).stdout,
+            rf"(?s)has turned clients away.*{flag}",
+        )
 
 
 class Watchers(Shares):
@@ -115,6 +123,7 @@ class Watchers(Shares):
                 while channel.open(g.WATCH, token=auth.ROOT).send(create_request={"key": b"w"}).receive():
                     n += 1
             return n
+
         self.assertGreater(capacity(8), 0.9 * capacity(0))
 
 
@@ -127,17 +136,19 @@ class Strangers(Shares):
             streams = [channel.open(g.WATCH, token=token).send(create_request={"key": b"w"}) for _ in range(watches)]
             for stream in streams:
                 self.assertTrue(stream.receive()["created"])
-            self.assertRaises(g.Status, channel.call, g.RANGE, key=b"w") # the connection remains the user's
+            self.assertRaises(g.Status, channel.call, g.RANGE, key=b"w")  # the connection remains the user's
             return streams
 
         self.start(*flags, secured=True)
         auth.set_role(self.node, "user", {"prefix": "", "access": "read"})
-        token = auth.make_token(self.node, "user", "user")["token"] # its first use is a watch
+        token = auth.make_token(self.node, "user", "user")["token"]  # its first use is a watch
         streams = [stream for _ in range(connections) for stream in watch()]
         for i in range(60):
             head = g.head(g.WATCH.path if i % 2 else "/grpc.health.v1.Health/Watch")
-            calls = (g.frame(g.HEADERS, g.END_HEADERS, n, head) + g.frame(g.DATA, 0, n, g.prefixed(b""))
-                     for n in range(1, 2 * strangers_streams, 2))
+            calls = (
+                g.frame(g.HEADERS, g.END_HEADERS, n, head) + g.frame(g.DATA, 0, n, g.prefixed(b""))
+                for n in range(1, 2 * strangers_streams, 2)
+            )
             self.send_as_other(g.PREFACE + g.frame(g.SETTINGS, 0, 0) + b"".join(calls), f"127.0.1.{i + 1}")
         wait_for("the budget is used up", lambda: self.turned_away(limit))
         streams += watch()
@@ -164,6 +175,7 @@ class Strangers(Shares):
             with contextlib.ExitStack() as stack:
                 flood = [stack.enter_context(self.send_as_other(b"G")) for _ in range(40)]
                 return select.select(flood, [], [], 0.5)[0] and time.monotonic() - began < 0.5
+
         wait_for("a flood is evicted before it is idle", evicted_early)
         for _ in range(800):
             self.send_as_other(b"G")
@@ -195,6 +207,7 @@ class Connections(Shares):
                     connection.request("GET", "/kv/ready")
                     connection.getresponse().read()
                     served.add(number)
+
         self.addCleanup(stopping.set)
         for number in range(8):
             threading.Thread(target=keep_busy, args=(number,), daemon=True).start()
@@ -227,11 +240,14 @@ class Buffers(Shares):
         self.check_others_are_served(b"GET /kv/large?raw HTTP/1.1\r\nHost: localhost\r\n\r\n")
 
     def test_unfinished_bodies_do_not_block_large_requests_of_others(self):
-        self.check_others_are_served(b"PUT /kv/a?raw HTTP/1.1\r\nHost: localhost\r\nContent-Length: 600000\r\n\r\n" + LARGE)
+        self.check_others_are_served(
+            b"PUT /kv/a?raw HTTP/1.1\r\nHost: localhost\r\nContent-Length: 600000\r\n\r\n" + LARGE
+        )
 
 
 class Backlogs(Shares):
     """A guest sends many expensive requests on one connection."""
+
     RANGE = {"key": b"k/", "range_end": b"k0"}
 
     def send(self, channel, method, token, **message):
@@ -248,7 +264,7 @@ class Backlogs(Shares):
         streams = [self.send(channel, method, guest, **backlog) for _ in range(1100)]
 
         def served():
-            self.send(channel, g.RANGE, guest, key=b"k").receive() # reads all earlier responses
+            self.send(channel, g.RANGE, guest, key=b"k").receive()  # reads all earlier responses
             return sum(bool(stream.input) for stream in streams)
 
         before = served()
@@ -277,8 +293,9 @@ class Backlogs(Shares):
         before = self.peak_memory()
         by_value = {**self.RANGE, "keys_only": 1, "sort_target": 4, "sort_order": 1}
         responses = channel.call(g.TXN, success=[{"request_range": by_value}] * 150)["responses"]
-        self.assertEqual([[kv["key"] for kv in each["response_range"]["kvs"]] for each in responses],
-                         [[b"k/a", b"k/b"]] * 150)
+        self.assertEqual(
+            [[kv["key"] for kv in each["response_range"]["kvs"]] for each in responses], [[b"k/a", b"k/b"]] * 150
+        )
         for stream in [channel.start(g.RANGE, **by_value) for _ in range(300)]:
             try:
                 self.assertEqual(len(stream.receive()["kvs"]), 2)
@@ -294,7 +311,9 @@ class Requests(Shares):
         followers = self.cluster.followers()
         for follower in followers:
             follower.pause()
-        request = b"PUT /kv/a?raw&timeout=60s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n" + bytes(100_000)
+        request = b"PUT /kv/a?raw&timeout=60s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n" + bytes(
+            100_000
+        )
         for _ in range(60):
             self.send_as_other(request)
         wait_for("the budget is used up", lambda: self.turned_away("writes"))

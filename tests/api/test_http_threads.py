@@ -1,4 +1,5 @@
 """With --http-threads, worker threads serve the clients, and the node behaves the same."""
+
 import concurrent.futures
 import contextlib
 import datetime
@@ -58,19 +59,24 @@ class HttpThreads(unittest.TestCase):
 
         with Cluster(1, FLAG, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
-            self.assertEqual(node.request("PUT", "/auth/roles/r", '{"permissions":[{"key":"k","access":"read"}]}').code(), None)
+            self.assertEqual(
+                node.request("PUT", "/auth/roles/r", '{"permissions":[{"key":"k","access":"read"}]}').code(), None
+            )
             revision = node.put("k", b"v").json()["revision"]
             wait_for("the HTTP threads sleep", mostly_sleep)
 
             asked_at = time.time()
             token = node.request("POST", "/auth/tokens", '{"name":"t","roles":["r"],"ttl":"1h"}').json()
-            self.assertGreaterEqual(datetime.datetime.fromisoformat(token["expires"]).timestamp(), asked_at + 3600 - 0.001,
-                                    "a token's lifetime starts now, and not when its thread last woke up")
-            for _ in range(8 * THREADS): # a thread answers this route without asking the node
+            self.assertGreaterEqual(
+                datetime.datetime.fromisoformat(token["expires"]).timestamp(),
+                asked_at + 3600 - 0.001,
+                "a token's lifetime starts now, and not when its thread last woke up",
+            )
+            for _ in range(8 * THREADS):  # a thread answers this route without asking the node
                 self.assertGreaterEqual(int(node.request("GET", "/version").headers["Holdfast-Revision"]), revision)
 
     def test_a_pipelining_client_does_not_starve_others(self):
-        with Cluster(1, "--http-threads=1", "--storage=memory") as cluster: # only the clients can delay it
+        with Cluster(1, "--http-threads=1", "--storage=memory") as cluster:  # only the clients can delay it
             node, stop = cluster.wait_ready(), threading.Event()
             greedy = [threading.Thread(target=pipeline, args=(node.http_port, stop)) for _ in range(8)]
             for thread in greedy:
@@ -103,7 +109,7 @@ class HttpThreads(unittest.TestCase):
                     for connection in waiting:
                         connection.setblocking(True)
                         response = drain(connection)
-                        if response: # else it ended before
+                        if response:  # else it ended before
                             self.assertIn(b"\r\nHoldfast-Node: node1\r\n", response)
                 node.start()
 
@@ -136,7 +142,7 @@ class HttpThreads(unittest.TestCase):
                 response = writer.request("PUT", "/kv/k", b"%d" % i, {"Content-Type": "application/octet-stream"})
                 self.assertEqual(response.status, 200, response)
                 revision = response.json()["revision"]
-                if response.headers["Holdfast-Node"] == leader.name: # a follower may apply it later
+                if response.headers["Holdfast-Node"] == leader.name:  # a follower may apply it later
                     self.assertGreaterEqual(int(response.headers["Holdfast-Revision"]), revision)
                 for reader in all_connections:
                     response = reader.request("GET", "/kv/k?raw")
@@ -162,16 +168,25 @@ class HttpThreads(unittest.TestCase):
             self.assertEqual(stats["latency_us"]["read"]["count"], 12)
             self.assertGreaterEqual(stats["connections"]["open"], 12)
             stack.close()
-            wait_for("the connections are gone",
-                     lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 2)
+            wait_for(
+                "the connections are gone", lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 2
+            )
 
     def test_routes_that_need_the_main_thread_work(self):
         with Cluster(3, FLAG, environment=PATIENT) as cluster:
             leader = cluster.wait_announced()
             for node in cluster.nodes:
-                wait_for("it is healthy", lambda: node.request("GET", "/health").status == 200) # its read has a second
-                for path in ("/status", "/stats", "/cluster/info", "/cluster/members", "/livez",
-                             "/readyz?verbose", "/version", "/"):
+                wait_for("it is healthy", lambda: node.request("GET", "/health").status == 200)  # its read has a second
+                for path in (
+                    "/status",
+                    "/stats",
+                    "/cluster/info",
+                    "/cluster/members",
+                    "/livez",
+                    "/readyz?verbose",
+                    "/version",
+                    "/",
+                ):
                     response = node.request("GET", path)
                     self.assertEqual(response.status, 200, f"{path}: {response}")
                 self.assertEqual(node.request("GET", "/leader").status, 200 if node is leader else 503)
@@ -180,8 +195,9 @@ class HttpThreads(unittest.TestCase):
                     self.assertEqual(response.status, 307, response)
                     self.assertEqual(response.headers["Location"], f"{leader.url}/kv/a")
             follower = next(n for n in cluster.nodes if n is not leader)
-            self.assertEqual(leader.request("POST", "/cluster/leader", b'{"to":"%s"}' % follower.name.encode()).status,
-                             200)
+            self.assertEqual(
+                leader.request("POST", "/cluster/leader", b'{"to":"%s"}' % follower.name.encode()).status, 200
+            )
 
     def test_backups_succeed_while_clients_connect_and_disconnect(self):
         with Cluster(1, FLAG, environment=PATIENT) as cluster:
@@ -190,8 +206,9 @@ class HttpThreads(unittest.TestCase):
                 self.assertEqual(node.put(f"k{i}", bytes(10000)).status, 200)
             with Load(cluster, writers=2) as load:
                 for _ in range(6):
-                    response = wait_for("a snapshot is given",
-                                      lambda: (a := node.request("GET", "/snapshot")).status == 200 and a)
+                    response = wait_for(
+                        "a snapshot is given", lambda: (a := node.request("GET", "/snapshot")).status == 200 and a
+                    )
                     self.assertEqual(len(response.body), int(response.headers["Content-Length"]))
                     self.assertGreater(len(response.body), 2 * 1000 * 1000)
                     node.request("GET", "/livez")
@@ -214,8 +231,13 @@ class HttpThreads(unittest.TestCase):
         with Cluster(1, FLAG, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             port = cluster.ports.take()
-            code, output = failed_start("--id=second", f"--http-addr={node.http_addr}", f"--raft-addr=127.0.0.1:{port}",
-                                       f"--data-dir={cluster.directory}/second", FLAG)
+            code, output = failed_start(
+                "--id=second",
+                f"--http-addr={node.http_addr}",
+                f"--raft-addr=127.0.0.1:{port}",
+                f"--data-dir={cluster.directory}/second",
+                FLAG,
+            )
             self.assertEqual(code, 75, output)
             self.assertIn("is in use by another process", output)
 

@@ -3,6 +3,7 @@
 
 Debian has no validator for OpenAPI 3.1. With HOLDFAST_NPM=1 (make check-long), npx fetches one.
 """
+
 import base64
 import json
 import os
@@ -28,9 +29,14 @@ except ImportError:
 
 NPM_VALIDATOR = "@seriousme/openapi-schema-validator@2.11.0"
 LEFT_OUT = re.compile(r" /(ui|v3|\w+pb\.)")  # the console, and etcd's API
-OPERATIONS = [{"type": "put", "key_b64": "/w==", "value_b64": "AA=="}, {"type": "get", "key": "a"},
-              {"type": "add", "key": "n", "by": -2}, {"type": "list", "prefix": "", "limit": 5},
-              {"type": "delete", "key": "n"}, {"type": "delete_prefix", "prefix": "x"}]
+OPERATIONS = [
+    {"type": "put", "key_b64": "/w==", "value_b64": "AA=="},
+    {"type": "get", "key": "a"},
+    {"type": "add", "key": "n", "by": -2},
+    {"type": "list", "prefix": "", "limit": 5},
+    {"type": "delete", "key": "n"},
+    {"type": "delete_prefix", "prefix": "x"},
+]
 
 
 class OpenApi(SharedCluster):
@@ -39,9 +45,11 @@ class OpenApi(SharedCluster):
     def setUp(self):
         self.node = self.cluster.nodes[0]
         self.document = self.node.request("GET", "/openapi.json").json()
-        self.operations = {operation["operationId"]: (method.upper(), path, self.strict(operation))
-                           for path, methods in self.document["paths"].items()
-                           for method, operation in methods.items()}
+        self.operations = {
+            operation["operationId"]: (method.upper(), path, self.strict(operation))
+            for path, methods in self.document["paths"].items()
+            for method, operation in methods.items()
+        }
         self.called = set()
 
     def strict(self, part):
@@ -61,7 +69,7 @@ class OpenApi(SharedCluster):
         method, path, operation = self.operations[name]
         given = {"path": {}, "query": {}, "header": {}}
         for argument, value in arguments.items():
-            parameter, = (each for each in operation["parameters"] if each["name"] == argument)
+            (parameter,) = (each for each in operation["parameters"] if each["name"] == argument)
             Validator(parameter["schema"]).validate(value)
             given[parameter["in"]][argument] = "true" if value is True else str(value)
         takes = operation.get("requestBody", {})
@@ -80,7 +88,7 @@ class OpenApi(SharedCluster):
         return None
 
     def begin_import(self, call):
-        self.node = self.enterContext(Cluster(1)).wait_leader() # an empty one
+        self.node = self.enterContext(Cluster(1)).wait_leader()  # an empty one
         begin = struct.pack("<BB6xQQQ", 18, 1, 1, 0, 1)
         call("importStep", {"step_b64": base64.b64encode(begin).decode()}, timeout="60s")
 
@@ -99,11 +107,20 @@ class OpenApi(SharedCluster):
         call("batch", {"operations": OPERATIONS}, **{"Idempotency-Key": "k"})
         call("txn", {"if": [{"key": "a", "value": "1", "version": {"gt": 0}}], "then": OPERATIONS})
         call("txn", {"then": [{"type": "add", "key": "b"}]}, 409)
-        call("txn", {"if": [{"key": "m", "number": {"gt": "-1"}}, {"prefix": "q/", "count": 0}],
-                     "then": [{"type": "append", "prefix": "q/", "value": "v"},
-                              {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1h"}, {"type": "pop", "prefix": "q/"},
-                              {"type": "add", "key": "m", "min": 0, "max": "1"}, {"type": "delete", "key": "m"},
-                              {"type": "delete_prefix", "prefix": "r/"}]})
+        call(
+            "txn",
+            {
+                "if": [{"key": "m", "number": {"gt": "-1"}}, {"prefix": "q/", "count": 0}],
+                "then": [
+                    {"type": "append", "prefix": "q/", "value": "v"},
+                    {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1h"},
+                    {"type": "pop", "prefix": "q/"},
+                    {"type": "add", "key": "m", "min": 0, "max": "1"},
+                    {"type": "delete", "key": "m"},
+                    {"type": "delete_prefix", "prefix": "r/"},
+                ],
+            },
+        )
         call("watch", from_revision=revision, wait="30s", previous=True)
         line = Validator(self.strict({"$ref": "#/components/schemas/WatchLine"}))
         with Watch(self.node, initial=1) as watch:
@@ -164,9 +181,11 @@ class OpenApi(SharedCluster):
         self.assertEqual(self.called, set(self.operations))
 
     def test_each_route_is_in_the_openapi_document(self):
-        routes = {re.sub(r"[?|].*", "", route)
-                  for route in self.node.request("GET", "/").json()["routes"]
-                  if not LEFT_OUT.search(route)}
+        routes = {
+            re.sub(r"[?|].*", "", route)
+            for route in self.node.request("GET", "/").json()["routes"]
+            if not LEFT_OUT.search(route)
+        }
         described = {f"{method} {path}" for method, path, _ in self.operations.values()}
         self.assertEqual(routes - described, set(), "add these to src/api/openapi.json")
 
@@ -174,8 +193,9 @@ class OpenApi(SharedCluster):
         for schema in self.document["components"]["schemas"].values():
             Validator.check_schema(schema)
 
-    @unittest.skipUnless(os.environ.get("HOLDFAST_NPM") and shutil.which("npx"),
-                         "needs npx, the network and HOLDFAST_NPM=1")
+    @unittest.skipUnless(
+        os.environ.get("HOLDFAST_NPM") and shutil.which("npx"), "needs npx, the network and HOLDFAST_NPM=1"
+    )
     def test_the_openapi_document_is_valid(self):
         def validate(document):
             path = os.path.join(self.cluster.directory, "openapi.json")

@@ -2,6 +2,7 @@
 
 HOLDFAST_OVERLOAD_KEYS: keys in the store (200,000).
 HOLDFAST_OVERLOAD_SECONDS: the length of each attack (2)."""
+
 import time
 
 from support import overload, ram_disk
@@ -23,14 +24,19 @@ class Overload(SharedCluster):
         overload.fill(connection, overload.MANY, KEYS)
         connection.close()
         last = leader.status()["commit_index"]
-        wait_for("the keys are flushed, which would otherwise count as usual latency",
-                 lambda: all(node.status()["durable_index"] >= last for node in self.cluster.nodes))
+        wait_for(
+            "the keys are flushed, which would otherwise count as usual latency",
+            lambda: all(node.status()["durable_index"] >= last for node in self.cluster.nodes),
+        )
         bystander = Bystander(self.cluster)
         self.addCleanup(bystander.close)
         for name, (attack, connections) in overload.ATTACKS.items():
-            with self.subTest(name), bystander.watch(self, name, SECONDS, connections), \
-                 attack(leader, connections, KEYS):
-                time.sleep(SECONDS) # the length of the attack
+            with (
+                self.subTest(name),
+                bystander.watch(self, name, SECONDS, connections),
+                attack(leader, connections, KEYS),
+            ):
+                time.sleep(SECONDS)  # the length of the attack
 
 
 if __name__ == "__main__":

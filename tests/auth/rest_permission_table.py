@@ -32,7 +32,12 @@ ALLOWED = {
     "POST /revert": ("POST", "/revert", {"prefix": "", "to": "now"}, WRITE),
     "POST /compact": ("POST", "/compact", {"to": 1}, ["operate", "root"]),
     "POST /batch": ("POST", "/batch", {"operations": [{"type": "get", "key": "a"}]}, READ),
-    "POST /txn": ("POST", "/txn", {"if": [{"key": "a", "exists": True}], "then": [{"type": "list", "prefix": ""}]}, READ),
+    "POST /txn": (
+        "POST",
+        "/txn",
+        {"if": [{"key": "a", "exists": True}], "then": [{"type": "list", "prefix": ""}]},
+        READ,
+    ),
     "GET /leases": ("GET", "/leases", None, VALID),
     "POST /leases": ("POST", "/leases", {"ttl": "2s"}, VALID),
     "GET /leases/{lease}": ("GET", "/leases/0123456789abcdef", None, VALID),
@@ -45,8 +50,12 @@ ALLOWED = {
     "GET /cluster/members": ("GET", "/cluster/members", None, VALID),
     "POST /cluster/members": ("POST", "/cluster/members", {}, ["members", "root"]),
     "DELETE /cluster/members/{member}": ("DELETE", "/cluster/members/nobody", None, ["members", "root"]),
-    "POST /cluster/members/{member}/promote|replace":
-        ("POST", "/cluster/members/nobody/promote", {}, ["members", "root"]),
+    "POST /cluster/members/{member}/promote|replace": (
+        "POST",
+        "/cluster/members/nobody/promote",
+        {},
+        ["members", "root"],
+    ),
     "POST /cluster/leader": ("POST", "/cluster/leader", {"to": "nobody"}, ["members", "root"]),
     "POST /cluster/finalize": ("POST", "/cluster/finalize", None, ["root"]),
     "GET /snapshot": ("GET", "/snapshot", None, ["backup", "root"]),

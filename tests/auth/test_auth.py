@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Authentication in a running cluster: a rolling switch to --auth, immediate revocation on all nodes, and rate
 limits."""
+
 import base64
 import contextlib
 import http.client
@@ -30,9 +31,11 @@ def root_file(cluster):
 
 def ready(cluster):
     """Waits until the node is ready, using the root token.  Polling /status until then would use up a rate limit."""
+
     def serves():
         with contextlib.suppress(OSError):
             return cluster.nodes[0].request("GET", "/readyz").status == 200
+
     wait_for("the node serves", serves)
     cluster.headers = AS_ROOT
     cluster.wait_ready()
@@ -75,11 +78,20 @@ class Rollout(unittest.TestCase):
         with Cluster(3, environment=PATIENT) as cluster:
             cluster.wait_ready()
             first = cluster.nodes[0]
-            wait_for("all members are known to support roles", lambda: first.request(
-                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}').status == 201)
+            wait_for(
+                "all members are known to support roles",
+                lambda: (
+                    first.request(
+                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}'
+                    ).status
+                    == 201
+                ),
+            )
             token = make_token(first, "writer", "app")
             for node in cluster.nodes:
-                wait_for("a node without auth raises an alarm", lambda node=node: "auth_open" in node.status()["alarms"])
+                wait_for(
+                    "a node without auth raises an alarm", lambda node=node: "auth_open" in node.status()["alarms"]
+                )
             writer = Writer(cluster.nodes, token)
             writer.start()
             try:
@@ -105,7 +117,11 @@ class Rollout(unittest.TestCase):
 class WatchCookie(unittest.TestCase):
     @staticmethod
     def sign_in(node, authorization):
-        return node.request("POST", "/watch/cookie", None, {"Authorization": authorization}).headers["Set-Cookie"].split(";")[0]
+        return (
+            node.request("POST", "/watch/cookie", None, {"Authorization": authorization})
+            .headers["Set-Cookie"]
+            .split(";")[0]
+        )
 
     @staticmethod
     def watch_status(node, cookie, prefix="app/"):
@@ -120,7 +136,9 @@ class WatchCookie(unittest.TestCase):
         for headers in {"Cookie": cookie}, {"Authorization": f"Bearer {value}"}:
             self.assertEqual(node.request("GET", "/kv/app/a", None, headers).status, 401)
         for changed in decoded[:-1] + bytes([decoded[-1] ^ 1]), decoded[:8], decoded + bytes(300):
-            self.assertEqual(self.watch_status(node, f"{name}={base64.urlsafe_b64encode(changed).decode().rstrip('=')}"), 401)
+            self.assertEqual(
+                self.watch_status(node, f"{name}={base64.urlsafe_b64encode(changed).decode().rstrip('=')}"), 401
+            )
 
     def test_it_is_good_for_watching_only_on_every_node_as_long_as_its_token(self):
         cluster = Cluster(3, environment=PATIENT)
@@ -152,9 +170,12 @@ class WatchCookie(unittest.TestCase):
 
             leader.request("DELETE", "/auth/tokens/page", None, AS_ROOT)
             etcd_auth.call(leader, "UserChangePassword", ROOT, name=b"user", password=b"new")
-            root_file(cluster) # without the longest token
+            root_file(cluster)  # without the longest token
             for cookie in cookies:
-                wait_for("the cookie of a revoked token is refused", lambda cookie=cookie: self.watch_status(leader, cookie) == 401)
+                wait_for(
+                    "the cookie of a revoked token is refused",
+                    lambda cookie=cookie: self.watch_status(leader, cookie) == 401,
+                )
 
     def test_it_counts_against_the_rate_limit_of_its_identity(self):
         cluster = Cluster(1, environment=PATIENT)
@@ -165,14 +186,24 @@ class WatchCookie(unittest.TestCase):
             with Watch(node, {"Cookie": cookie, "Accept": "text/event-stream"}, prefix="app/") as watch:
                 self.assertEqual(watch.status, 200)
                 return b"rate limit" in watch.response.read1()
+
         with cluster:
             node = cluster.nodes[0]
             ready(cluster)
-            wait_for("it takes roles", lambda: node.request(
-                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"read"}]}', AS_ROOT).status == 201)
-            greedy, modest = (self.sign_in(node, make_token(node, name, "app")["Authorization"]) for name in ("greedy", "modest"))
+            wait_for(
+                "it takes roles",
+                lambda: (
+                    node.request(
+                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"read"}]}', AS_ROOT
+                    ).status
+                    == 201
+                ),
+            )
+            greedy, modest = (
+                self.sign_in(node, make_token(node, name, "app")["Authorization"]) for name in ("greedy", "modest")
+            )
             self.assertEqual([is_limited(greedy), is_limited(modest)], [False, False])
-            for _ in range(5): # a shared limit could admit one request by chance, but hardly five
+            for _ in range(5):  # a shared limit could admit one request by chance, but hardly five
                 wait_for("the greedy browser is limited", lambda: is_limited(greedy), every=0)
                 self.assertFalse(is_limited(modest))
 
@@ -182,9 +213,12 @@ class WatchCookie(unittest.TestCase):
 
         def sign_in_in_time():
             token = etcd_auth.login(node, b"root", b"pw")
-            return node.request("POST", "/watch/cookie", None, {"Authorization": f"Bearer {token}"}).headers.get_all("Set-Cookie", [])
+            return node.request("POST", "/watch/cookie", None, {"Authorization": f"Bearer {token}"}).headers.get_all(
+                "Set-Cookie", []
+            )
+
         cookie = wait_for("the browser signs in", sign_in_in_time)[0].split(";")[0]
-        wait_for("the cookie expires", lambda: self.watch_status(node, cookie) == 401, every=1.2) # each use renews it
+        wait_for("the cookie expires", lambda: self.watch_status(node, cookie) == 401, every=1.2)  # each use renews it
 
 
 class Revocation(unittest.TestCase):
@@ -195,15 +229,24 @@ class Revocation(unittest.TestCase):
             cluster.headers = AS_ROOT
             cluster.wait_ready()
             nodes = cluster.nodes
-            wait_for("all members are known to support roles", lambda: nodes[0].request(
-                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}').status in (200, 201))
+            wait_for(
+                "all members are known to support roles",
+                lambda: (
+                    nodes[0]
+                    .request("PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}')
+                    .status
+                    in (200, 201)
+                ),
+            )
             cluster.headers = {}
             for i in range(15):
+
                 def expect_on_all_nodes(method, status):
                     for node in random.sample(nodes, 3):
                         body = b'{"value":"1"}' if method == "PUT" else None
                         response = node.request(method, "/kv/app/a", body, token)
                         self.assertEqual(response.status, status, (i, method, node.name, response))
+
                 make_role(random.choice(nodes), "app", {"prefix": "app/", "access": "write"})
                 token = make_token(random.choice(nodes), f"short-{i}", "app")
                 expect_on_all_nodes("PUT", 200)
@@ -229,7 +272,9 @@ class RootTokenRotation(unittest.TestCase):
             with Watch(node, AS_ROOT, heartbeat="10m") as old:
                 with open(cluster.extra[1].split("=")[1], "w", encoding="ascii") as file:
                     file.write("another-root-token-0123456789\n")
-                wait_for("the old token is refused", lambda: node.request("GET", "/kv/a", headers=AS_ROOT).status == 401)
+                wait_for(
+                    "the old token is refused", lambda: node.request("GET", "/kv/a", headers=AS_ROOT).status == 401
+                )
                 with Watch(node, new, heartbeat="100ms") as other:
                     self.assertEqual(old.next()["error"]["code"], "unauthenticated")
                     self.assertEqual(node.request("PUT", "/kv/a", '{"value":"1"}', new).status, 200)
@@ -253,8 +298,15 @@ class Limits(unittest.TestCase):
         with cluster:
             node = cluster.nodes[0]
             ready(cluster)
-            wait_for("it takes roles", lambda: node.request(
-                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
+            wait_for(
+                "it takes roles",
+                lambda: (
+                    node.request(
+                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT
+                    ).status
+                    == 201
+                ),
+            )
             greedy, modest = make_token(node, "greedy", "app"), make_token(node, "modest", "app")
             wait_for("the greedy one is limited", lambda: 429 in self.statuses(node, 50, greedy), every=0)
             self.assertNotIn(429, self.statuses(node, 10, modest))
@@ -269,8 +321,15 @@ class Limits(unittest.TestCase):
         with cluster:
             node = cluster.nodes[0]
             ready(cluster)
-            wait_for("it takes roles", lambda: node.request(
-                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
+            wait_for(
+                "it takes roles",
+                lambda: (
+                    node.request(
+                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT
+                    ).status
+                    == 201
+                ),
+            )
             valid = make_token(node, "valid", "app")
             self.assertEqual(node.request("GET", "/kv/a", headers=valid).status, 404)
             connection, found, began = node.connect(), [], time.monotonic()
@@ -283,11 +342,15 @@ class Limits(unittest.TestCase):
                 forged = f"Bearer hf_{random.getrandbits(64):016x}_{random.getrandbits(170):043x}"
                 found.append(connection.request("DELETE", "/kv/" + "%01" * 1000, None, {"Authorization": forged}))
                 return len(found) > allowance() + 400
+
             wait_for("400 requests exceed the limit", forge, every=0)
             self.assertLessEqual(sum(response.status != 429 for response in found), allowance() + 1)
             self.assertEqual(set(self.statuses(node, 10, valid, "/kv/a")), {404})
-            wait_for("the limit comes before the Host check",
-                     lambda: connection.request("GET", "/kv/a", headers={"Host": "a.example"}).status == 429, every=0)
+            wait_for(
+                "the limit comes before the Host check",
+                lambda: connection.request("GET", "/kv/a", headers={"Host": "a.example"}).status == 429,
+                every=0,
+            )
             connection.close()
             time.sleep(1.1)
             self.assertEqual(node.request("DELETE", "/kv/a", headers=valid).status, 404)
@@ -295,8 +358,9 @@ class Limits(unittest.TestCase):
             def left_out():
                 with open(audit, encoding="utf-8") as file:
                     return sum(json.loads(line).get("refusals_left_out", 0) for line in file if line.endswith("\n"))
+
             wait_for("the audit log counts what it left out", lambda: left_out() > 300)
-            self.assertEqual(node.stop(), 0) # the log is complete
+            self.assertEqual(node.stop(), 0)  # the log is complete
             self.assertLess(os.path.getsize(audit), 2000 * allowance())
 
     def test_a_client_that_resets_its_connection_is_audited_by_address(self):
@@ -309,7 +373,9 @@ class Limits(unittest.TestCase):
             for i in range(20):
                 with socket.create_connection(("127.0.0.1", node.http_port)) as connection:
                     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-                    connection.sendall(f"PUT /kv/reset{i}?raw HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx".encode())
+                    connection.sendall(
+                        f"PUT /kv/reset{i}?raw HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx".encode()
+                    )
                     time.sleep(0.002 * (i % 2))
             self.assertEqual(node.put("last", "1").status, 200)
 
@@ -317,6 +383,7 @@ class Limits(unittest.TestCase):
                 with open(audit, encoding="utf-8") as file:
                     text = file.read()
                 return text if '"last"' in text else None
+
             found = [json.loads(line) for line in wait_for("the audit log has the last", lines).splitlines()]
             self.assertEqual({line["address"] for line in found}, {"127.0.0.1"})
             self.assertGreater(len(found), 1)
@@ -332,6 +399,7 @@ class Limits(unittest.TestCase):
             def put_large():
                 began = time.monotonic()
                 return node.request("PUT", "/kv/large?raw", b"x" * 300000).status == 200 and began
+
             sent_at = wait_for("a large one passes", put_large)
             wait_for("it is paid for", lambda: self.statuses(node, 1) != [429])
             self.assertGreater(time.monotonic() - sent_at, 1.9, "it exceeds the burst by 193 KiB")
@@ -343,8 +411,15 @@ class Limits(unittest.TestCase):
         with cluster:
             node = cluster.nodes[0]
             ready(cluster)
-            wait_for("it takes roles", lambda: node.request(
-                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
+            wait_for(
+                "it takes roles",
+                lambda: (
+                    node.request(
+                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT
+                    ).status
+                    == 201
+                ),
+            )
             valid = make_token(node, "valid", "app")
             wrong = {"Authorization": valid["Authorization"][:-8] + "AAAAAAAA"}
             for headers in wrong, {"Authorization": "Bearer 0123456789abcdef-guess"}:

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """etcd's users, passwords and `auth enable`, and how they meet the REST API."""
+
 import base64
+import concurrent.futures
 import contextlib
 import os
 import shlex
@@ -8,18 +10,17 @@ import shutil
 import ssl
 import subprocess
 import unittest
-import concurrent.futures
 
 from etcd_permission_table import KEY
+
 from support.auth import ROOT, expect_status, make_token, set_role
 from support.cluster import PATIENT, PROGRAM, SANITIZED, Cluster, main, wait_for
-from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, by_grpc, call, login,
-                               start)
+from support.etcd_auth import BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, by_grpc, call, login, start
 from support.grpc_client import PUT, WATCH, Channel, Status
 from support.hostile import MIB, private_bytes
 
 LOGIN = TABLE["Authenticate"][0]._replace(response="LoginResponse")
-TOO_MANY = (14, "too many requests") # not in etcd's form, after which clients end their watches
+TOO_MANY = (14, "too many requests")  # not in etcd's form, after which clients end their watches
 
 # Commands of etcdctl; @NAME logs in with the password "pw".
 SCRIPT = """
@@ -41,10 +42,14 @@ role delete a; user revoke-role u a; user delete no; @u put k v; auth enable; ge
 
 def etcdctl(url, command):
     words = [f"--user={w[1:]}:pw" if w[:1] == "@" else w for w in shlex.split(command)]
-    ran = subprocess.run(["etcdctl", f"--endpoints={url}", "--dial-timeout=60s",
-                          "--command-timeout=60s", *words], capture_output=True, text=True,
-                         env={"PATH": os.environ["PATH"]}, check=False)
-    return ran.returncode, ran.stdout, [l for l in ran.stderr.splitlines() if l.startswith("Error")]
+    ran = subprocess.run(
+        ["etcdctl", f"--endpoints={url}", "--dial-timeout=60s", "--command-timeout=60s", *words],
+        capture_output=True,
+        text=True,
+        env={"PATH": os.environ["PATH"]},
+        check=False,
+    )
+    return ran.returncode, ran.stdout, [line for line in ran.stderr.splitlines() if line.startswith("Error")]
 
 
 def anonymous(node, path):
@@ -68,10 +73,20 @@ class Auth(unittest.TestCase):
     def test_etcdctl_prints_the_same_as_with_etcd(self):
         cluster = self.enterContext(Cluster(1, environment=PATIENT))
         url, peer = (f"http://127.0.0.1:{cluster.ports.take()}" for _ in range(2))
-        etcd = self.enterContext(subprocess.Popen(
-            ["etcd", f"--data-dir={cluster.directory}/etcd", f"--listen-client-urls={url}",
-             f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}", "--bcrypt-cost=4"],
-            stderr=subprocess.DEVNULL, env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"})) # a slow disk would time its requests out
+        etcd = self.enterContext(
+            subprocess.Popen(
+                [
+                    "etcd",
+                    f"--data-dir={cluster.directory}/etcd",
+                    f"--listen-client-urls={url}",
+                    f"--advertise-client-urls={url}",
+                    f"--listen-peer-urls={peer}",
+                    "--bcrypt-cost=4",
+                ],
+                stderr=subprocess.DEVNULL,
+                env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"},
+            )
+        )  # a slow disk would time its requests out
         self.addCleanup(etcd.kill)
         node = cluster.wait_ready()
         wait_for("etcd takes writes", lambda: etcdctl(url, "put ready 1")[0] == 0)
@@ -111,8 +126,12 @@ class Auth(unittest.TestCase):
         nodes = cluster.nodes
         add_user(nodes[0], b"u", {"permType": 2, **KEY})
         with concurrent.futures.ThreadPoolExecutor(21) as pool:
-            list(pool.map(lambda i: call(nodes[i % 3], "RoleGrantPermission", ROOT, name=b"u",
-                                         perm={"key": b"%d" % i}), range(63)))
+            list(
+                pool.map(
+                    lambda i: call(nodes[i % 3], "RoleGrantPermission", ROOT, name=b"u", perm={"key": b"%d" % i}),
+                    range(63),
+                )
+            )
         self.assertEqual(len(call(nodes[0], "RoleGet", ROOT, role=b"u")["perm"]), 64)
         with self.assertRaisesRegex(Status, "64 permissions"):
             call(nodes[0], "RoleGrantPermission", ROOT, name=b"u", perm={"key": b"more"})
@@ -130,13 +149,12 @@ class Auth(unittest.TestCase):
 
     def test_etcd_and_rest_share_users_and_roles(self):
         node = start(self, 1).nodes[0]
-        add_user(node, b"u", {"permType": 1, "key": b"a", "range_end": b"c"},
-                 {"key": b"p/", "range_end": b"p0"})
+        add_user(node, b"u", {"permType": 1, "key": b"a", "range_end": b"c"}, {"key": b"p/", "range_end": b"p0"})
         call(node, "AuthEnable")
-        permissions = [{"start": "a", "end": "c", "access": "write-only"},
-                       {"prefix": "p/", "access": "read"}]
-        self.assertEqual(expect_status(node.request("GET", "/auth/roles"), 200)["roles"],
-                         [{"role": "u", "permissions": permissions}])
+        permissions = [{"start": "a", "end": "c", "access": "write-only"}, {"prefix": "p/", "access": "read"}]
+        self.assertEqual(
+            expect_status(node.request("GET", "/auth/roles"), 200)["roles"], [{"role": "u", "permissions": permissions}]
+        )
         expect_status(set_role(node, "copy", *permissions), 201)
         self.assertEqual(*(call(node, "RoleGet", ROOT, role=r)["perm"] for r in (b"u", b"copy")))
         token = make_token(node, "app", "copy")["token"]
@@ -173,11 +191,11 @@ class Auth(unittest.TestCase):
         add_user(node, b"u", KEY)
         call(node, "AuthEnable")
         for words in "init .", "issue node 127.0.0.1", "issue u", "issue unknown":
-            subprocess.run([os.path.abspath(PROGRAM), "cert", *words.split()], cwd=folder,
-                           capture_output=True, check=True)
+            subprocess.run(
+                [os.path.abspath(PROGRAM), "cert", *words.split()], cwd=folder, capture_output=True, check=True
+            )
         node.stop()
-        node.start(f"--tls-cert={folder}/node.crt", f"--tls-key={folder}/node.key",
-                   f"--tls-client-ca={folder}/ca.crt")
+        node.start(f"--tls-cert={folder}/node.crt", f"--tls-key={folder}/node.key", f"--tls-client-ca={folder}/ca.crt")
 
         def ask(name, method, token=None):
             tls = ssl.create_default_context(cafile=f"{folder}/ca.crt")
@@ -185,9 +203,9 @@ class Auth(unittest.TestCase):
             tls.set_alpn_protocols(["h2"])
             with contextlib.suppress(ConnectionRefusedError):
                 return by_grpc(node, method, token, KEY, tls)[0]
+
         wait_for("the certificate may read", lambda: ask("u", "Range") == OK)
-        self.assertEqual((ask("u", "Put"), ask("unknown", "Range"), ask("u", "Put", ROOT)),
-                         (DENIED, DENIED, OK))
+        self.assertEqual((ask("u", "Put"), ask("unknown", "Range"), ask("u", "Put", ROOT)), (DENIED, DENIED, OK))
 
     def test_a_follower_refuses_a_watch_with_a_token_that_was_just_revoked(self):
         cluster = start(self, 3, "--auth")
@@ -203,7 +221,9 @@ class Auth(unittest.TestCase):
 
     def test_a_flood_of_logins_does_not_block_writes(self):
         for threads in 0, 1:
-            node = start(self, 1, "--auth", f"--http-threads={threads}", "--storage=memory").nodes[0] # no disk delays the write
+            node = start(self, 1, "--auth", f"--http-threads={threads}", "--storage=memory").nodes[
+                0
+            ]  # no disk delays the write
             channel = self.channel(node)
             flood = [channel.start(LOGIN, name=b"root", password=b"pw") for _ in range(4000)]
             while not any(one.status and one.status.args == TOO_MANY for one in flood):

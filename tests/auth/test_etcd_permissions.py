@@ -1,14 +1,29 @@
 #!/usr/bin/env python3
 """Every method of etcd's API with every kind of identity, by gRPC and through the gateway."""
+
 import contextlib
 import json
 import unittest
 
 from etcd_permission_table import ANY, AREAS, CASES, KEY, UNKNOWN
+
 from support.auth import JSON, ROOT, expect_status, make_token, set_role
 from support.cluster import main
-from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, as_json, by_gateway,
-                               by_grpc, call, login, start)
+from support.etcd_auth import (
+    BAD_TOKEN,
+    DENIED,
+    FAILED,
+    NO_USER,
+    OK,
+    TABLE,
+    add_user,
+    as_json,
+    by_gateway,
+    by_grpc,
+    call,
+    login,
+    start,
+)
 from support.grpc_client import WATCH, Channel
 
 OPEN = {"Authenticate", "Check", "HealthWatch"}
@@ -19,8 +34,12 @@ class Permissions(unittest.TestCase):
     def prepare(self, *flags):
         node = start(self, 1, *flags).nodes[0]
         for kind, name in enumerate((b"reader", b"writer", b"both")):
-            add_user(node, name, {"permType": kind, "key": b"k", "range_end": b"l5"},
-                     {"permType": kind, "key": b"l5", "range_end": b"n"})
+            add_user(
+                node,
+                name,
+                {"permType": kind, "key": b"k", "range_end": b"l5"},
+                {"permType": kind, "key": b"l5", "range_end": b"n"},
+            )
         add_user(node, b"other", {"permType": 2, "key": b"x"})
         call(node, "LeaseGrant", ROOT, ID=1, TTL=3600)
         if "--auth" not in flags:
@@ -38,15 +57,16 @@ class Permissions(unittest.TestCase):
             with self.subTest(method=name, message=message):
                 for token, refusal in (None, NO_USER), (forged, BAD_TOKEN), ("nonsense", BAD_TOKEN):
                     status, revealed = ask(node, name, token, message)
-                    if name == "Watch": # as the reason for cancelling the watcher
+                    if name == "Watch":  # as the reason for cancelling the watcher
                         self.assertIn(refusal[1], revealed)
                     else:
                         self.assertEqual((status, revealed), (refusal, ""))
                 allowed = {*allowed, "root", "root token"}
-                for identity in sorted(tokens, key=allowed.__contains__): # the refused ones first
+                for identity in sorted(tokens, key=allowed.__contains__):  # the refused ones first
                     status, content = ask(node, name, tokens[identity], message)
-                    self.assertEqual(status == DENIED or DENIED[1] in content, identity not in allowed,
-                                     (identity, status, content))
+                    self.assertEqual(
+                        status == DENIED or DENIED[1] in content, identity not in allowed, (identity, status, content)
+                    )
                     self.assertNotIn(status, (NO_USER, BAD_TOKEN), identity)
         return node
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What a running client of etcd's API survives, and what must end it: new passwords, expiring tokens,
 pauses, and leases that several users share. The node's clocks jump, so nothing waits for time."""
+
 import contextlib
 import json
 import os
@@ -99,7 +100,7 @@ class Sessions(unittest.TestCase):
             self.faults.set(WALL_MS, hours * HOUR_MS)
             self.assertEqual(self.status("Range", busy, key=b"a/1"), OK)
         self.check_streams(*streams)
-        for _ in range(30): # never "too many requests", after which clients do not log in again
+        for _ in range(30):  # never "too many requests", after which clients do not log in again
             self.assertEqual(self.status("Range", idle, key=b"a/1"), BAD_TOKEN)
         refused = self.channel().open(WATCH, token=idle).send(create_request={"key": b"a/1"}).receive()
         self.assertIn(BAD_TOKEN[1].encode(), refused["cancel_reason"])
@@ -137,7 +138,9 @@ class Sessions(unittest.TestCase):
             call(self.node, "LeaseGrant", owner, ID=lease, TTL=3600)
         call(self.node, "Put", owner, key=b"a/1", lease=1)
         for token, listed in (owner, "12"), (everything, "12"), (reader, "1"), (other, ""):
-            self.assertEqual([one["ID"] for one in call(self.node, "LeaseLeases", token).get("leases", [])], list(listed))
+            self.assertEqual(
+                [one["ID"] for one in call(self.node, "LeaseLeases", token).get("leases", [])], list(listed)
+            )
         for token, shows, renews in (other, DENIED, DENIED), (reader, OK, DENIED), (writer, OK, OK):
             self.assertEqual(call(self.node, "LeaseTimeToLive", token, ID=1)["grantedTTL"], "3600")
             self.assertEqual(self.status("LeaseTimeToLive", token, ID=1, keys=True), shows)
@@ -156,16 +159,24 @@ class Sessions(unittest.TestCase):
         expect_status(self.node.put("a/1", b"", "?ttl=1h"), 200)
         lease = self.root("Range", key=b"a/1")["kvs"][0]["lease"]
         for token in reader, stranger:
-            self.assertEqual([self.status(method, token, ID=lease) for method in ("LeaseKeepAlive", "LeaseRevoke")], [DENIED] * 2)
+            self.assertEqual(
+                [self.status(method, token, ID=lease) for method in ("LeaseKeepAlive", "LeaseRevoke")], [DENIED] * 2
+            )
             self.assertNotEqual(self.status("Put", token, key=b"b/1", lease=lease), OK)
             self.assertNotEqual(self.status("LeaseGrant", token, ID=lease, TTL=3600), OK)
-        self.assertEqual([self.status("LeaseTimeToLive", token, ID=lease, keys=True) for token in (reader, stranger)], [OK, DENIED])
-        self.assertEqual([self.status(method, owner, ID=lease) for method in ("LeaseKeepAlive", "LeaseRevoke")], [OK] * 2)
+        self.assertEqual(
+            [self.status("LeaseTimeToLive", token, ID=lease, keys=True) for token in (reader, stranger)], [OK, DENIED]
+        )
+        self.assertEqual(
+            [self.status(method, owner, ID=lease) for method in ("LeaseKeepAlive", "LeaseRevoke")], [OK] * 2
+        )
 
     def test_a_watch_survives_a_client_that_pauses(self):
         """The client stops reading a stream, a whole connection, or a response of the gateway."""
-        watches = [channel.open(WATCH, token=ROOT).send(create_request={"key": b"k"})
-                   for channel in (self.channel(window=1000), self.channel())]
+        watches = [
+            channel.open(WATCH, token=ROOT).send(create_request={"key": b"k"})
+            for channel in (self.channel(window=1000), self.channel())
+        ]
         for watch in watches:
             watch.receive()
         gateway = self.enterContext(contextlib.closing(self.node.connect())).http
@@ -178,7 +189,7 @@ class Sessions(unittest.TestCase):
         while not unary.input:
             unary.channel.read_frame()
         self.faults.set(SUSPENDED_MS, -40_000)
-        self.check_ended(unary, (-1, "")) # reset: the timeouts have been checked
+        self.check_ended(unary, (-1, ""))  # reset: the timeouts have been checked
         watches[0].widen()
         for receive in (*(watch.receive for watch in watches), lambda: json.loads(lines.readline())["result"]):
             version = 0
@@ -200,11 +211,14 @@ class Sessions(unittest.TestCase):
         self.assertIn("another member", self.status("Alarm", ROOT, action=2, memberID=1, alarm=1)[1])
         self.root("RoleAdd", name=b"r")
         for end in b"a", b"b":
-            self.assertEqual(self.status("RoleGrantPermission", ROOT, name=b"r", perm={"key": b"b", "range_end": end}),
-                             (3, "etcdserver: invalid auth management"))
+            self.assertEqual(
+                self.status("RoleGrantPermission", ROOT, name=b"r", perm={"key": b"b", "range_end": end}),
+                (3, "etcdserver: invalid auth management"),
+            )
         for method, path, headers, hint in (
-                ("GET", "/v3/watch", {"Upgrade": "websocket", "Connection": "Upgrade"}, "WebSocket is not supported"),
-                ("POST", "/v3/kv/range", {"Content-Encoding": "gzip"}, "Content-Encoding is not supported")):
+            ("GET", "/v3/watch", {"Upgrade": "websocket", "Connection": "Upgrade"}, "WebSocket is not supported"),
+            ("POST", "/v3/kv/range", {"Content-Encoding": "gzip"}, "Content-Encoding is not supported"),
+        ):
             self.assertIn(hint, self.node.request(method, path, None, headers).json()["message"])
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """An identity learns nothing about keys that it may not read: not from answers, errors or their order."""
+
 import base64
 import contextlib
 import ctypes
@@ -8,6 +9,7 @@ import struct
 
 from etcd_permission_table import CASES
 from rest_permission_table import ALLOWED
+
 from support.auth import JSON, ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import SharedCluster, main, wait_for
 from support.commands import run
@@ -33,10 +35,12 @@ class KeyPrivacy(SharedCluster):
         cls.cluster.token = ROOT
         cls.leader = cls.cluster.start().wait_ready()
         cls.tokens = {}
-        for name, *permissions in [("guest", {"prefix": "own/", "access": "write"}),
-                                   ("reader", {"prefix": "", "access": "read"}),
-                                   ("operator", {"admin": ["operate", "members"]}),
-                                   ("backup", {"admin": ["backup"]})]:
+        for name, *permissions in [
+            ("guest", {"prefix": "own/", "access": "write"}),
+            ("reader", {"prefix": "", "access": "read"}),
+            ("operator", {"admin": ["operate", "members"]}),
+            ("backup", {"admin": ["backup"]}),
+        ]:
             expect_status(set_role(cls.leader, name, *permissions), 201)
             cls.tokens[name] = make_token(cls.leader, name, name)["token"]
         for key, value in [(NAME, VALUE), ("secret/large", "x" * 200_000), ("own/a", ""), ("own/b", ""), ("own/c", "")]:
@@ -47,24 +51,32 @@ class KeyPrivacy(SharedCluster):
         cls.cluster.wait_applied()
 
     def ask(self, identity, method, path, body=None):
-        return self.leader.request(method, path, body and json.dumps(body),
-                                   {"Authorization": f"Bearer {self.tokens[identity]}"})
+        return self.leader.request(
+            method, path, body and json.dumps(body), {"Authorization": f"Bearer {self.tokens[identity]}"}
+        )
 
     def test_forbidden_transactions_do_not_leak_values_through_response_order(self):
         """If they were allowed, the leader would delay each of these, and the last one would overtake them."""
         # Read-only transactions bypass the log, so the last probe is of the same kind as the others.
         read = {"compare": [{"key": b"secret/absent"}]}
         write = {"success": [{"request_put": {"key": b"secret/absent"}}]}
-        probes = [({"compare": [MANY]}, read), ({"success": [{"request_range": MANY}]}, read),
-                  ({"failure": [{"request_delete_range": MANY}]}, write),
-                  ({"success": [{"request_range": {"key": b"secret/large"}}]}, read),
-                  ({"success": [{"request_put": {"key": b"own/a"}}], "failure": [{"request_range": MANY}]}, write)]
+        probes = [
+            ({"compare": [MANY]}, read),
+            ({"success": [{"request_range": MANY}]}, read),
+            ({"failure": [{"request_delete_range": MANY}]}, write),
+            ({"success": [{"request_range": {"key": b"secret/large"}}]}, read),
+            ({"success": [{"request_put": {"key": b"own/a"}}], "failure": [{"request_range": MANY}]}, write),
+        ]
         for node in self.cluster.nodes:
             for probe, last in probes:
-                with self.subTest(node=node.name, probe=probe), \
-                        contextlib.closing(Channel(("127.0.0.1", node.http_port))) as channel:
-                    streams = [channel.open(TXN, token=self.tokens["guest"]).send(**message).end()
-                               for message in [probe] * 30 + [last]]
+                with (
+                    self.subTest(node=node.name, probe=probe),
+                    contextlib.closing(Channel(("127.0.0.1", node.http_port))) as channel,
+                ):
+                    streams = [
+                        channel.open(TXN, token=self.tokens["guest"]).send(**message).end()
+                        for message in [probe] * 30 + [last]
+                    ]
                     while streams[-1].status is None:
                         channel.read_frame()
                     self.assertEqual({stream.status and stream.status.args for stream in streams}, {DENIED})
@@ -90,10 +102,18 @@ class KeyPrivacy(SharedCluster):
             return str(response.headers) + response.body.decode("latin-1")
 
         secrets = [form for text in (NAME, VALUE) for form in (text, base64.b64encode(text.encode()).decode())]
-        requests = [(rest, identity, method, path, body) for identity in ("guest", "operator")
-                    for method, path, body, _ in ALLOWED.values() if method == "GET"]
-        requests += [(gateway if TABLE[name][1] else by_grpc, self.leader, name, self.tokens[identity], message)
-                     for identity in ("guest", "operator") for name, _, message in CASES if name != "LeaseGrant"]
+        requests = [
+            (rest, identity, method, path, body)
+            for identity in ("guest", "operator")
+            for method, path, body, _ in ALLOWED.values()
+            if method == "GET"
+        ]
+        requests += [
+            (gateway if TABLE[name][1] else by_grpc, self.leader, name, self.tokens[identity], message)
+            for identity in ("guest", "operator")
+            for name, _, message in CASES
+            if name != "LeaseGrant"
+        ]
         for request in requests:
             with self.subTest(request=request[1:]):
                 output, digest = str(request[0](*request[1:])), self.leader.status()["digest"]
@@ -102,14 +122,21 @@ class KeyPrivacy(SharedCluster):
 
     def test_a_refused_lock_names_the_required_permission(self):
         for query in "", "?wait=1s":
-            refusal = self.leader.request("POST", "/locks/job" + query, headers={"Authorization": "Bearer " + self.tokens["guest"]})
+            refusal = self.leader.request(
+                "POST", "/locks/job" + query, headers={"Authorization": "Bearer " + self.tokens["guest"]}
+            )
             self.assertIn('write on prefix "job/"', expect_status(refusal, 403)["error"]["message"])
         wait_for("its lease has ended", lambda: not self.leader.request("GET", "/leases").json()["leases"])
 
     def test_doctor_reports_when_it_may_not_compare_state_digests(self):
         for name, finding in ("guest", "needs the permission admin:backup"), ("backup", "have the same digest"):
             self.cluster.wait_applied()
-            ran = run("doctor", f"--endpoints={self.leader.http_addr}", "--timeout=60s", env={"HOLDFAST_TOKEN": self.tokens[name]})
+            ran = run(
+                "doctor",
+                f"--endpoints={self.leader.http_addr}",
+                "--timeout=60s",
+                env={"HOLDFAST_TOKEN": self.tokens[name]},
+            )
             self.assertIn(finding, ran.stdout)
 
 

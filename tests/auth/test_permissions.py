@@ -3,7 +3,9 @@
 
 ALLOWED has a line for each route that `GET /` lists.  A new route needs a line here, or the test fails.
 """
+
 import base64
+import http.client
 import json
 import os
 import socket
@@ -11,9 +13,9 @@ import ssl
 import subprocess
 import time
 import unittest
-import http.client
 
 from rest_permission_table import ALLOWED, EVERYBODY, INVALID, ROLES
+
 from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Response, main, wait_for
 
@@ -33,12 +35,19 @@ class Permissions(unittest.TestCase):
         files = cls.files = cls.cluster.directory
         for command in ["init", files], ["issue", "node1", "127.0.0.1"], ["issue", "auditor"]:
             subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True, capture_output=True)
-        with open(f"{files}/root.token", "w", opener=lambda path, flags: os.open(path, flags, 0o600),
-                  encoding="ascii") as file:
+        with open(
+            f"{files}/root.token", "w", opener=lambda path, flags: os.open(path, flags, 0o600), encoding="ascii"
+        ) as file:
             file.write(ROOT + "\n")
-        cls.node.start("--auth", f"--root-token-file={files}/root.token", f"--audit-log={files}/audit.log",
-                       f"--tls-cert={files}/node1.crt", f"--tls-key={files}/node1.key",
-                       f"--tls-client-ca={files}/ca.crt", *cls.FLAGS)
+        cls.node.start(
+            "--auth",
+            f"--root-token-file={files}/root.token",
+            f"--audit-log={files}/audit.log",
+            f"--tls-cert={files}/node1.crt",
+            f"--tls-key={files}/node1.key",
+            f"--tls-client-ca={files}/ca.crt",
+            *cls.FLAGS,
+        )
         try:
             wait_for("the node is ready", cls.is_ready)
             cls.make_identities()
@@ -66,8 +75,12 @@ class Permissions(unittest.TestCase):
         for name, permissions in ROLES.items():
             response = cls.ask("root", "PUT", "/auth/roles/" + name, {"permissions": permissions})
             assert response.status == 201, response
-        for name, role, more in [*((name, name, {}) for name in ROLES), ("revoked", "writer", {}),
-                                 ("expired", "writer", {"ttl": "1ms"}), ("auditor", "reader", {"certificate": True})]:
+        for name, role, more in [
+            *((name, name, {}) for name in ROLES),
+            ("revoked", "writer", {}),
+            ("expired", "writer", {"ttl": "1ms"}),
+            ("auditor", "reader", {"certificate": True}),
+        ]:
             response = cls.ask("root", "POST", "/auth/tokens", {"name": name, "roles": [role], **more})
             assert response.status == 201, response
             cls.tokens[name] = response.json().get("token")
@@ -82,7 +95,7 @@ class Permissions(unittest.TestCase):
         if identity in ("none", "certificate"):
             return {}
         if identity == "malformed":
-            return {"Authorization": "Bearer \"" + cls.tokens["writer"]}
+            return {"Authorization": 'Bearer "' + cls.tokens["writer"]}
         if identity == "wrong_name":
             both = ("reader:" + cls.tokens["writer"]).encode()
             return {"Authorization": "Basic " + base64.b64encode(both).decode()}
@@ -111,7 +124,7 @@ class Permissions(unittest.TestCase):
         return None
 
     def classify(self, identity, method, path, body=None):
-        """"served", "forbidden" or "unauthenticated"."""
+        """ "served", "forbidden" or "unauthenticated"."""
         response = self.ask(identity, method, path, body)
         if response.status == 401:
             self.assertEqual(response.code(), "unauthenticated")
@@ -133,8 +146,9 @@ class Permissions(unittest.TestCase):
         self.assertEqual(sorted(routes), sorted(ALLOWED), "each route needs a line in ALLOWED")
         for route, (method, path, body, allowed) in ALLOWED.items():
             for identity in EVERYBODY:
-                expected = ("served" if identity in allowed else
-                            "unauthenticated" if identity in INVALID else "forbidden")
+                expected = (
+                    "served" if identity in allowed else "unauthenticated" if identity in INVALID else "forbidden"
+                )
                 with self.subTest(route=route, identity=identity):
                     self.assertEqual(self.classify(identity, method, path, body), expected)
 
@@ -152,12 +166,25 @@ class Permissions(unittest.TestCase):
 
     def test_lists_need_permission_for_their_whole_range(self):
         for query, expected in {
-                "prefix=app/": "served", "prefix=app/x": "served", "start=app/a&end=app/b": "served",
-                "prefix=app/&count_only": "served", "prefix=app/&keys_only": "served", "key=conf": "served",
-                "": "forbidden", "prefix=": "forbidden", "prefix=app": "forbidden", "start=app/": "forbidden",
-                "start=app/a&end=b": "forbidden", "end=app/b": "forbidden", "count_only": "forbidden",
-                "prefix=app&keys_only": "forbidden", "prefix=app&count_only&limit=1": "forbidden", "key=b": "forbidden",
-                "prefix=conf": "forbidden", "start=conf&end=conf%00": "served", "limit=1&start=app/&order=desc": "forbidden",
+            "prefix=app/": "served",
+            "prefix=app/x": "served",
+            "start=app/a&end=app/b": "served",
+            "prefix=app/&count_only": "served",
+            "prefix=app/&keys_only": "served",
+            "key=conf": "served",
+            "": "forbidden",
+            "prefix=": "forbidden",
+            "prefix=app": "forbidden",
+            "start=app/": "forbidden",
+            "start=app/a&end=b": "forbidden",
+            "end=app/b": "forbidden",
+            "count_only": "forbidden",
+            "prefix=app&keys_only": "forbidden",
+            "prefix=app&count_only&limit=1": "forbidden",
+            "key=b": "forbidden",
+            "prefix=conf": "forbidden",
+            "start=conf&end=conf%00": "served",
+            "limit=1&start=app/&order=desc": "forbidden",
         }.items():
             for consistency in "linearizable", "stale", "lease":
                 self.expect(expected, "GET", f"/kv?{query}&consistency={consistency}".replace("?&", "?"))
@@ -178,16 +205,25 @@ class Permissions(unittest.TestCase):
         self.ask("root", "PUT", "/kv/conf", {"value": "1"})
         self.expect("served", "POST", "/batch", {"operations": [good, {"type": "get", "key": "conf"}]})
         before = self.ask("root", "GET", "/kv/app/a").json()["revision"]
-        for bad in ({"type": "get", "key": "b"}, {"type": "set", "key": "conf", "value": "2"},
-                    {"type": "delete", "key": "b"}, {"type": "delete_prefix", "prefix": "app"},
-                    {"type": "delete_prefix", "prefix": ""}, {"type": "set", "key": "b", "value": "", "if_revision": 99},
-                    {"type": "add", "key": "conf", "by": 0}, {"type": "list", "prefix": "app"}):
+        for bad in (
+            {"type": "get", "key": "b"},
+            {"type": "set", "key": "conf", "value": "2"},
+            {"type": "delete", "key": "b"},
+            {"type": "delete_prefix", "prefix": "app"},
+            {"type": "delete_prefix", "prefix": ""},
+            {"type": "set", "key": "b", "value": "", "if_revision": 99},
+            {"type": "add", "key": "conf", "by": 0},
+            {"type": "list", "prefix": "app"},
+        ):
             self.expect("forbidden", "POST", "/batch", {"operations": [good, bad]})
             self.expect("forbidden", "POST", "/batch", {"operations": [bad, good]})
-        self.assertEqual(self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused batch did something")
+        self.assertEqual(
+            self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused batch did something"
+        )
 
     def test_a_transaction_needs_permission_for_all_comparisons_and_branches(self):
         """Also the branch that is not applied, and comparisons behind one that fails: etcd once checked less."""
+
         def allowed(**txn):
             self.expect("served", "POST", "/txn", txn)
 
@@ -198,22 +234,41 @@ class Permissions(unittest.TestCase):
         holds, fails = {"key": "app/none", "exists": False}, {"key": "app/none", "exists": True}
         self.ask("root", "PUT", "/kv/conf", {"value": "1"})
         self.ask("root", "PUT", "/kv/foreign", {"value": "secret"})
-        allowed(**{"if": [holds, {"key": "conf", "version": {"gte": 1}}, {"prefix": "app/", "revision": {"gt": 0}}],
-                   "then": [good, {"type": "list", "prefix": "app/"}], "else": [{"type": "get", "key": "conf"}]})
+        allowed(
+            **{
+                "if": [holds, {"key": "conf", "version": {"gte": 1}}, {"prefix": "app/", "revision": {"gt": 0}}],
+                "then": [good, {"type": "list", "prefix": "app/"}],
+                "else": [{"type": "get", "key": "conf"}],
+            }
+        )
         before = self.ask("root", "GET", "/kv/app/a").json()["revision"]
-        for guess in ({"key": "foreign", "value": "secret"}, {"key": "foreign", "exists": True}, {"key": "none", "exists": False},
-                      {"key": "foreign", "version": {"gt": 0}}, {"prefix": "", "exists": False}, {"prefix": "app", "exists": False},
-                      {"prefix": "conf", "exists": False}):
+        for guess in (
+            {"key": "foreign", "value": "secret"},
+            {"key": "foreign", "exists": True},
+            {"key": "none", "exists": False},
+            {"key": "foreign", "version": {"gt": 0}},
+            {"prefix": "", "exists": False},
+            {"prefix": "app", "exists": False},
+            {"prefix": "conf", "exists": False},
+        ):
             refused(**{"if": [guess], "then": [good]})
             refused(**{"if": [fails, guess], "then": [good]})
             refused(**{"if": [guess, fails], "else": [good]})
-        for bad in ({"type": "get", "key": "foreign"}, {"type": "put", "key": "conf", "value": "2"}, {"type": "add", "key": "conf"},
-                    {"type": "delete", "key": "foreign"}, {"type": "delete_prefix", "prefix": "app"},
-                    {"type": "list", "prefix": "foreign"}, {"type": "list", "prefix": "app", "limit": 1}):
+        for bad in (
+            {"type": "get", "key": "foreign"},
+            {"type": "put", "key": "conf", "value": "2"},
+            {"type": "add", "key": "conf"},
+            {"type": "delete", "key": "foreign"},
+            {"type": "delete_prefix", "prefix": "app"},
+            {"type": "list", "prefix": "foreign"},
+            {"type": "list", "prefix": "app", "limit": 1},
+        ):
             refused(**{"if": [fails], "then": [bad], "else": [good]})
             refused(**{"if": [holds], "then": [good], "else": [bad]})
             refused(**{"then": [good, bad]})
-        self.assertEqual(self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused transaction did something")
+        self.assertEqual(
+            self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused transaction did something"
+        )
 
     def test_a_failed_condition_reveals_nothing_about_a_forbidden_key(self):
         self.ask("root", "PUT", "/kv/foreign", {"value": "1"})
@@ -226,11 +281,22 @@ class Permissions(unittest.TestCase):
     def test_keys_are_bytes_not_paths(self):
         self.ask("root", "PUT", "/kv/secret", {"value": "hidden"})
         for path, expected in {
-                "/kv/app/../secret": "served", "/kv/app/%2e%2e/secret": "served", "/kv/app%2fx": "served",
-                "/kv/app%2Fx%00": "served", "/kv?key=app/..": "served", "/kv/../secret": "forbidden",
-                "/kv/..%2fapp/x": "forbidden", "/kv/App/x": "forbidden", "/kv/%00app/x": "forbidden",
-                "/kv/./app/x": "forbidden", "/kv//app/x": "forbidden", "/kv/app": "forbidden", "/kv/app%00/x": "forbidden",
-                "/kv/conf%00": "forbidden", "/kv/con": "forbidden", "/kv/../auth/roles": "forbidden",
+            "/kv/app/../secret": "served",
+            "/kv/app/%2e%2e/secret": "served",
+            "/kv/app%2fx": "served",
+            "/kv/app%2Fx%00": "served",
+            "/kv?key=app/..": "served",
+            "/kv/../secret": "forbidden",
+            "/kv/..%2fapp/x": "forbidden",
+            "/kv/App/x": "forbidden",
+            "/kv/%00app/x": "forbidden",
+            "/kv/./app/x": "forbidden",
+            "/kv//app/x": "forbidden",
+            "/kv/app": "forbidden",
+            "/kv/app%00/x": "forbidden",
+            "/kv/conf%00": "forbidden",
+            "/kv/con": "forbidden",
+            "/kv/../auth/roles": "forbidden",
         }.items():
             self.expect(expected, "GET", path)
             self.assertNotIn(b"hidden", self.ask("app", "GET", path).body)
@@ -246,8 +312,10 @@ class Permissions(unittest.TestCase):
 
     def raw(self, text):
         context = ssl.create_default_context(cafile=f"{self.files}/ca.crt")
-        with socket.create_connection(("127.0.0.1", self.node.http_port), HANG_S) as plain, \
-                context.wrap_socket(plain, server_hostname="127.0.0.1") as connection:
+        with (
+            socket.create_connection(("127.0.0.1", self.node.http_port), HANG_S) as plain,
+            context.wrap_socket(plain, server_hostname="127.0.0.1") as connection,
+        ):
             connection.sendall(text.replace("\n", "\r\n").encode())
             return int(connection.recv(65536).split()[1])
 
@@ -262,7 +330,11 @@ class Permissions(unittest.TestCase):
         self.assertEqual(self.raw(f"GET /kv HTTP/1.1\nHost: localhost\n{one}{one}\n"), 400)
 
     def test_no_header_lets_a_client_impersonate_a_node(self):
-        for headers in {"Holdfast-Cluster": "1"}, {"X-Forwarded-For": "127.0.0.1"}, {"User-Agent": "holdfast-join libholdfast/0.2.0"}:
+        for headers in (
+            {"Holdfast-Cluster": "1"},
+            {"X-Forwarded-For": "127.0.0.1"},
+            {"User-Agent": "holdfast-join libholdfast/0.2.0"},
+        ):
             response = self.ask("none", "POST", "/cluster/members", {"raft_addr": "127.0.0.1:1"}, headers)
             self.assertIn(response.status, (401, 429))
 
@@ -272,8 +344,15 @@ class Permissions(unittest.TestCase):
         self.ask("app", "PUT", "/kv/app/audited", {"value": "precious"})
         self.ask("app", "GET", "/kv/elsewhere")
         self.ask("app", "POST", "/batch", {"operations": [{"type": "set", "key": "app/in-batch", "value": "precious"}]})
-        self.ask("app", "POST", "/txn", {"then": [{"type": "set", "key": "app/then", "value": "precious"}],
-                                         "else": [{"type": "set", "key": "app/else", "value": "precious"}]})
+        self.ask(
+            "app",
+            "POST",
+            "/txn",
+            {
+                "then": [{"type": "set", "key": "app/then", "value": "precious"}],
+                "else": [{"type": "set", "key": "app/else", "value": "precious"}],
+            },
+        )
         made = self.ask("root", "POST", "/auth/tokens", {"name": "made", "roles": ["app"]}).json()
 
         def lines():
@@ -282,10 +361,13 @@ class Permissions(unittest.TestCase):
             return found if any(line.get("name") == "made" for line in found) else None
 
         found = wait_for("the audit log has the last change", lines)
+
         def of(**members):
             return [line for line in found if all(line.get(name) == value for name, value in members.items())]
-        self.assertTrue(of(identity="app", kind="token", action="PUT /kv/{key}", key="app/audited", status=200,
-                           address="127.0.0.1"))
+
+        self.assertTrue(
+            of(identity="app", kind="token", action="PUT /kv/{key}", key="app/audited", status=200, address="127.0.0.1")
+        )
         self.assertTrue(of(identity="app", action="GET /kv/{key}", key="elsewhere", status=403))
         self.assertTrue(of(action="POST /batch", operations=[{"type": "set", "key": "app/in-batch"}], status=200))
         self.assertTrue(of(action="POST /txn", operations=[{"type": "set", "key": "app/then"}], status=200))
@@ -299,6 +381,7 @@ class Permissions(unittest.TestCase):
 
 class WithThreads(Permissions):
     """The same with HTTP on threads of its own."""
+
     FLAGS = ("--http-threads=2",)
 
 

@@ -1,6 +1,7 @@
 """Reads which checkpoints and log entries a continuous backup still has, by docs/reference/backup-format.md.
 
 It verifies no checksum: the test does all damage through this module, which remembers where."""
+
 import collections
 import contextlib
 import glob
@@ -22,8 +23,8 @@ def entries_in(data):
             return
         at = block + BLOCK_HEADER.size
         for index in range(after + 1, after + 1 + n):
-            end = at + 4 + int.from_bytes(data[at:at + 4], "little")
-            yield index, data[at + 4:end]
+            end = at + 4 + int.from_bytes(data[at : at + 4], "little")
+            yield index, data[at + 4 : end]
             at = end
         block += size
 
@@ -33,9 +34,9 @@ def revision_of(checkpoint):
     at, end = 40, 40 + int.from_bytes(checkpoint[32:36], "little")
     while at < end:
         key_size, value_size = struct.unpack_from("<HI", checkpoint, at)
-        key, at = checkpoint[at + 6:at + 6 + key_size], at + 6 + key_size + value_size
+        key, at = checkpoint[at + 6 : at + 6 + key_size], at + 6 + key_size + value_size
         if key == b"revision":
-            return int(checkpoint[at - value_size:at])
+            return int(checkpoint[at - value_size : at])
     return 1
 
 
@@ -47,32 +48,33 @@ class Run:
     """The intact parts of a run."""
 
     def __init__(self):
-        self.checkpoints = {} # log index: revision
-        self.entries = {}     # log index: record
-        self.segments = {}    # number: Segment, or None if its header is damaged
+        self.checkpoints = {}  # log index: revision
+        self.entries = {}  # log index: record
+        self.segments = {}  # number: Segment, or None if its header is damaged
 
     def reaches(self, index):
-        return any(all(i in self.entries for i in range(start + 1, index + 1))
-                   for start in self.checkpoints if start <= index)
+        return any(
+            all(i in self.entries for i in range(start + 1, index + 1)) for start in self.checkpoints if start <= index
+        )
 
 
 class Folder:
     def __init__(self, path):
         self.path = path
-        self.finished = {}     # file: its bytes
-        self.intact_bytes = {} # (run, number) of a damaged segment: where the damage begins
-        self.damaged = set()   # the bytes of damaged checkpoints, and of segments with a damaged header
+        self.finished = {}  # file: its bytes
+        self.intact_bytes = {}  # (run, number) of a damaged segment: where the damage begins
+        self.damaged = set()  # the bytes of damaged checkpoints, and of segments with a damaged header
         self.may_expire = False
         self.runs, self.head = {}, None
 
     def files(self):
-        names = glob.glob("run-*/*", root_dir=self.path) # Path.glob fails if a run expires meanwhile.
+        names = glob.glob("run-*/*", root_dir=self.path)  # Path.glob fails if a run expires meanwhile.
         return sorted(self.path / name for name in names if not name.endswith(".head"))
 
     def size(self):
         total = 0
         for file in self.path.rglob("*"):
-            with contextlib.suppress(FileNotFoundError): # The follower has renamed a temporary file.
+            with contextlib.suppress(FileNotFoundError):  # The follower has renamed a temporary file.
                 total += file.stat().st_size if file.is_file() else 0
         return total
 
@@ -103,7 +105,7 @@ class Folder:
         segment = Segment(*SEGMENT_HEADER.unpack_from(data))
         run = self.runs.setdefault(segment.run, Run())
         run.segments[segment.number] = segment
-        run.entries.update(entries_in(data[:segment.size][:self.intact_bytes.get(segment[:2])]))
+        run.entries.update(entries_in(data[: segment.size][: self.intact_bytes.get(segment[:2])]))
         return segment
 
     def lose(self, file):
@@ -113,7 +115,7 @@ class Folder:
     def damage(self, file, at, cuts):
         """Cuts the file off at this byte, or flips a bit there."""
         old = file.read_bytes()
-        new = old[:at] if cuts else old[:at] + bytes([old[at] ^ 4]) + old[at + 1:]
+        new = old[:at] if cuts else old[:at] + bytes([old[at] ^ 4]) + old[at + 1 :]
         if file.suffix == ".backup" or at < SEGMENT_HEADER.size or old in self.damaged:
             self.damaged.add(new)
         elif at < (segment := Segment(*SEGMENT_HEADER.unpack_from(old))).size:

@@ -1,4 +1,5 @@
 """What the cluster acknowledged and when, and so what a restore from a folder (life_folder.py) must give."""
+
 import dataclasses
 import datetime
 import typing
@@ -14,9 +15,9 @@ class State(typing.NamedTuple):
 @dataclasses.dataclass(frozen=True, eq=False)
 class Moment:
     state: State
-    run: int            # The run that has the moment, if the follower has saved it.
-    index: int          # The last log entry.
-    time_ms: int | None # On the cluster's clock.
+    run: int  # The run that has the moment, if the follower has saved it.
+    index: int  # The last log entry.
+    time_ms: int | None  # On the cluster's clock.
     monotonic_s: float
     # If a write led to the moment: a log index before the write, and bytes by which to recognize its entry.
     write: tuple[int, bytes] | None
@@ -24,6 +25,7 @@ class Moment:
 
 class Request(typing.NamedTuple):
     """Without a time or a revision, it asks for the end."""
+
     time_ms: int | None = None
     revision: int | None = None
     run: int | None = None
@@ -42,23 +44,31 @@ def has_revision(folder, moment):
         return False
     before, mark = moment.write or (moment.index, b"")
     return moment.state.revision in run.checkpoints.values() or any(
-        mark in run.entries.get(i, b"") and run.reaches(i) for i in range(before + 1, moment.index + 1))
+        mark in run.entries.get(i, b"") and run.reaches(i) for i in range(before + 1, moment.index + 1)
+    )
 
 
 def has_time(folder, moment):
     """A time also needs proof that no further entry came before it: the next entry, or a segment's header."""
     run = folder.runs.get(moment.run)
-    return run is not None and moment.time_ms is not None and run.reaches(moment.index) and any(
-        segment.begin_ms <= moment.time_ms <= segment.end_ms and
-        (moment.index in (segment.after, segment.last) or moment.index + 1 in run.entries)
-        for segment in run.segments.values() if segment)
+    return (
+        run is not None
+        and moment.time_ms is not None
+        and run.reaches(moment.index)
+        and any(
+            segment.begin_ms <= moment.time_ms <= segment.end_ms
+            and (moment.index in (segment.after, segment.last) or moment.index + 1 in run.entries)
+            for segment in run.segments.values()
+            if segment
+        )
+    )
 
 
 class Model:
     def __init__(self):
         self.moments = []
-        self.run = 1           # The run that the follower should be writing.
-        self.unrelated = set() # The runs of empty clusters that took the real one's place.
+        self.run = 1  # The run that the follower should be writing.
+        self.unrelated = set()  # The runs of empty clusters that took the real one's place.
 
     @property
     def state(self):
@@ -74,8 +84,12 @@ class Model:
         left of the others may or may not show that the request is ambiguous."""
         if not request.time_ms and not request.revision:
             return [self.end_of(folder, request.run) if request.run else self.newest(folder)]
-        named = [moment for moment in self.moments if request.run in (None, moment.run) and (
-            moment.time_ms == request.time_ms if request.time_ms else moment.state.revision == request.revision)]
+        named = [
+            moment
+            for moment in self.moments
+            if request.run in (None, moment.run)
+            and (moment.time_ms == request.time_ms if request.time_ms else moment.state.revision == request.revision)
+        ]
         intact = [moment for moment in named if (has_time if request.time_ms else has_revision)(folder, moment)]
         if not intact or any(self.differ(moment, intact[0]) for moment in intact):
             return [REFUSED]
@@ -96,5 +110,6 @@ class Model:
         is_end = last and (last.ends_run or (folder.head and folder.head.run == number))
         if not is_end or not run.reaches(last.last):
             return REFUSED
-        return next(moment.state for moment in self.moments
-                    if moment.run == number and moment.state.revision == last.revision)
+        return next(
+            moment.state for moment in self.moments if moment.run == number and moment.state.revision == last.revision
+        )

@@ -1,5 +1,6 @@
 """The steps of which the events in test_operator_life.py consist.  Each acts on the world, and tells the model or
 compares with it."""
+
 import collections
 import contextlib
 import itertools
@@ -11,14 +12,15 @@ import time
 from life_folder import Folder
 from life_model import REFUSED, Model, Moment, Request, State, has_revision, has_time
 from life_world import call, contents, true_ms
+
 from support.cluster import wait_for
 from support.disk_faults import WALL_MS
 
 HOUR_MS = 3600 * 1000
 DAY_MS = 24 * HOUR_MS
 WAYS = "from the folder", "through a file", "into a running node"
-REFUSALS = 2, 65 # exit statuses
-PAUSE_S = 0.02 # between a moment and the next write
+REFUSALS = 2, 65  # exit statuses
+PAUSE_S = 0.02  # between a moment and the next write
 
 
 class Operator:
@@ -28,8 +30,8 @@ class Operator:
         # No error of a clock is drawn twice, so a time occurs twice only where an event wants that.
         self.clock_errors_ms = [hours * HOUR_MS for hours in self.random.sample(range(1, 30 * 24), 20)]
         self.had_wrong_clock = False
-        self.unsaved = [] # The moments that the follower has yet to save.
-        self.ways = self.random.sample([*WAYS, self.random.choice(WAYS)], 4) # one for each event with a restore
+        self.unsaved = []  # The moments that the follower has yet to save.
+        self.ways = self.random.sample([*WAYS, self.random.choice(WAYS)], 4)  # one for each event with a restore
         self.story, self.checked, self.began_s = [], collections.Counter(), time.monotonic()
 
     def tell(self, text):
@@ -46,13 +48,16 @@ class Operator:
             assert status, f"the cluster's time at {node.name} is not that of most clocks: {node.status()}"
             is_idle = status["applied_index"] == status["log_last_index"]
             return is_idle and status["revision"] == state.revision and status
+
         monotonic_s = time.monotonic()
         status = wait_for(f"{node.name} has applied its log, and is at revision {state.revision}", applied)
         moment = Moment(state, self.model.run, status["applied_index"], time_of(status), monotonic_s, write)
         self.model.moments.append(moment)
         self.unsaved.append(moment)
-        self.tell(f"    run {moment.run}, entry {moment.index}, revision {state.revision} " +
-                  "".join(Request(moment.time_ms).flags()))
+        self.tell(
+            f"    run {moment.run}, entry {moment.index}, revision {state.revision} "
+            + "".join(Request(moment.time_ms).flags())
+        )
         time.sleep(PAUSE_S)
         return moment
 
@@ -85,16 +90,25 @@ class Operator:
             assert self.world.follower.poll() is None, f"the follower has ended before this happened: {what}"
             assert max(self.folder.read().runs, default=0) <= self.model.run, "a run has begun without a reason"
             return self.model.run in self.folder.runs and condition(self.folder.runs[self.model.run])
+
         wait_for(what, holds, every=0.1)
 
     def wait_saved(self):
-        self.wait_folder("the follower has saved every moment", lambda _: all(
-            (has_time if moment.time_ms else has_revision)(self.folder, moment) for moment in self.unsaved))
+        self.wait_folder(
+            "the follower has saved every moment",
+            lambda _: all(
+                (has_time if moment.time_ms else has_revision)(self.folder, moment) for moment in self.unsaved
+            ),
+        )
         self.unsaved = []
 
     def wait_restorable(self):
-        self.wait_folder(f"run {self.model.run} can be replayed to its end", lambda run: (
-            self.folder.head and self.folder.head.run == self.model.run and run.reaches(self.folder.head.last)))
+        self.wait_folder(
+            f"run {self.model.run} can be replayed to its end",
+            lambda run: (
+                self.folder.head and self.folder.head.run == self.model.run and run.reaches(self.folder.head.last)
+            ),
+        )
 
     def expect_run(self, state, number=None):
         """The follower must begin the next run, with this state.  What it has not saved until now is lost."""
@@ -119,13 +133,16 @@ class Operator:
         n_before, folder.may_expire = len(model.moments), True
         self.follow(*flags, keep=f"{keep_s}s")
         yield
-        self.unsaved = self.unsaved[-1:] # The others may expire before we see them.
+        self.unsaved = self.unsaved[-1:]  # The others may expire before we see them.
         self.wait_saved()
         self.world.stop_follower()
         horizon_s = time.monotonic() - keep_s
         folder.read().may_expire = False
-        kept = [moment for moment in had + model.moments[n_before:]
-                if moment.time_ms and (moment.monotonic_s >= horizon_s or moment.run in model.unrelated)]
+        kept = [
+            moment
+            for moment in had + model.moments[n_before:]
+            if moment.time_ms and (moment.monotonic_s >= horizon_s or moment.run in model.unrelated)
+        ]
         for moment in kept:
             assert has_time(folder, moment), f"--keep={keep_s}s has removed {moment}"
         n_checkpoints = sum(len(run.checkpoints) for n, run in folder.runs.items() if n not in model.unrelated)
@@ -182,10 +199,14 @@ class Operator:
 
     def draw_restorable(self, request_for):
         """A request for a moment of the real cluster that must succeed."""
-        requests = [request_for(moment) for moment in self.model.moments
-                    if moment.time_ms and moment.state.keys and moment.run not in self.model.unrelated]
-        return self.random.choice([request for request in requests
-                                   if REFUSED not in self.model.outcomes(self.folder, request)])
+        requests = [
+            request_for(moment)
+            for moment in self.model.moments
+            if moment.time_ms and moment.state.keys and moment.run not in self.model.unrelated
+        ]
+        return self.random.choice(
+            [request for request in requests if REFUSED not in self.model.outcomes(self.folder, request)]
+        )
 
     def restore(self, request, way):
         """Restores all nodes, which have no data, and starts them."""
@@ -232,8 +253,9 @@ class Operator:
         right = self.model.outcomes(folder, request)
         ways = [self.export_through_file] + [self.export] * 4 + [self.restore_in_vain] * 4 * (right == [REFUSED])
         found, done = self.random.choice(ways)(folder.path, *request.flags())
-        assert found in right, (f"{' '.join(done.args)}\ngave {found or 'a refusal'}\n"
-                                f"and not {right[0] or 'a refusal'}\n{done.stderr}")
+        assert found in right, (
+            f"{' '.join(done.args)}\ngave {found or 'a refusal'}\nand not {right[0] or 'a refusal'}\n{done.stderr}"
+        )
         assert found or (done.returncode in REFUSALS and not done.stdout), done
         self.checked["with two right answers" if len(right) > 1 else "exact" if found else "refused"] += 1
         return found
@@ -244,8 +266,11 @@ class Operator:
 
     def probe_edge(self, folder):
         """Mistakes are most likely where a run, or what can be restored of it, begins or ends."""
-        edges = [(a, b) for a, b in itertools.pairwise(self.model.moments)
-                 if b.run in folder.runs and (a.run, has_time(folder, a)) != (b.run, has_time(folder, b))]
+        edges = [
+            (a, b)
+            for a, b in itertools.pairwise(self.model.moments)
+            if b.run in folder.runs and (a.run, has_time(folder, a)) != (b.run, has_time(folder, b))
+        ]
         for moment in self.random.choice(edges or [self.model.moments[-2:]]):
             self.probe_moment(moment, folder)
 
@@ -253,8 +278,9 @@ class Operator:
         done = self.world.run("doctor", f"--backup={folder.path}", *flags)
         text = f"{' '.join(done.args)} exits with {done.returncode}:\n{done.stdout.decode()}{done.stderr}"
         assert done.returncode == (0 if newest else 1), text
-        assert not newest or re.search(rf"newest: revision {newest.revision}\b.* {len(newest.keys)} key", text), \
+        assert not newest or re.search(rf"newest: revision {newest.revision}\b.* {len(newest.keys)} key", text), (
             f"the newest state is {newest}, but {text}"
+        )
         self.checked["verdicts of doctor"] += 1
 
     def audit(self, folder=None):

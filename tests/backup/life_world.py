@@ -1,6 +1,7 @@
 """The machines of test_operator_life.py: three nodes with authentication, and a machine that follows them.
 
 Each machine has a wall clock that can be set."""
+
 import contextlib
 import os
 import pathlib
@@ -15,7 +16,7 @@ from support.disk_faults import WALL_MS, Faults
 from support.dns import Dns
 from support.members import wait_members, wait_stored
 
-CLOCK_STEP_MS = 1000 # The cluster's time may differ this much from the clocks of the majority.
+CLOCK_STEP_MS = 1000  # The cluster's time may differ this much from the clocks of the majority.
 
 
 def true_ms():
@@ -44,15 +45,21 @@ class World(contextlib.ExitStack):
         self.nodes = self.cluster.nodes
         self.top = pathlib.Path(self.cluster.directory).resolve()
         self.data, self.folder, self.marker, self.token = (
-            self.top / name for name in ("data", "backup", "marker", "backup.token"))
-        self.faults = {name: self.enter_context(contextlib.closing(Faults(str(self.top / "faults" / name))))
-                       for name in [*(node.name for node in self.nodes), "follower", "operator"]}
+            self.top / name for name in ("data", "backup", "marker", "backup.token")
+        )
+        self.faults = {
+            name: self.enter_context(contextlib.closing(Faults(str(self.top / "faults" / name))))
+            for name in [*(node.name for node in self.nodes), "follower", "operator"]
+        }
         for node in self.nodes:
             node.environment = self.faults[node.name].environment
         self.dns.addresses["host.test"] = ["127.0.0.1"]
         self.dns.services["raft.test"] = [("host.test", node.raft_port) for node in self.nodes]
-        self.security = ["--auth", f"--root-token-file={root_file(self.cluster)}",
-                         f"--cluster-key-file={self.top}/cluster.key"]
+        self.security = [
+            "--auth",
+            f"--root-token-file={root_file(self.cluster)}",
+            f"--cluster-key-file={self.top}/cluster.key",
+        ]
         self.follower = self.token_name = None
         self.callback(self.kill_follower)
 
@@ -60,8 +67,14 @@ class World(contextlib.ExitStack):
 
     def run(self, *words, stdin=b""):
         """The output is bytes, and the errors are text."""
-        done = subprocess.run([PROGRAM, *map(str, words)], input=stdin, capture_output=True, timeout=HANG_S,
-                              env={**os.environ, **self.faults["operator"].environment()}, check=False)
+        done = subprocess.run(
+            [PROGRAM, *map(str, words)],
+            input=stdin,
+            capture_output=True,
+            timeout=HANG_S,
+            env={**os.environ, **self.faults["operator"].environment()},
+            check=False,
+        )
         done.stderr = done.stderr.decode()
         assert done.returncode >= 0 and not BUG.search(done.stderr), done
         return done
@@ -84,8 +97,18 @@ class World(contextlib.ExitStack):
         self.marker.touch()
         for node in self.nodes:
             flags = [flag for flag in node.flags() if not flag.startswith("--peers=")]
-            node.launch([PROGRAM, "server", *flags, *self.security, "--discover=dns-srv:raft.test", "--expect=3",
-                         self.dns.flag, f"--bootstrap-marker={self.marker}"])
+            node.launch(
+                [
+                    PROGRAM,
+                    "server",
+                    *flags,
+                    *self.security,
+                    "--discover=dns-srv:raft.test",
+                    "--expect=3",
+                    self.dns.flag,
+                    f"--bootstrap-marker={self.marker}",
+                ]
+            )
 
     def wait_serving(self):
         """Writes nothing, because the model must know every revision."""
@@ -109,20 +132,29 @@ class World(contextlib.ExitStack):
 
     def restore_running(self, node, stream, *flags):
         """The node refuses until it has heard from all the others."""
+
         def accepted():
-            done = self.run("restore", "--running", "-", f"--id={node.name}", f"--data-dir={self.data}", *flags,
-                            stdin=stream)
+            done = self.run(
+                "restore", "--running", "-", f"--id={node.name}", f"--data-dir={self.data}", *flags, stdin=stream
+            )
             assert done.returncode == 0 or any(
-                words in done.stderr for words in ("no node waits", "does not answer", "found only")), done
+                words in done.stderr for words in ("no node waits", "does not answer", "found only")
+            ), done
             return done.returncode == 0
+
         wait_for("the node accepts the restore", accepted, every=0.2)
 
     @contextlib.contextmanager
     def test_copy(self, *source):
         """A cluster of one at other addresses, with the secrets of the real cluster."""
         node = Node(self.cluster, "drill", self.cluster.ports.take(), self.cluster.ports.take())
-        flags = ["--id=drill", f"--raft-addr={node.raft_addr}", f"--http-addr={node.http_addr}",
-                 f"--data-dir={self.top}/drill", *self.security]
+        flags = [
+            "--id=drill",
+            f"--raft-addr={node.raft_addr}",
+            f"--http-addr={node.http_addr}",
+            f"--data-dir={self.top}/drill",
+            *self.security,
+        ]
         self.must("restore", *source, *flags)
         node.launch([PROGRAM, "server", *flags])
         try:
@@ -164,8 +196,16 @@ class World(contextlib.ExitStack):
 
     def start_follower(self, *flags):
         environment = {**os.environ, **self.faults["follower"].environment(), "HOLDFAST_FAULTS_DISK": str(self.folder)}
-        self.follower = Program(environment, PROGRAM, "backup", self.folder, "--follow", f"--token-file={self.token}",
-                                "--endpoints=" + ",".join(node.url for node in self.nodes), *flags)
+        self.follower = Program(
+            environment,
+            PROGRAM,
+            "backup",
+            self.folder,
+            "--follow",
+            f"--token-file={self.token}",
+            "--endpoints=" + ",".join(node.url for node in self.nodes),
+            *flags,
+        )
 
     def wait_follower_ended(self):
         """Returns the exit status and the messages."""

@@ -1,5 +1,7 @@
 """Backups under load, restores into a new cluster, corrupt files, and recovery from a lost majority."""
+
 import hashlib
+import http.client
 import json
 import os
 import random
@@ -10,7 +12,7 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import HANG_S, PROGRAM, PATIENT, Cluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, wait_for
 from support.commands import backup, restore, run
 from support.follower import exported
 from support.load import Load
@@ -19,8 +21,9 @@ from support.members import Joiner, members, wait_fenced, wait_stored
 
 def fill(node, keys, size=200):
     for i in range(0, keys, 100):
-        operations = [{"type": "set", "key": f"fill/{k:06d}", "value": f"{k}" + "x" * size}
-                      for k in range(i, min(keys, i + 100))]
+        operations = [
+            {"type": "set", "key": f"fill/{k:06d}", "value": f"{k}" + "x" * size} for k in range(i, min(keys, i + 100))
+        ]
         response = node.request("POST", "/batch", json.dumps({"operations": operations}))
         assert response.status == 200, response
 
@@ -57,8 +60,7 @@ class Backups(unittest.TestCase):
             self.assertEqual(os.stat(file + ".sha256").st_mode & 0o777, 0o600)
             with open(file, "rb") as data:
                 self.assertEqual(hashlib.sha256(data.read()).hexdigest(), report["sha256"])
-            check = subprocess.run(["sha256sum", "-c", "backup.mdb.sha256"], cwd=cluster.directory,
-                                   capture_output=True)
+            check = subprocess.run(["sha256sum", "-c", "backup.mdb.sha256"], cwd=cluster.directory, capture_output=True)
             self.assertEqual(check.returncode, 0, check.stderr)
 
             for node in cluster.nodes:
@@ -66,7 +68,7 @@ class Backups(unittest.TestCase):
             old = os.path.join(cluster.directory, "old")
             shutil.move(os.path.join(cluster.directory, "data"), old)
             output = restore(cluster, file)
-            self.assertEqual(len({s[s.index("new cluster"):].split()[2] for s in output}), 1)
+            self.assertEqual(len({s[s.index("new cluster") :].split()[2] for s in output}), 1)
             # A single node cannot elect a leader, so its state is exactly the backup's.
             first = cluster.nodes[0].start()
             status = wait_for("the node answers", first.status)
@@ -106,7 +108,7 @@ class Backups(unittest.TestCase):
             found, found_revision = all_data(leader)
             self.assertEqual(found, data)
             self.assertGreater(found_revision, revision)
-            other.wait_announced() # which changes the state
+            other.wait_announced()  # which changes the state
             self.assertEqual(len(other.digests()), 1)
             other.nodes[0].kill()
             again = run("restore", file, *other.nodes[0].flags())
@@ -148,8 +150,12 @@ class Backups(unittest.TestCase):
             with open(good, "rb") as file:
                 whole = file.read()
             bad = os.path.join(cluster.directory, "bad.mdb")
-            flags = ["--id=x", f"--data-dir={cluster.directory}/new", "--raft-addr=127.0.0.1:1",
-                     "--http-addr=127.0.0.1:2"]
+            flags = [
+                "--id=x",
+                f"--data-dir={cluster.directory}/new",
+                "--raft-addr=127.0.0.1:1",
+                "--http-addr=127.0.0.1:2",
+            ]
 
             def refused(content, with_sum):
                 with open(bad, "wb") as file:
@@ -170,14 +176,18 @@ class Backups(unittest.TestCase):
                 refused(flipped, True)
             # Without the .sha256 file, the internal checksums detect a corrupt value.
             offset = whole.index(b"1234xxxxxxxx") + 8
-            refused(whole[:offset] + b"y" + whole[offset + 1:], False)
+            refused(whole[:offset] + b"y" + whole[offset + 1 :], False)
             for size in (0, 1, 4096, 8192, len(whole) // 2, len(whole) - 4096):
                 refused(whole[:size], False)
             refused(b"not LMDB at all" * 1000, False)
             foreign = os.path.join(cluster.directory, "foreign")
             os.mkdir(foreign)
-            subprocess.run(["mdb_load", "-n", os.path.join(foreign, "f.mdb")], input="VERSION=3\nformat="
-                           "bytevalue\ntype=btree\nHEADER=END\n 61\n 62\nDATA=END\n", text=True, check=True)
+            subprocess.run(
+                ["mdb_load", "-n", os.path.join(foreign, "f.mdb")],
+                input="VERSION=3\nformat=bytevalue\ntype=btree\nHEADER=END\n 61\n 62\nDATA=END\n",
+                text=True,
+                check=True,
+            )
             with open(os.path.join(foreign, "f.mdb"), "rb") as file:
                 refused(file.read(), False)
             os.mkdir(os.path.join(cluster.directory, "new"))
@@ -198,15 +208,15 @@ class Backups(unittest.TestCase):
             self.assertEqual(refused.returncode, 2)
             self.assertIn("--force", refused.stderr)
             leader.put("more", b"1")
-            out = subprocess.run([PROGRAM, "backup", "-", f"--endpoints={leader.http_addr}", "--timeout=60s"],
-                                 capture_output=True)
+            out = subprocess.run(
+                [PROGRAM, "backup", "-", f"--endpoints={leader.http_addr}", "--timeout=60s"], capture_output=True
+            )
             self.assertEqual(backup(leader, file, "--force").returncode, 0)
             with tempfile.NamedTemporaryFile() as piped:
                 piped.write(out.stdout)
                 piped.flush()
                 self.assertEqual(exported(piped.name), exported(file))
-            self.assertEqual(sorted(os.listdir(cluster.directory)),
-                             ["a.mdb", "a.mdb.sha256", "data", "node1.log"])
+            self.assertEqual(sorted(os.listdir(cluster.directory)), ["a.mdb", "a.mdb.sha256", "data", "node1.log"])
             leader.kill()
             gone = backup(leader, os.path.join(cluster.directory, "b.mdb"), "--timeout=1s")
             self.assertEqual(gone.returncode, 3)
@@ -230,20 +240,21 @@ class Backups(unittest.TestCase):
             self.assertEqual(leader.request("GET", "/snapshot").status, 200, "a second download is allowed")
 
             def spool_files():
-                return subprocess.run(["ls", "-l", f"/proc/{leader.process.pid}/fd"], capture_output=True, text=True,
-                                      check=False).stdout.count("snapshot.spool")
+                return subprocess.run(
+                    ["ls", "-l", f"/proc/{leader.process.pid}/fd"], capture_output=True, text=True, check=False
+                ).stdout.count("snapshot.spool")
+
             self.assertEqual(spool_files(), 0, "it pins only a few pages")
             with leader.client() as db:
                 db.delete_prefix("big/")
                 db.compact(db.put("small", b"2"))
-            self.assertEqual(leader.request("GET", "/snapshot").status, 200) # sweeps and flushes
+            self.assertEqual(leader.request("GET", "/snapshot").status, 200)  # sweeps and flushes
             wait_for("it stops pinning the deleted values", lambda: "moved a snapshot to a temp" in leader.log())
             self.assertEqual((spool_files(), len(response.read(10_000_000))), (1, 10_000_000))
             response.close()
             slow.close()
             wait_for("the snapshot is removed", lambda: spool_files() == 0)
-            wait_for("the next may be taken",
-                     lambda: leader.request("GET", "/snapshot").status == 200)
+            wait_for("the next may be taken", lambda: leader.request("GET", "/snapshot").status == 200)
 
     def test_an_interrupt_leaves_no_file(self):
         with Cluster(1, environment=PATIENT) as cluster:
@@ -251,8 +262,9 @@ class Backups(unittest.TestCase):
             file = os.path.join(cluster.directory, "backup.mdb")
             for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
                 node.pause()
-                with subprocess.Popen([PROGRAM, "backup", file, f"--endpoints={node.http_addr}",
-                                       "--timeout=60s"]) as process:
+                with subprocess.Popen(
+                    [PROGRAM, "backup", file, f"--endpoints={node.http_addr}", "--timeout=60s"]
+                ) as process:
                     wait_for("the file is begun", lambda: os.path.exists(file + ".part"))
                     process.send_signal(number)
                 self.assertEqual(process.returncode, -number)
@@ -271,7 +283,7 @@ class Backups(unittest.TestCase):
             response = connection.http.getresponse()
             response.read(1000)
             follower.kill()
-            with self.assertRaises(Exception):
+            with self.assertRaises((EOFError, OSError, http.client.HTTPException)):
                 if len(response.read()) + 1000 < int(response.headers["Content-Length"]):
                     raise EOFError
             done = run("backup", file, "--timeout=60s", "--endpoints=" + ",".join(n.http_addr for n in cluster.nodes))
@@ -311,7 +323,7 @@ class LostMajority(unittest.TestCase):
             self.assertEqual(all_data(joined)[0]["new"][0], "1")
             old_member = others[0].launch([PROGRAM, "server", *old_flags, "--election-timeout=50000-60000ms"])
             cluster.nodes.append(old_member)
-            wait_for("it answers", old_member.status) # it waits for a leader before it is fenced
+            wait_for("it answers", old_member.status)  # it waits for a leader before it is fenced
             endpoints = ",".join(node.http_addr for node in (old_member, survivor, joined))
             found = run("doctor", f"--endpoints={endpoints}").stdout
             self.assertIn(f"problem  {old_member.name}: still belongs to the old cluster", found)
@@ -323,7 +335,15 @@ class LostMajority(unittest.TestCase):
             old_member.stop()
             report = re.search('command="(.*)"', old_member.log())
             self.assertEqual(survivor.put("still", b"1").status, 200)
-            old_member.launch(["sh", "-c", report[1].replace("--election-timeout=600-1000ms", "").replace("&& holdfast", f"&& exec '{PROGRAM}'")])
+            old_member.launch(
+                [
+                    "sh",
+                    "-c",
+                    report[1]
+                    .replace("--election-timeout=600-1000ms", "")
+                    .replace("&& holdfast", f"&& exec '{PROGRAM}'"),
+                ]
+            )
             wait_for("it is a voter", lambda: (members(cluster) or {}).get(old_member.name) == "voter")
 
 

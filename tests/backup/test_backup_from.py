@@ -1,4 +1,5 @@
 """`holdfast backup FILE --from=FOLDER` writes one moment as an ordinary backup, and a backup knows its age."""
+
 import datetime
 import json
 import os
@@ -9,7 +10,8 @@ import subprocess
 import time
 import unittest
 
-from support import disk_faults as disk, ram_disk
+from support import disk_faults as disk
+from support import ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, ask, main
 from support.commands import backup, output_of, restore, run, run_on_terminal
@@ -36,16 +38,23 @@ def time_of(output):
 
 class Advice(unittest.TestCase):
     def test_the_words_of_other_backup_tools_lead_to_ours(self):
-        for words, advice in (("restore x --target-time=1", "--at=WHEN"), ("restore --from=x", "restore PATH"),
-                              ("restore x --dry-run", "doctor --backup"), ("backup x --retention=7d", "--keep"),
-                              ("replicate", "--follow")):
+        for words, advice in (
+            ("restore x --target-time=1", "--at=WHEN"),
+            ("restore --from=x", "restore PATH"),
+            ("restore x --dry-run", "doctor --backup"),
+            ("backup x --retention=7d", "--keep"),
+            ("replicate", "--follow"),
+        ):
             self.assertIn(advice, run(*words.split()).stderr)
 
     def test_a_running_node_takes_a_folder_only_through_a_pipe(self):
         done = run("restore", "--running", "/", "--run=2", "--at=7", "--data-dir=/data", "--id=a", "--min-revision=9")
         self.assertEqual(done.returncode, 2)
-        self.assertIn("holdfast backup - --from=/ --run=2 --at=7 | "
-                      "holdfast restore --running - --data-dir=/data --id=a --min-revision=9\n", done.stderr)
+        self.assertIn(
+            "holdfast backup - --from=/ --run=2 --at=7 | "
+            "holdfast restore --running - --data-dir=/data --id=a --min-revision=9\n",
+            done.stderr,
+        )
 
     def test_the_help_lists_all_flags_before_the_exit_statuses(self):
         for command in "restore", "recover":
@@ -105,7 +114,7 @@ class BackupFrom(unittest.TestCase):
         self.assertEqual(len(times), 1)
         self.assertNotIn(b"label_", ask(node, "GET", "/snapshot").body)
 
-        for number in 2, 1: # a chosen state replaces even a file with a later revision
+        for number in 2, 1:  # a chosen state replaces even a file with a later revision
             output_of("backup", self.file, f"--from={self.folder}", f"--run={number}", "--force")
             self.assertEqual(b"highest" in exported(self.file), number == 2)
 
@@ -114,7 +123,7 @@ class BackupFrom(unittest.TestCase):
         revision = put(node, "key")
         follower.wait_saved(revision)
         follower.stop()
-        pathlib.Path(self.folder, "run-000002-0123456789abcdef").touch() # a file is not a run
+        pathlib.Path(self.folder, "run-000002-0123456789abcdef").touch()  # a file is not a run
         source = f"--from={self.folder}"
         report = json.loads(output_of("backup", self.file, source, "--output=json"))
         self.assertEqual((report["revision"], report["bytes"]), (revision, os.path.getsize(self.file)))
@@ -132,8 +141,10 @@ class BackupFrom(unittest.TestCase):
                 done = run("backup", target, "--force", *flags, env=environment)
                 self.assertEqual((done.returncode, done.stdout), (status, ""), done)
 
-        self.assertRegex(run("backup", "-", source, "--at=1d").stderr,
-                         f"--run=1 begins at revision .* and ends at revision {revision}")
+        self.assertRegex(
+            run("backup", "-", source, "--at=1d").stderr,
+            f"--run=1 begins at revision .* and ends at revision {revision}",
+        )
         expect_refusal(2, source, f"--at={revision + 1}", "--output=json")
         for flags in (source, "--run=2"), (source, "--follow"), (source, "--keep=1"), ("--at=2",), ("--run=1",):
             expect_refusal(2, *flags)

@@ -1,4 +1,5 @@
 """A backup that is made while clients write equals the store at one revision."""
+
 import json
 import os
 import unittest
@@ -22,8 +23,9 @@ class BackupMoment(unittest.TestCase):
                     self.assertEqual(taken.returncode, 0, taken.stderr)
                     revision = json.loads(taken.stdout)["revision"]
                     self.assertGreaterEqual(revision, acknowledged)
-                    self.assertEqual(exported(file),
-                                     {item.key.encode(): item.value for item in db.list("", revision=revision)})
+                    self.assertEqual(
+                        exported(file), {item.key.encode(): item.value for item in db.list("", revision=revision)}
+                    )
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 
 tests/chaos/chaos_backup.py follows a cluster through faults, and tests/conformance/test_offsite_backup.py copies the
 folder to an S3 server."""
+
 import datetime
 import os
 import pathlib
@@ -12,7 +13,8 @@ import shutil
 import time
 import unittest
 
-from support import disk_faults as disk, ram_disk
+from support import disk_faults as disk
+from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 from support.commands import backup, restore, run
 from support.follower import Follower, covered, exported
@@ -42,7 +44,9 @@ def now():
 
 
 def in_seconds(seconds):
-    return (datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=seconds)).isoformat(timespec="milliseconds")
+    return (datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=seconds)).isoformat(
+        timespec="milliseconds"
+    )
 
 
 def offered(message):
@@ -132,17 +136,30 @@ class ContinuousBackup(unittest.TestCase):
         self.assertIsNone(leader.status()["backup_lag_ms"])
         follower = self.follow(nodes=[leader])
         follower.wait_saved(put(leader, "a"))
-        wait_for("all know the lag", lambda: all((node.status() or {}).get("backup_lag_ms") for node in self.cluster.nodes))
+        wait_for(
+            "all know the lag", lambda: all((node.status() or {}).get("backup_lag_ms") for node in self.cluster.nodes)
+        )
         self.assertGreater(series(metrics(leader))["holdfast_backup_lag_seconds"], 0)
-        self.assertIn("ok       backup: the continuous backup lags by", run("doctor", f"--endpoints={leader.url}").stdout)
+        self.assertIn(
+            "ok       backup: the continuous backup lags by", run("doctor", f"--endpoints={leader.url}").stdout
+        )
 
-        leader.pause() # the only endpoint
-        node = wait_for("another node leads", lambda: next(
-            (node for node in self.cluster.nodes if node is not leader and (node.status() or {}).get("state") == "leader"), None))
+        leader.pause()  # the only endpoint
+        node = wait_for(
+            "another node leads",
+            lambda: next(
+                (
+                    node
+                    for node in self.cluster.nodes
+                    if node is not leader and (node.status() or {}).get("state") == "leader"
+                ),
+                None,
+            ),
+        )
         follower.wait_saved(put(node, "b"))
         leader.kill()
         follower.end()
-        with (self.folder / "head").open("ab") as file: # a block that was being written
+        with (self.folder / "head").open("ab") as file:  # a block that was being written
             file.write(b"HOLDFLOG")
         self.assertIn("nothing is wrong", covered(self.folder)[0].stdout)
         put(node, "c")
@@ -164,12 +181,13 @@ class ContinuousBackup(unittest.TestCase):
         lose_everything(self.cluster)
         (first, middle, last), head = follower.files(), self.folder / "head"
         for file, content, words, keys in [
-                (middle, None, "is missing", "a"),
-                (middle, middle.read_bytes()[:-1], "is damaged or cut off", "a"),
-                (middle, flipped(middle.read_bytes(), 30), "is damaged or cut off at byte 0", "a"),
-                (middle, first.read_bytes(), "does not belong to this run", "a"),
-                (last, None, "is missing", "ab"),
-                (head, None, "is missing", "abc")]:
+            (middle, None, "is missing", "a"),
+            (middle, middle.read_bytes()[:-1], "is damaged or cut off", "a"),
+            (middle, flipped(middle.read_bytes(), 30), "is damaged or cut off at byte 0", "a"),
+            (middle, first.read_bytes(), "does not belong to this run", "a"),
+            (last, None, "is missing", "ab"),
+            (head, None, "is missing", "abc"),
+        ]:
             with self.subTest(file=file.name, words=words):
                 intact = file.read_bytes()
                 file.unlink()
@@ -223,9 +241,11 @@ class ContinuousBackup(unittest.TestCase):
         node = self.start(1)
         follower = self.follow("--keep=1s", "--checkpoint-every=1s")
         first, written = follower.checkpoints()[0], {}
-        wait_for("the first checkpoint is removed",
-                 lambda: written.update({put(node, "k", str(len(written))): len(written)}) or not first.exists(),
-                 every=0.003) # so that writes arrive just before each checkpoint
+        wait_for(
+            "the first checkpoint is removed",
+            lambda: written.update({put(node, "k", str(len(written))): len(written)}) or not first.exists(),
+            every=0.003,
+        )  # so that writes arrive just before each checkpoint
         follower.stop()
         self.assertEqual(sorted(self.folder.iterdir()), [self.folder / "head", first.parent])
         done, ((begin, end),) = covered(self.folder)
@@ -235,10 +255,17 @@ class ContinuousBackup(unittest.TestCase):
         self.assertIn("does not cover", self.refusal(2, f"--at={end + 1}"))
 
         def restored_id(name):
-            done = run("restore", self.folder, "--id=a", f"--data-dir={self.cluster.directory}/{name}",
-                       "--raft-addr=127.0.0.1:1", "--peers=127.0.0.1:2")
+            done = run(
+                "restore",
+                self.folder,
+                "--id=a",
+                f"--data-dir={self.cluster.directory}/{name}",
+                "--raft-addr=127.0.0.1:1",
+                "--peers=127.0.0.1:2",
+            )
             self.assertIn(f"at revision {end}", done.stdout, done.stderr)
             return re.search(r"new cluster (\w+)", done.stdout)[1]
+
         before, newest = restored_id("before"), follower.checkpoints()[-1]
         newest.write_bytes(flipped(newest.read_bytes(), -600))
         self.assertEqual(restored_id("after"), before)
@@ -262,7 +289,7 @@ class ContinuousBackup(unittest.TestCase):
 
         in_gap, time_in_gap = put(node, "d"), now()
         put(node, "e")
-        self.assertEqual(ask(node, "POST", "/defrag").status, 200) # empties the log
+        self.assertEqual(ask(node, "POST", "/defrag").status, 200)  # empties the log
         self.follow().prints("holdfast: beginning run 2, because the nodes have dropped entries .*")
         self.assertEqual(len(saved(self.folder)), 5)
         self.assertIn("does not cover", self.refusal(2, f"--at={in_gap}"))
@@ -289,15 +316,17 @@ class ContinuousBackup(unittest.TestCase):
         idle = now()
         follower.wait_current()
         self.assertEqual([backup(node, file).returncode, backup(node, nightly, "--keep=1").returncode], [0, 0])
-        node.pause() # A hung node does not keep the backup from stopping.
+        node.pause()  # A hung node does not keep the backup from stopping.
         follower.stop()
         node.kill()
         self.assertIn("holds a continuous backup", run("backup", self.folder, "--keep=1").stderr)
         self.assertIn("needs a directory of its own", run("backup", nightly, "--follow").stderr)
         for source in file, nightly, self.folder:
-            self.assertEqual([run("doctor", f"--backup={source}", *flags).returncode
-                              for flags in ([], ["--max-age=1ms"])], [0, 1])
-        for self.folder in self.folder, file:
+            self.assertEqual(
+                [run("doctor", f"--backup={source}", *flags).returncode for flags in ([], ["--max-age=1ms"])], [0, 1]
+            )
+        folder = self.folder
+        for self.folder in folder, file:
             for at in "1h", in_seconds(1):
                 self.assertIn("does not cover", self.refusal(2, f"--at={at}"))
             self.assertEqual([len(saved(self.folder, f"--at={at}")) for at in (between, idle, "now")], [1, 2, 2])
@@ -314,7 +343,7 @@ class ContinuousBackup(unittest.TestCase):
         self.cluster.environment = {**STABLE_LEADER, **faults.environment()}
         node.stop()
         self.cluster.start().wait_ready()
-        for offset_ms in 3600_000, 0: # before and after the correction
+        for offset_ms in 3600_000, 0:  # before and after the correction
             faults.set(disk.WALL_MS, offset_ms)
             follower.wait_saved(put(node, "recent"))
             self.assertRegex(self.refusal(2, "--at=30m"), "is ambiguous.*give --at=.* otherwise --at=")
@@ -327,8 +356,9 @@ class ContinuousBackup(unittest.TestCase):
         self.cluster.start().wait_ready()
         follower.wait_following(2)
         self.assertRegex(self.refusal(2), "started empty.*--run=2 .*--run=1 ")
-        self.assertEqual([run("doctor", f"--backup={self.folder}", *flags).returncode
-                          for flags in ([], ["--run=1"])], [1, 0])
+        self.assertEqual(
+            [run("doctor", f"--backup={self.folder}", *flags).returncode for flags in ([], ["--run=1"])], [1, 0]
+        )
         lose_everything(self.cluster)
         restore(self.cluster, self.folder, "--run=1")
         self.cluster.start().wait_ready()
@@ -365,7 +395,7 @@ class ContinuousBackup(unittest.TestCase):
         learned.launch([PROGRAM, "server", *(flag for flag in learned.flags() if not flag.startswith("--peers"))])
         wait_for("the other cluster answers", learned.status)
         put(learned, "test")
-        follower.stop() # It asks all nodes once more.
+        follower.stop()  # It asks all nodes once more.
         self.assertEqual(set(saved(self.folder)), {b"real"})
 
     def test_a_running_backup_makes_up_for_lost_files(self):
@@ -390,11 +420,14 @@ class ContinuousBackup(unittest.TestCase):
         self.assertIn("cannot read", run("doctor", f"--backup={file}").stdout)
 
     def test_wrong_usage_is_explained(self):
-        for words, message in [(("-", "--follow"), "needs a directory"),
-                               (("b", "--checkpoint-every=1h"), "needs --follow"),
-                               (("b", "--keep=7d"), "counts backups"), (("b", "--follow", "--keep=0"), "--keep"),
-                               (("b", "--follow", "--consistency=stale"), "takes no --consistency"),
-                               (("b", "--follow", "--checkpoint-every=999ms"), "--checkpoint-every")]:
+        for words, message in [
+            (("-", "--follow"), "needs a directory"),
+            (("b", "--checkpoint-every=1h"), "needs --follow"),
+            (("b", "--keep=7d"), "counts backups"),
+            (("b", "--follow", "--keep=0"), "--keep"),
+            (("b", "--follow", "--consistency=stale"), "takes no --consistency"),
+            (("b", "--follow", "--checkpoint-every=999ms"), "--checkpoint-every"),
+        ]:
             done = run("backup", *words)
             self.assertEqual(done.returncode, 2)
             self.assertIn(message, done.stderr)

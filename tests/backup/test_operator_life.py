@@ -6,6 +6,7 @@ describes the test.
 
 HOLDFAST_LIVES (2) is the number of lives.  The first has the seed HOLDFAST_SEED, and the others the seeds after it.
 HOLDFAST_STORY=1 also prints the story of a life that passes."""
+
 import os
 import shutil
 import sys
@@ -15,6 +16,7 @@ import unittest
 from life_model import REFUSED, Request, State
 from life_operator import DAY_MS, HOUR_MS, Operator
 from life_world import World, call, contents, true_ms
+
 from support import ram_disk
 from support.cluster import SEED, env_int, main, wait_for
 from support.disk_faults import DISK_BYTES, WALL_MS
@@ -42,10 +44,11 @@ def by_revision(moment):
 
 # ---- restores
 
+
 @event
 def all_disks_are_lost(op):
     op.world.kill_follower()
-    op.write() # These writes are lost, but their revisions must not be used again.
+    op.write()  # These writes are lost, but their revisions must not be used again.
     op.world.lose_disks()
     op.audit()
     op.restore(Request(), op.ways.pop())
@@ -71,7 +74,7 @@ def a_revision_is_restored_and_the_operator_returns_to_the_old_directories(op):
     op.wait_serving()
     assert State(*contents(world.leader())) == state
     op.expect_run(state)
-    op.probe(Request(revision=state.revision)) # Two runs have this state.
+    op.probe(Request(revision=state.revision))  # Two runs have this state.
 
 
 @event
@@ -120,6 +123,7 @@ def a_survivor_is_recovered(op):
 
 # ---- clocks
 
+
 def most_clocks_jump(op, offset_ms, n):
     if op.toss():
         op.tell("  the follower is down, and later fetches the step amid other entries")
@@ -152,7 +156,7 @@ def the_clocks_are_corrected(op):
 
 @event
 def the_clock_of_the_leader_is_wrong(op):
-    op.set_most_clocks(op.world.faults["operator"].get(WALL_MS)) # The two others must agree.
+    op.set_most_clocks(op.world.faults["operator"].get(WALL_MS))  # The two others must agree.
     node, op.had_wrong_clock = op.random.choice(op.world.nodes), True
     lead(op.world.cluster, node)
     for sign in op.random.sample([-1, 1], 2):
@@ -173,11 +177,12 @@ def the_clock_of_the_follower_is_wrong(op):
 def a_time_occurs_twice(op):
     def cluster_ms():
         return op.world.leader().status()["cluster_time_ms"]
+
     op.set_most_clocks(op.random.choice([-1, 1]) * op.clock_errors_ms.pop())
     twice_ms = op.write(1).time_ms
     op.write(1, time_of=lambda _: None)
     back_ms = 2000
-    while cluster_ms() >= twice_ms: # The nodes may notice the step only when that time has passed again.
+    while cluster_ms() >= twice_ms:  # The nodes may notice the step only when that time has passed again.
         op.set_most_clocks(twice_ms - back_ms - true_ms())
         back_ms *= 2
     wait_for("the time comes again", lambda: cluster_ms() > twice_ms, every=0.2, progress=cluster_ms)
@@ -189,6 +194,7 @@ def a_time_occurs_twice(op):
 
 
 # ---- the follower
+
 
 @event
 def the_token_is_rotated(op):
@@ -212,7 +218,7 @@ def the_nodes_drop_entries_that_the_follower_has_missed(op):
     op.write(1)
     op.world.wait_replicated()
     for node in op.world.nodes:
-        call(node, "POST", "/defrag") # empties the log
+        call(node, "POST", "/defrag")  # empties the log
     op.expect_run(op.model.state)
     assert [op.probe(by_time(missed)), op.probe(by_revision(missed))] == [REFUSED, REFUSED]
 
@@ -230,7 +236,7 @@ def the_disk_of_the_backup_fills(op):
     world = op.world
     op.make_checkpoints(2)
     op.write(1)
-    time.sleep(1.2) # What is older than those checkpoints has then expired under --keep=1s.
+    time.sleep(1.2)  # What is older than those checkpoints has then expired under --keep=1s.
     op.write(1)
     op.wait_saved()
     world.faults["follower"].set(DISK_BYTES, op.folder.size() + op.random.randrange(200))
@@ -244,6 +250,7 @@ def the_disk_of_the_backup_fills(op):
 
 
 # ---- files
+
 
 def harm(op, file, ways=("lost", "cut off", "flipped")):
     way, size = op.random.choice(ways), file.stat().st_size
@@ -283,7 +290,7 @@ def the_newest_checkpoint_is_damaged(op):
 
 @event
 def a_file_of_entries_is_lost_under_the_follower(op):
-    op.follow() # finishes a file
+    op.follow()  # finishes a file
     harm(op, newest_file(op, ".entries"), ["lost"])
     op.wait_restorable()
 
@@ -307,9 +314,11 @@ def any_files_are_harmed(op):
 
 @event
 def copies_are_partial(op):
-    for name, wanted in [("without-head", lambda file: file.name != "head"),
-                         ("without-entries", lambda file: file.suffix != ".entries"),
-                         ("with-holes", lambda _: op.random.random() < 0.7)]:
+    for name, wanted in [
+        ("without-head", lambda file: file.name != "head"),
+        ("without-entries", lambda file: file.suffix != ".entries"),
+        ("with-holes", lambda _: op.random.random() < 0.7),
+    ]:
         op.audit(op.folder.copy(op.world.top / name, wanted))
 
 
@@ -327,6 +336,7 @@ def a_copy_is_stale(op):
 
 # ---- a life
 
+
 def shuffled_deck(rng):
     deck = rng.sample(DECK, len(DECK))
     for wrong in most_clocks_are_slow, most_clocks_are_fast:
@@ -342,7 +352,7 @@ def live(op, seed):
     happened = set()
     for card in the_cluster_is_founded, *shuffled_deck(op.random):
         op.tell(card.__name__.replace("_", " "))
-        op.random.seed(f"{seed} {card.__name__}") # The timing of earlier events must not change this one's draws.
+        op.random.seed(f"{seed} {card.__name__}")  # The timing of earlier events must not change this one's draws.
         card(op)
         op.write()
         op.wait_saved()
@@ -362,9 +372,15 @@ class OperatorLife(unittest.TestCase):
                 try:
                     live(op, seed)
                 except BaseException:
-                    print("", *op.story, "--- the follower:", *(world.follower.lines[-20:] if world.follower else []),
-                          f"repeat: HOLDFAST_SEED={seed} HOLDFAST_LIVES=1 tests/run tests/backup/test_operator_life.py",
-                          sep="\n", file=sys.stderr)
+                    print(
+                        "",
+                        *op.story,
+                        "--- the follower:",
+                        *(world.follower.lines[-20:] if world.follower else []),
+                        f"repeat: HOLDFAST_SEED={seed} HOLDFAST_LIVES=1 tests/run tests/backup/test_operator_life.py",
+                        sep="\n",
+                        file=sys.stderr,
+                    )
                     raise
                 if "HOLDFAST_STORY" in os.environ:
                     print(*op.story, sep="\n")

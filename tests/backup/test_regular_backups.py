@@ -1,4 +1,5 @@
 """`holdfast backup DIRECTORY --keep=N`, as the Debian timer and the CronJob run it, and the time of the last backup."""
+
 import fcntl
 import http.server
 import os
@@ -48,7 +49,7 @@ class RegularBackups(unittest.TestCase):
             self.assertEqual(leader.status()["revision"], revision)
             self.assertAlmostEqual(series(metrics(first))["holdfast_last_backup_timestamp_seconds"], at_ms / 1000, 2)
             self.assertIn("backup: the last one was verified at", run("doctor", f"--endpoints={first.url}").stdout)
-            self.assertEqual(ask(first, "POST", "/defrag").status, 200) # so its log no longer has the entry
+            self.assertEqual(ask(first, "POST", "/defrag").status, 200)  # so its log no longer has the entry
             for node in cluster.nodes:
                 node.kill()
             cluster.start().wait_ready()
@@ -65,7 +66,10 @@ class RegularBackups(unittest.TestCase):
             for held, *words in (folder / "b.part", folder / "b", "--force"), (folder, folder, "--keep=1"):
                 locked = os.open(held, os.O_RDONLY)
                 fcntl.flock(locked, fcntl.LOCK_EX)
-                jobs = [Program(None, PROGRAM, "backup", *words, f"--endpoints={node.url}", "--timeout=60s") for _ in range(3)]
+                jobs = [
+                    Program(None, PROGRAM, "backup", *words, f"--endpoints={node.url}", "--timeout=60s")
+                    for _ in range(3)
+                ]
                 for job in jobs:
                     self.addCleanup(job.end)
                     job.prints("holdfast: waiting for another backup .*")
@@ -83,8 +87,10 @@ class RegularBackups(unittest.TestCase):
             node = cluster.wait_ready()
             self.assertEqual(ask(node, "PUT", "/kv/key", {"value": "a value to damage"}).status, 200)
             folder = pathlib.Path(cluster.directory, "backups")
-            made = [os.path.basename(self.back_up(node.url, folder, "--keep=2", "--timeout=60s").stdout.split(": ")[0])
-                    for _ in range(3)]
+            made = [
+                os.path.basename(self.back_up(node.url, folder, "--keep=2", "--timeout=60s").stdout.split(": ")[0])
+                for _ in range(3)
+            ]
             self.assertEqual(names(folder), with_sums(made[1:]))
             others = ["holdfast-2026.backup", "notes.txt"]
             future = "holdfast-29990101T000000.000Z.backup"
@@ -107,8 +113,10 @@ class RegularBackups(unittest.TestCase):
 
             # A backup from a clock that was ahead does not take the place of the previous one.
             done = self.back_up(node.url, folder, "--keep=2", "--timeout=60s")
-            self.assertEqual(names(folder), sorted(
-                [*others, future, *with_sums([made[2], os.path.basename(done.stdout.split(": ")[0])])]))
+            self.assertEqual(
+                names(folder),
+                sorted([*others, future, *with_sums([made[2], os.path.basename(done.stdout.split(": ")[0])])]),
+            )
 
             done = self.back_up(node.url, folder, "--keep=1", "--timeout=60s")
             self.assertIn("deleted 3 old backups", done.stdout)
@@ -155,7 +163,7 @@ class RegularBackups(unittest.TestCase):
 
             lose_data()
             cluster.start().wait_ready()
-            for _ in range(20): # a higher revision does not make up for the timeline
+            for _ in range(20):  # a higher revision does not make up for the timeline
                 self.assertEqual(node.put("other", b"").status, 200)
             of_empty_cluster = assert_good_is_protected("from another timeline")
 
@@ -210,11 +218,16 @@ class RegularBackups(unittest.TestCase):
                 folder.mkdir()
                 for day in range(1, 10):
                     shutil.copy(old, folder / f"holdfast-2020010{day}T000000.000Z.backup")
-                done = run(command, str(folder), *(flag.replace("http://holdfast:8001", node.url) for flag in flags),
-                           env={**os.environ, "HOLDFAST_ENDPOINTS": node.url})
+                done = run(
+                    command,
+                    str(folder),
+                    *(flag.replace("http://holdfast:8001", node.url) for flag in flags),
+                    env={**os.environ, "HOLDFAST_ENDPOINTS": node.url},
+                )
                 self.assertEqual(done.returncode, 0, done.stderr)
-                self.assertEqual((len(list(folder.glob("*.backup"))), names(folder)[0]),
-                                 (7, "holdfast-20200104T000000.000Z.backup"))
+                self.assertEqual(
+                    (len(list(folder.glob("*.backup"))), names(folder)[0]), (7, "holdfast-20200104T000000.000Z.backup")
+                )
 
 
 class DamagedSource(http.server.ThreadingHTTPServer):
@@ -222,7 +235,7 @@ class DamagedSource(http.server.ThreadingHTTPServer):
 
     def __init__(self, headers, body):
         class Handler(http.server.BaseHTTPRequestHandler):
-            def do_GET(self): # pylint: disable=invalid-name
+            def do_GET(self):
                 self.send_response(200)
                 for name, value in {**headers, "Content-Length": len(body)}.items():
                     self.send_header(name, value)
@@ -231,6 +244,7 @@ class DamagedSource(http.server.ThreadingHTTPServer):
 
             def log_message(self, *_):
                 pass
+
         super().__init__(("127.0.0.1", 0), Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()

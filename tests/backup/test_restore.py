@@ -1,4 +1,5 @@
 """After `restore` and `recover` no revision is issued again, and `export --at` reads any moment of a backup."""
+
 import contextlib
 import json
 import os
@@ -9,9 +10,10 @@ import subprocess
 import time
 import unittest
 
-from support import disk_faults as disk, ram_disk
+from support import disk_faults as disk
+from support import ram_disk
 from support.auth import ROOT, root_file
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, series, metrics, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, metrics, series, wait_for
 from support.commands import Program, backup, failed_start, output_of, restore, run
 from support.members import Joiner, settle
 
@@ -127,7 +129,7 @@ class Revisions(unittest.TestCase):
             for days, node in enumerate(cluster.nodes):
                 done = run("restore", file, *node.flags(), env={**os.environ, **self.clock(cluster, days * DAY_MS)})
                 self.assertEqual(done.returncode, 0, done.stderr)
-            for _ in range(2): # a restart does not forget that the jump is due
+            for _ in range(2):  # a restart does not forget that the jump is due
                 alone = cluster.nodes[0].start()
                 wait_for("it answers", alone.status)
                 for path in "/kv/k/a?", "/kv?", "/snapshot?", "/watch?initial&", "/watch?from_revision=2&wait=1s&":
@@ -139,8 +141,10 @@ class Revisions(unittest.TestCase):
             cluster.start().wait_ready()
             cluster.wait_applied()
             self.assertTrue(earliest < counted(node)["revision"] < revision_clock() + 100_000)
-            wait_for("all have one state",
-                     lambda: len({(node.status() or {}).get("digest", node) for node in cluster.nodes}) == 1)
+            wait_for(
+                "all have one state",
+                lambda: len({(node.status() or {}).get("digest", node) for node in cluster.nodes}) == 1,
+            )
             for node in cluster.nodes:
                 self.assertEqual(contents(node), saved)
                 for path in f"/kv/k/a?revision={written + 1}", f"/watch?from_revision={written + 1000}&wait=1s":
@@ -173,8 +177,10 @@ class Revisions(unittest.TestCase):
             self.assertGreater(token(survivor), earliest)
             joined = Joiner(cluster, "node4").start()
             cluster.nodes.append(joined)
-            wait_for("it has the same state",
-                     lambda: (joined.status() or {}).get("digest") == (survivor.status() or {}).get("digest", ""))
+            wait_for(
+                "it has the same state",
+                lambda: (joined.status() or {}).get("digest") == (survivor.status() or {}).get("digest", ""),
+            )
             for node in cluster.nodes:
                 self.assertEqual(ask(node, "GET", f"/watch?from_revision={lost}&wait=1s").code(), "compacted")
 
@@ -200,11 +206,17 @@ class Revisions(unittest.TestCase):
     def test_revisions_around_the_limit_are_exact_everywhere(self):
         with Cluster(1) as cluster, cluster.client() as db:
             node = go_back(cluster, save(cluster.wait_ready(), "backup"), f"--min-revision={LIMIT - 30}")
-            command = lambda *words: output_of(f"--endpoints={node.url}", "--timeout=60s", *words)
+
+            def command(*words):
+                return output_of(f"--endpoints={node.url}", "--timeout=60s", *words)
+
             first = db.put("k/a", "0")
             self.assertIn(first, range(LIMIT - 29, LIMIT))
-            watch = self.launch(Program(cluster.client_environment(), PROGRAM, "watch", "--output=json",
-                                        f"--from-revision={first}", "k/"))
+            watch = self.launch(
+                Program(
+                    cluster.client_environment(), PROGRAM, "watch", "--output=json", f"--from-revision={first}", "k/"
+                )
+            )
             last = first
             while last <= LIMIT:
                 last = db.batch([holdfast.op.put("k/a", "1", if_revision=last)]).revision
@@ -212,14 +224,22 @@ class Revisions(unittest.TestCase):
             last += 1
             for revision in LIMIT - 1, LIMIT, last:
                 watch.prints(f'.*"revision":{revision},.*')
-            for words in (["status"], ["status", "--output=json"], ["list", "--output=json"], ["export"],
-                          ["get", "k/a", "--output=json"], ["history", "k/a"], ["batch", "get", "k/a"],
-                          ["txn", "if", "k/a", "revision", "=", str(last), "then", "get", "k/a"]):
+            for words in (
+                ["status"],
+                ["status", "--output=json"],
+                ["list", "--output=json"],
+                ["export"],
+                ["get", "k/a", "--output=json"],
+                ["history", "k/a"],
+                ["batch", "get", "k/a"],
+                ["txn", "if", "k/a", "revision", "=", str(last), "then", "get", "k/a"],
+            ):
                 self.assertRegex(command(*words), rf"\b{last}\b", words)
             self.assertEqual(command("get", "k/a", f"--at={first}"), "0\n")
             self.assertEqual(series(metrics(node))["holdfast_revision"], last)
-            self.assertEqual(node.request("POST", "/v3/kv/range", '{"key":"ay9h"}').json()["header"]["revision"],
-                             str(last))
+            self.assertEqual(
+                node.request("POST", "/v3/kv/range", '{"key":"ay9h"}').json()["header"]["revision"], str(last)
+            )
             self.assertGreater(int(command("lock", "job", "--", "printenv", "HOLDFAST_LOCK_TOKEN")), last)
 
             file = save(node, "high")
@@ -239,10 +259,15 @@ class Protections(unittest.TestCase):
         def check_refusals():
             for flags in (), auth, peer_tls:
                 status, said = failed_start(*node.flags(), *flags)
-                self.assertEqual((status, "--auth" in said, "--cluster-key-file" in said), (2, flags != auth, flags != peer_tls), said)
+                self.assertEqual(
+                    (status, "--auth" in said, "--cluster-key-file" in said),
+                    (2, flags != auth, flags != peer_tls),
+                    said,
+                )
             for optional in "auth", "peer-tls":
                 status, said = failed_start(*node.flags(), *auth, *peer_tls, f"--optional={optional}")
                 self.assertEqual((status, "without --optional" in said), (2, True), said)
+
         with cluster:
             node = cluster.wait_ready()
             node.put("password", b"example")
@@ -263,7 +288,7 @@ class Protections(unittest.TestCase):
             restore(cluster, file)
             node.start("--insecure").cluster.wait_ready()
             self.assertEqual(node.get("password").status, 200)
-            go_back(cluster, save(node, "open")) # a backup of the open copy needs no flag
+            go_back(cluster, save(node, "open"))  # a backup of the open copy needs no flag
 
 
 class OldDirectories(unittest.TestCase):
@@ -314,8 +339,13 @@ class Moments(unittest.TestCase):
             for i in range(60):
                 key, kind = f"k/{random.randrange(3)}{random.randrange(3)}", random.randrange(8)
                 expiry = [{"ttl": 3600}, {"lease": shared.id}, {}, {}, {}][kind % 5]
-                writes = ([holdfast.op.delete_prefix(key[:-1])] if kind == 5 else [holdfast.op.delete(key)] if kind == 6
-                          else [holdfast.op.put(key, f"{i}", **expiry)])
+                writes = (
+                    [holdfast.op.delete_prefix(key[:-1])]
+                    if kind == 5
+                    else [holdfast.op.delete(key)]
+                    if kind == 6
+                    else [holdfast.op.put(key, f"{i}", **expiry)]
+                )
                 revisions.append(db.batch([*writes, holdfast.op.add("k/count")]).revision)
         return revisions
 
@@ -344,8 +374,18 @@ class Moments(unittest.TestCase):
             file = save(node, "backup")
             exported = output_of("export", f"--backup={file}", at)
             # An export guesses for each key separately.
-            self.assertEqual([(line["key"], line.get("ttl_ms"), line.get("lease")) for line in map(json.loads, exported.splitlines()[:-1])],
-                             [("moved", 900_000, None), ("ready", None, None), ("revoked", 60_000, shared), ("session", 3600_000, None)])
+            self.assertEqual(
+                [
+                    (line["key"], line.get("ttl_ms"), line.get("lease"))
+                    for line in map(json.loads, exported.splitlines()[:-1])
+                ],
+                [
+                    ("moved", 900_000, None),
+                    ("ready", None, None),
+                    ("revoked", 60_000, shared),
+                    ("session", 3600_000, None),
+                ],
+            )
             self.assertEqual(exported, output_of("export", at, f"--endpoints={node.url}", "--timeout=60s"))
 
     def test_any_moment_of_a_file_is_exported_but_not_restored(self):
@@ -356,11 +396,15 @@ class Moments(unittest.TestCase):
             oldest = revisions[5]
             output_of("compact", f"--to={oldest}", "--yes", f"--endpoints={node.url}", "--timeout=60s")
             file = save(node, "backup")
-            self.assertRegex(output_of("doctor", f"--backup={file}"),
-                             rf"(?s){counted(node)['count']} keys.*revision {oldest} \(20.*revision {latest} \(20")
+            self.assertRegex(
+                output_of("doctor", f"--backup={file}"),
+                rf"(?s){counted(node)['count']} keys.*revision {oldest} \(20.*revision {latest} \(20",
+            )
             for at in oldest, *random.sample(revisions[6:], 2), latest:
-                self.assertEqual(output_of("export", f"--backup={file}", f"--at={at}"),
-                                 output_of("export", f"--at={at}", f"--endpoints={node.url}", "--timeout=60s"))
+                self.assertEqual(
+                    output_of("export", f"--backup={file}", f"--at={at}"),
+                    output_of("export", f"--at={at}", f"--endpoints={node.url}", "--timeout=60s"),
+                )
             for at in oldest - 1, latest + 1, "2026-01-01T00:00:00Z":
                 refused = run("export", f"--backup={file}", f"--at={at}")
                 self.assertEqual((refused.returncode, refused.stdout), (2, ""))

@@ -6,6 +6,7 @@
 
 The flags are the defaults, except that etcd shortens its log as if each value had been written by itself. The memory is
 the peak of the anonymous pages: of the largest node, and of the command or the new member."""
+
 import argparse
 import base64
 import contextlib
@@ -20,7 +21,7 @@ from memory import PeakHeap
 from report import median, render
 
 MIB = 1 << 20
-KEY_SIZE = 12 # in grpc_load.c
+KEY_SIZE = 12  # in grpc_load.c
 ETCD_SNAPSHOT_ENTRIES = 10_000
 WRITERS = 4
 LAST_KEY = base64.b64encode(b"last").decode()
@@ -32,7 +33,7 @@ def put_last_key(cluster):
 
 
 def settle():
-    time.sleep(2) # an idle node has flushed by then
+    time.sleep(2)  # an idle node has flushed by then
     os.sync()
 
 
@@ -83,6 +84,7 @@ def await_serving(cluster, process, url):
             return post_json(f"{url}/v3/kv/range", {"key": LAST_KEY, "serializable": True}).get("kvs")
         except OSError:
             return False
+
     return watch(cluster, process, lambda: wait_until("joining", serves, every=0.05))
 
 
@@ -91,8 +93,10 @@ def alone(make, args):
         file, restored = f"{cluster.directory}/backup", f"{cluster.directory}/restored"
         yield "etcdctl snapshot save", etcdctl(cluster, "snapshot", "save", file)
         size = os.path.getsize(file)
-        yield "the backup's size", {"MiB": size / MIB,
-                                    "times the keys and values": size / args.values / (KEY_SIZE + args.value_size)}
+        yield (
+            "the backup's size",
+            {"MiB": size / MIB, "times the keys and values": size / args.values / (KEY_SIZE + args.value_size)},
+        )
         yield "restore", command(cluster, *cluster.restore_command(), file, f"--data-dir={restored}")
         os.remove(file)
         shutil.rmtree(restored)
@@ -118,11 +122,19 @@ def loaded(make, args):
                     during = parse_result(writers.communicate()[0])
             finally:
                 writers.kill()
-        yield "a fourth member, under load", {
-            **result, "Puts per s before": before["rate"], "Puts per s during": during["rate"],
-            "Put p99 before, ms": before["p99_us"] / 1000, "Put p99 during, ms": during["p99_us"] / 1000,
-            "p99 during / before": during["p99_us"] / before["p99_us"], "refused Puts": during["refused"],
-            "elections": cluster.term() - term}
+        yield (
+            "a fourth member, under load",
+            {
+                **result,
+                "Puts per s before": before["rate"],
+                "Puts per s during": during["rate"],
+                "Put p99 before, ms": before["p99_us"] / 1000,
+                "Put p99 during, ms": during["p99_us"] / 1000,
+                "p99 during / before": during["p99_us"] / before["p99_us"],
+                "refused Puts": during["refused"],
+                "elections": cluster.term() - term,
+            },
+        )
 
 
 PARTS = {"alone": alone, "loaded": loaded}
@@ -137,10 +149,20 @@ def table(results, names, markdown):
     lines = [["", "", *names, *(f"{names[0]} / {other}" for other in names[1:])]]
     for chore, runs in results.items():
         for what in runs[names[0]][0]:
-            first, *others = (sum(result[what] for result in runs[name]) if what in ("elections", "refused Puts")
-                              else median(runs[name], what) for name in names)
-            lines.append([chore, what, *map(number, (first, *others)),
-                          *(f"{first / other:.2f}" if other else "" for other in others)])
+            first, *others = (
+                sum(result[what] for result in runs[name])
+                if what in ("elections", "refused Puts")
+                else median(runs[name], what)
+                for name in names
+            )
+            lines.append(
+                [
+                    chore,
+                    what,
+                    *map(number, (first, *others)),
+                    *(f"{first / other:.2f}" if other else "" for other in others),
+                ]
+            )
     return render(lines, markdown)
 
 

@@ -1,4 +1,5 @@
 """Clusters to be measured: processes on free ports of this machine, in a directory of their own."""
+
 import contextlib
 import fnmatch
 import functools
@@ -18,7 +19,7 @@ import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 HELD, HELD_MAX = [], 32
-HISTORY_BYTES = 256 << 20 # the default of --history-size
+HISTORY_BYTES = 256 << 20  # the default of --history-size
 
 
 class BenchError(Exception):
@@ -69,16 +70,39 @@ def process_cpu_seconds(pid):
 
 
 class Certificates:
-    """The files of an authority, and of one certificate that all nodes and clients use.  So do this module's own requests."""
+    """The files of an authority, and of one certificate that all nodes and clients use.  So do this module's own
+    requests."""
 
     def __init__(self):
         self.folder = tempfile.TemporaryDirectory(prefix="bench-certificates-")
-        self.ca, ca_key, self.cert, self.key = (f"{self.folder.name}/{name}.pem" for name in ("ca", "ca-key", "cert", "key"))
+        self.ca, ca_key, self.cert, self.key = (
+            f"{self.folder.name}/{name}.pem" for name in ("ca", "ca-key", "cert", "key")
+        )
         new = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes"]
         subprocess.run([*new, "-keyout", ca_key, "-out", self.ca, "-subj", "/CN=ca"], check=True, capture_output=True)
-        subprocess.run([*new, "-keyout", self.key, "-out", self.cert, "-subj", "/CN=node", "-CA", self.ca, "-CAkey", ca_key,
-                        "-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1",
-                        "-addext", "extendedKeyUsage=serverAuth,clientAuth"], check=True, capture_output=True)
+        subprocess.run(
+            [
+                *new,
+                "-keyout",
+                self.key,
+                "-out",
+                self.cert,
+                "-subj",
+                "/CN=node",
+                "-CA",
+                self.ca,
+                "-CAkey",
+                ca_key,
+                "-addext",
+                "basicConstraints=CA:FALSE",
+                "-addext",
+                "subjectAltName=DNS:localhost,IP:127.0.0.1",
+                "-addext",
+                "extendedKeyUsage=serverAuth,clientAuth",
+            ],
+            check=True,
+            capture_output=True,
+        )
         context = ssl.create_default_context(cafile=self.ca)
         context.load_cert_chain(self.cert, self.key)
         urllib.request.install_opener(urllib.request.build_opener(urllib.request.HTTPSHandler(context=context)))
@@ -99,18 +123,20 @@ LOCALHOST = Location("127.0.0.1")
 
 class Cluster:
     """Processes that are started together; `with` ends them and removes their files."""
+
     tls = None
 
     def __init__(self, locations, directory):
         """`locations`: where each node is, or how many there are to be here."""
         locations = [LOCALHOST] * locations if isinstance(locations, int) else locations
-        self.assign_addresses(locations, tempfile.mkdtemp(prefix=f"bench-{self.name}-", dir=directory),
-                    free_ports(2 * len(locations)))
+        self.assign_addresses(
+            locations, tempfile.mkdtemp(prefix=f"bench-{self.name}-", dir=directory), free_ports(2 * len(locations))
+        )
 
     def assign_addresses(self, locations, directory, ports):
         self.directory, self.locations, self.processes = directory, locations, [None] * len(locations)
         self.raft = [f"{location.host}:{port}" for location, port in zip(locations, ports)]
-        self.urls = [f"http://{location.host}:{port}" for location, port in zip(locations, ports[len(locations):])]
+        self.urls = [f"http://{location.host}:{port}" for location, port in zip(locations, ports[len(locations) :])]
 
     def secured(self):
         """Call before the start.  Clients then need a certificate, and the nodes use TLS with each other."""
@@ -156,7 +182,10 @@ class Cluster:
         """Starts a node that joins; yields its process and its URL. Afterwards the member is removed."""
         raft, http = (f"{LOCALHOST.host}:{port}" for port in free_ports(2))
         command = self.prepare_join(raft, http, f"{self.directory}/new")
-        with open(f"{self.directory}/new.log", "ab") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        with (
+            open(f"{self.directory}/new.log", "ab") as log,
+            subprocess.Popen(command, stdout=log, stderr=log) as process,
+        ):
             try:
                 yield process, f"http://{http}"
                 self.remove_new_member()
@@ -207,8 +236,8 @@ class Cluster:
         return sum(process_cpu_seconds(process.pid) for process in self.running())
 
     def written_bytes(self):
-        """What any program has written to the nodes' disk; 0 if they have none. The counts of /proc/PID/io are useless: where
-        the page cache has large folios, changing 4 KiB of one counts as writing all of it."""
+        """What any program has written to the nodes' disk; 0 if they have none. The counts of /proc/PID/io are useless:
+        where the page cache has large folios, changing 4 KiB of one counts as writing all of it."""
         device = os.stat(self.directory).st_dev
         try:
             with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat", encoding="ascii") as stat:
@@ -244,29 +273,54 @@ class Holdfast(Cluster):
     def where(self, i):
         """The flags that identify node i."""
         peers = ",".join(address for k, address in enumerate(self.raft) if k != i)
-        return [f"--id=node{i + 1}", f"--raft-addr={self.raft[i]}", f"--http-addr={self.urls[i].split('//')[1]}",
-                f"--data-dir={self.directory}/data", f"--peers={peers}"]
+        return [
+            f"--id=node{i + 1}",
+            f"--raft-addr={self.raft[i]}",
+            f"--http-addr={self.urls[i].split('//')[1]}",
+            f"--data-dir={self.directory}/data",
+            f"--peers={peers}",
+        ]
 
     def command(self, i):
-        tls = self.tls and [f"--tls-cert={self.tls.cert}", f"--tls-key={self.tls.key}", f"--tls-client-ca={self.tls.ca}", "--tls-client-required",
-                            f"--peer-cert={self.tls.cert}", f"--peer-key={self.tls.key}", f"--peer-ca={self.tls.ca}"]
+        tls = self.tls and [
+            f"--tls-cert={self.tls.cert}",
+            f"--tls-key={self.tls.key}",
+            f"--tls-client-ca={self.tls.ca}",
+            "--tls-client-required",
+            f"--peer-cert={self.tls.cert}",
+            f"--peer-key={self.tls.key}",
+            f"--peer-ca={self.tls.ca}",
+        ]
         return [self.program, "server", *self.where(i), *(tls or []), *self.flags]
 
     def restore_command(self):
         return [self.program, "restore"]
 
     def prepare_join(self, raft, http, directory):
-        return [self.program, "server", "--id=new", f"--raft-addr={raft}", f"--http-addr={http}", f"--data-dir={directory}",
-                f"--join={self.raft[0]}", *self.flags]
+        return [
+            self.program,
+            "server",
+            "--id=new",
+            f"--raft-addr={raft}",
+            f"--http-addr={http}",
+            f"--data-dir={directory}",
+            f"--join={self.raft[0]}",
+            *self.flags,
+        ]
 
     def new_member_votes(self):
         found = get_json(f"{self.urls[0]}/cluster/members")
-        return not found["change_under_way"] and any(m["name"] == "new" and m["role"] != "learner" for m in found["members"])
+        return not found["change_under_way"] and any(
+            m["name"] == "new" and m["role"] != "learner" for m in found["members"]
+        )
 
     def remove_new_member(self):
         wait_until("the promotion", self.new_member_votes, seconds=600)
-        subprocess.run([self.program, "member", "remove", "new", "--timeout=30s", f"--endpoints={self.urls[0]}"],
-                       check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(
+            [self.program, "member", "remove", "new", "--timeout=30s", f"--endpoints={self.urls[0]}"],
+            check=True,
+            stdout=subprocess.DEVNULL,
+        )
 
     def leader(self):
         for i, url in enumerate(self.urls):
@@ -281,20 +335,24 @@ class Holdfast(Cluster):
         post_json(f"{self.urls[leader]}/cluster/leader", {"to": f"node{i + 1}"})
 
     def term(self):
-        return max(get_json(f"{url}/status")["term"] for url, process in zip(self.urls, self.processes)
-                   if process.poll() is None)
+        return max(
+            get_json(f"{url}/status")["term"]
+            for url, process in zip(self.urls, self.processes)
+            if process.poll() is None
+        )
 
     def loop_cpu_us(self, i):
         return get_json(f"{self.urls[i]}/stats").get("loop", {}).get("cpu_us")
 
     def wait_swept(self):
         """Until every node's file is rid of the versions compacted so far. Writers may cause later compactions."""
+
         def swept(i):
             command = [self.program, "inspect", "meta", f"--data-dir={self.directory}/data", f"--id=node{i + 1}"]
             return int(re.search(r"\bswept\W+(\d+)", subprocess.check_output(command, text=True))[1])
 
         def has_swept():
-            with contextlib.suppress(OSError): # a sweep that deletes nothing is recorded only with the next flush
+            with contextlib.suppress(OSError):  # a sweep that deletes nothing is recorded only with the next flush
                 self.write_once(url)
             return all(swept(i) >= compacted for i in range(len(self.urls)))
 
@@ -319,13 +377,44 @@ class Etcd(Cluster):
 
     def member_command(self, members, i, url, directory, state):
         peer = [f"{'https' if self.tls else 'http'}://{address}" for address in members]
-        tls = self.tls and [f"--{side}{flag}" for side in ("", "peer-") for flag in (
-            f"cert-file={self.tls.cert}", f"key-file={self.tls.key}", f"trusted-ca-file={self.tls.ca}", "client-cert-auth")]
+        tls = self.tls and [
+            f"--{side}{flag}"
+            for side in ("", "peer-")
+            for flag in (
+                f"cert-file={self.tls.cert}",
+                f"key-file={self.tls.key}",
+                f"trusted-ca-file={self.tls.ca}",
+                "client-cert-auth",
+            )
+        ]
         everyone = ",".join(f"n{k}={address}" for k, address in enumerate(peer))
-        return ["etcd", "--name", f"n{i}", "--data-dir", directory, "--listen-peer-urls", peer[i],
-                "--initial-advertise-peer-urls", peer[i], "--listen-client-urls", url,
-                "--advertise-client-urls", url, "--initial-cluster", everyone, "--initial-cluster-state", state,
-                "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error", *(tls or []), *self.flags]
+        return [
+            "etcd",
+            "--name",
+            f"n{i}",
+            "--data-dir",
+            directory,
+            "--listen-peer-urls",
+            peer[i],
+            "--initial-advertise-peer-urls",
+            peer[i],
+            "--listen-client-urls",
+            url,
+            "--advertise-client-urls",
+            url,
+            "--initial-cluster",
+            everyone,
+            "--initial-cluster-state",
+            state,
+            "--quota-backend-bytes",
+            str(8 << 30),
+            "--logger",
+            "zap",
+            "--log-level",
+            "error",
+            *(tls or []),
+            *self.flags,
+        ]
 
     @staticmethod
     def restore_command():
@@ -333,11 +422,13 @@ class Etcd(Cluster):
 
     def prepare_join(self, raft, http, directory):
         def added():
-            with contextlib.suppress(OSError): # refused until the members have been connected for five seconds
-                self.new_member_id = post_json(f"{self.urls[0]}/v3/cluster/member/add",
-                                               {"peerURLs": [f"http://{raft}"], "isLearner": True})["member"]["ID"]
-            return self.new_member_id and all(len(post_json(f"{url}/v3/cluster/member/list", {})["members"]) > len(self.urls)
-                                              for url in self.urls)
+            with contextlib.suppress(OSError):  # refused until the members have been connected for five seconds
+                self.new_member_id = post_json(
+                    f"{self.urls[0]}/v3/cluster/member/add", {"peerURLs": [f"http://{raft}"], "isLearner": True}
+                )["member"]["ID"]
+            return self.new_member_id and all(
+                len(post_json(f"{url}/v3/cluster/member/list", {})["members"]) > len(self.urls) for url in self.urls
+            )
 
         wait_until("adding a member", added, seconds=60, every=0.05)
         return self.member_command([*self.raft, raft], len(self.raft), f"http://{http}", directory, "existing")
@@ -400,7 +491,9 @@ def systems(args, *, needs=()):
     """Name to what makes its cluster, given its locations."""
     made = {"holdfast": lambda locations: Holdfast(locations, args.directory, args.holdfast, args.holdfast_flags)}
     if args.against:
-        made["against"] = lambda locations: Holdfast(locations, args.directory, args.against, args.against_flags, "against")
+        made["against"] = lambda locations: Holdfast(
+            locations, args.directory, args.against, args.against_flags, "against"
+        )
     if not args.no_etcd:
         made["etcd"] = lambda locations: Etcd(locations, args.directory)
     for program in list(needs) + (["etcd"] if "etcd" in made else []):

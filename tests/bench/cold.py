@@ -1,9 +1,10 @@
 """A state that is larger than memory: three nodes, each in a memory cgroup of its own.  Needs root.
 
-Each system is filled, once with values of 256 bytes and once with 4 KiB.  Then come 64 clients that get warm keys, 64 that get
-random keys, 64 that put them, and the chores, during which four clients write.  During each, one client gets a few warm keys.
-`loop waits` is the share of the time in which the leader's event loop waited for pages, and `CPU` how busy the machine was.
-`the disk alone` is 64 readers of random pages.  At last the leader is frozen."""
+Each system is filled, once with values of 256 bytes and once with 4 KiB.  Then come 64 clients that get warm keys, 64
+that get random keys, 64 that put them, and the chores, during which four clients write.  During each, one client gets a
+few warm keys.  `loop waits` is the share of the time in which the leader's event loop waited for pages, and `CPU` how
+busy the machine was.  `the disk alone` is 64 readers of random pages.  At last the leader is frozen."""
+
 import argparse
 import contextlib
 import fnmatch
@@ -16,13 +17,24 @@ import subprocess
 import time
 import urllib.request
 
-from clusters import BenchError, Holdfast, Location, add_flags, get_json, parse_result, progress, run, systems, wait_until
+from clusters import (
+    BenchError,
+    Holdfast,
+    Location,
+    add_flags,
+    get_json,
+    parse_result,
+    progress,
+    run,
+    systems,
+    wait_until,
+)
 from growth import backup, compaction, full_list, new_member
 from report import render
 
 MIB = 1 << 20
 WARM_KEYS = 100
-ROW_OVERHEAD = 220 # bytes of state for a key, besides its value
+ROW_OVERHEAD = 220  # bytes of state for a key, besides its value
 
 
 @contextlib.contextmanager
@@ -46,8 +58,9 @@ def memory_cgroup(name, size):
 def clients(cluster, args, load, count, keys, size):
     """Runs them during the block.  Afterwards the dictionary has their result."""
     result = {}
-    with subprocess.Popen(cluster.grpc_command(args.grpc_load, load, count, keys, size, 24 * 3600), stdout=subprocess.PIPE,
-                          text=True) as process:
+    with subprocess.Popen(
+        cluster.grpc_command(args.grpc_load, load, count, keys, size, 24 * 3600), stdout=subprocess.PIPE, text=True
+    ) as process:
         try:
             yield result
         finally:
@@ -79,7 +92,13 @@ def watch(cluster, *_):
 
 
 # A list or a watch holds back a sweep for a minute, so the compaction comes first.
-CHORES = {"a compaction": compaction, "a backup": backup, "a new member": new_member, "a full list": full_list, "a watch": watch}
+CHORES = {
+    "a compaction": compaction,
+    "a backup": backup,
+    "a new member": new_member,
+    "a full list": full_list,
+    "a watch": watch,
+}
 
 
 def disk_alone(cluster, args):
@@ -93,15 +112,22 @@ def measure_row(cluster, args, size, load, action):
     cluster.grpc_load(args.grpc_load, "get", 1, WARM_KEYS, size, 1)
     leader, term = cluster.await_leader(), cluster.term()
     waited, ticks, began = page_wait_seconds(cluster, leader), processor_ticks(), time.monotonic()
-    with clients(cluster, args, "get", 1, WARM_KEYS, size) as warm, \
-            clients(cluster, args, *load, size) if load else contextlib.nullcontext() as others:
-        time.sleep(0.2) # the clients have started
+    with (
+        clients(cluster, args, "get", 1, WARM_KEYS, size) as warm,
+        clients(cluster, args, *load, size) if load else contextlib.nullcontext() as others,
+    ):
+        time.sleep(0.2)  # the clients have started
         action()
     seconds = time.monotonic() - began
     idle, total = (after - before for after, before in zip(processor_ticks(), ticks))
-    return [f"{seconds:.0f}", *((f"{others['rate']:,.0f}", f"{others['max_us'] / 1000:,.0f}") if load else ("", "")),
-            f"{warm['p99_us'] / 1000:.1f}", f"{(page_wait_seconds(cluster, leader) - waited) / seconds:.0%}",
-            f"{1 - idle / total:.0%}", str(cluster.term() - term)]
+    return [
+        f"{seconds:.0f}",
+        *((f"{others['rate']:,.0f}", f"{others['max_us'] / 1000:,.0f}") if load else ("", "")),
+        f"{warm['p99_us'] / 1000:.1f}",
+        f"{(page_wait_seconds(cluster, leader) - waited) / seconds:.0%}",
+        f"{1 - idle / total:.0%}",
+        str(cluster.term() - term),
+    ]
 
 
 def failover(cluster):
@@ -118,6 +144,7 @@ def failover(cluster):
 
 def measure(make, args, size):
     """Yields the rows, and as the last one why the system failed, if it did."""
+
     def pause():
         time.sleep(args.seconds)
 
@@ -126,12 +153,22 @@ def measure(make, args, size):
 
     keys = args.megabytes * 10**6 // (size + ROW_OVERHEAD)
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(make([stack.enter_context(memory_cgroup(i, args.memory * MIB)) for i in range(3)]))
-        rows = {"idle": (None, pause), "Get, warm keys": (("get", 64, WARM_KEYS), pause), "Get": (("get", 64, keys), pause),
-                "Put": (("put", 64, keys), pause)}
+        cluster = stack.enter_context(
+            make([stack.enter_context(memory_cgroup(i, args.memory * MIB)) for i in range(3)])
+        )
+        rows = {
+            "idle": (None, pause),
+            "Get, warm keys": (("get", 64, WARM_KEYS), pause),
+            "Get": (("get", 64, keys), pause),
+            "Put": (("put", 64, keys), pause),
+        }
         if isinstance(cluster, Holdfast) and not args.no_chores:
-            rows.update({name: (("put", 4, keys), lambda chore=chore: chore(cluster, args, keys, size))
-                         for name, chore in CHORES.items()})
+            rows.update(
+                {
+                    name: (("put", 4, keys), lambda chore=chore: chore(cluster, args, keys, size))
+                    for name, chore in CHORES.items()
+                }
+            )
         name = "filling"
         try:
             progress(f"{cluster.name}: {keys:,} keys of {size} bytes")
@@ -161,8 +198,19 @@ def main():
     parser.add_argument("--no-chores", action="store_true")
     args = parser.parse_args()
     for size in map(int, args.sizes.split(",")):
-        table = [[f"values of {size} bytes", "", "seconds", "per s", "longest ms", "warm p99 ms", "loop waits", "CPU",
-                  "elections"]]
+        table = [
+            [
+                f"values of {size} bytes",
+                "",
+                "seconds",
+                "per s",
+                "longest ms",
+                "warm p99 ms",
+                "loop waits",
+                "CPU",
+                "elections",
+            ]
+        ]
         for system, make in systems(args).items():
             for name, *figures in measure(make, args, size):
                 table.append([name, system, *figures])

@@ -5,6 +5,7 @@ The keys that fall due are put last, in batches of 1,000, each with the time to 
 With --spread, they fall due one batch after the other instead, in the order in which they were put.
 While they expire, and until the node has also removed their leases, another client puts one key after the other.
 """
+
 import argparse
 import concurrent.futures
 import time
@@ -15,14 +16,19 @@ from report import render
 
 BATCH = 1000
 PUTS_PER_CHECK = 50
-SCATTER = 0x9e3779b97f4a7c15 # odd, so multiplying by it modulo 2^64 gives distinct numbers
+SCATTER = 0x9E3779B97F4A7C15  # odd, so multiplying by it modulo 2^64 gives distinct numbers
 
 
 def load(args, url, numbers, ttl):
-    """Puts the keys with these numbers, and returns the rate.  `ttl(n)` gives the time to live of the batch from key n on."""
+    """Puts the keys with these numbers, and returns the rate.  `ttl(n)` gives the time to live of the batch from key n
+    on."""
+
     def put_batch(first):
         members = f'"type":"set","value":"1","ttl":"{ttl(first)}"'
-        names = (f"{n * SCATTER % 2**64 if args.scattered else n:016x}" for n in range(first, min(first + BATCH, numbers.stop)))
+        names = (
+            f"{n * SCATTER % 2**64 if args.scattered else n:016x}"
+            for n in range(first, min(first + BATCH, numbers.stop))
+        )
         operations = ",".join(f'{{{members},"key":"hits/{name}"}}' for name in names)
         get_json(f"{url}/batch?timeout=60s", f'{{"operations":[{operations}]}}'.encode(), timeout=70)
 
@@ -47,7 +53,8 @@ def write_until_expired(cluster, url, keys_left):
 
 
 def write_until_leases_are_removed(cluster, url):
-    """Returns the latencies of the other client's puts.  The leases are gone once the log gets no entries besides those puts."""
+    """Returns the latencies of the other client's puts.  The leases are gone once the log gets no entries besides those
+    puts."""
     latencies = []
     while True:
         before = get_json(f"{url}/status")["applied_index"]
@@ -77,15 +84,17 @@ def measure(args, cluster):
         took_s = time.monotonic() - due_at
         latencies = sorted(latencies + write_until_leases_are_removed(cluster, url))
         with_leases_s, cpu_s = time.monotonic() - due_at, cluster.cpu_seconds() - cpu_s
-    return [["keys with a time to live", f"{args.keys:,}"],
-            ["put per s", f"{rate:,.0f}"],
-            ["most heap of a node, MiB", f"{heap.bytes / 2**20:.0f}"],
-            [f"keys due within {args.spread:g} s" if args.spread else "keys due at once", f"{args.due:,}"],
-            ["expired per s", f"{args.due / took_s:,.0f}"],
-            ["the same, until their leases are removed too", f"{args.due / with_leases_s:,.0f}"],
-            ["CPU of all nodes per expired key, µs", f"{cpu_s / args.due * 1e6:.1f}"],
-            ["other puts meanwhile: p50 ms", f"{latencies[len(latencies) // 2] * 1000:.1f}"],
-            ["other puts meanwhile: longest ms", f"{latencies[-1] * 1000:.1f}"]]
+    return [
+        ["keys with a time to live", f"{args.keys:,}"],
+        ["put per s", f"{rate:,.0f}"],
+        ["most heap of a node, MiB", f"{heap.bytes / 2**20:.0f}"],
+        [f"keys due within {args.spread:g} s" if args.spread else "keys due at once", f"{args.due:,}"],
+        ["expired per s", f"{args.due / took_s:,.0f}"],
+        ["the same, until their leases are removed too", f"{args.due / with_leases_s:,.0f}"],
+        ["CPU of all nodes per expired key, µs", f"{cpu_s / args.due * 1e6:.1f}"],
+        ["other puts meanwhile: p50 ms", f"{latencies[len(latencies) // 2] * 1000:.1f}"],
+        ["other puts meanwhile: longest ms", f"{latencies[-1] * 1000:.1f}"],
+    ]
 
 
 def main():
@@ -95,7 +104,9 @@ def main():
     parser.add_argument("--keys", type=int, default=5_000_000, help="how many keys have a time to live")
     parser.add_argument("--due", type=int, default=1_000_000, help="how many of those are due at once")
     parser.add_argument("--scattered", action="store_true", help="the names of the keys are in random order")
-    parser.add_argument("--spread", type=float, default=0, metavar="SECONDS", help="the deadlines are spread evenly over this time")
+    parser.add_argument(
+        "--spread", type=float, default=0, metavar="SECONDS", help="the deadlines are spread evenly over this time"
+    )
     args = parser.parse_args()
     if not 0 < args.due < args.keys:
         parser.error("--due must be above 0, and below --keys")

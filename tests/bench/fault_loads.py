@@ -1,7 +1,10 @@
 """Steady puts from etcd's `benchmark` program while nodes pause or die: the last rows of etcd_table.py.
 
 A result counts the `puts`, those that `failed`, and the revisions that were `applied`.  Each put makes one revision, so
-more revisions than puts would prove that one was applied twice.  `slowest_ms` is the time of the slowest put that succeeded."""
+more revisions than puts would prove that one was applied twice.  `slowest_ms` is the time of the slowest put that
+succeeded.
+"""
+
 import contextlib
 import random
 import signal
@@ -12,7 +15,7 @@ import time
 from go_loads import run_benchmark
 
 RATE = 200
-PAUSE_S = 0.2, 0.6 # as under a limit on processor time
+PAUSE_S = 0.2, 0.6  # as under a limit on processor time
 BETWEEN_PAUSES_S = 0.6
 PUTS_WITH_PAUSES = 4000
 KILLS = 20
@@ -20,8 +23,16 @@ BEFORE_KILL_S, AFTER_KILL_S = 1, 1
 
 
 def steady_puts(cluster, args, urls, puts):
-    words = ["--clients=64", f"--conns={len(urls)}", "put", "--key-size=32", "--val-size=256", "--key-space-size=100000",
-             f"--rate={RATE}", f"--total={puts}"]
+    words = [
+        "--clients=64",
+        f"--conns={len(urls)}",
+        "put",
+        "--key-size=32",
+        "--val-size=256",
+        "--key-space-size=100000",
+        f"--rate={RATE}",
+        f"--total={puts}",
+    ]
     result = run_benchmark(cluster, args, words, puts, urls, may_fail=True)
     return {"puts": puts, "failed": result["failed"], "slowest_ms": result["slowest_ms"]}
 
@@ -41,6 +52,7 @@ def beside(work):
 
 def pauses(cluster, args):
     """About once a second, a random node stands still.  The clients use all nodes."""
+
     def pause_nodes(ended):
         chance = random.Random(1)
         while not ended.wait(BETWEEN_PAUSES_S):
@@ -56,7 +68,9 @@ def pauses(cluster, args):
 
 
 def kills(cluster, args):
-    """The leader gets kill -9, again and again, while the clients use the other nodes.  `slowest_ms` is the median over the kills."""
+    """The leader gets kill -9, again and again, while the clients use the other nodes.  `slowest_ms` is the median over
+    the kills."""
+
     def kill_leader(_ended):
         time.sleep(BEFORE_KILL_S)
         cluster.kill(leader)
@@ -69,5 +83,9 @@ def kills(cluster, args):
             runs.append(steady_puts(cluster, args, survivors, RATE * (BEFORE_KILL_S + AFTER_KILL_S)))
         cluster.start(leader)
         latest = cluster.revision()
-    return {"puts": sum(run["puts"] for run in runs), "failed": sum(run["failed"] for run in runs), "applied": latest - before,
-            "slowest_ms": statistics.median(run["slowest_ms"] for run in runs)}
+    return {
+        "puts": sum(run["puts"] for run in runs),
+        "failed": sum(run["failed"] for run in runs),
+        "applied": latest - before,
+        "slowest_ms": statistics.median(run["slowest_ms"] for run in runs),
+    }

@@ -3,9 +3,10 @@
     keys    from 10,000 to --keys keys of 256 bytes
     values  from 100 MB to --megabytes of 4 KiB values, or as much as the disk has space for
 
-Each step restarts the nodes, and puts and gets random keys with 64 clients. At the last step come the chores: a full list, a
-compaction, a backup and a new member, each after a restart with the page cache as --caches says. Four clients write
-meanwhile. An election is a failure."""
+Each step restarts the nodes, and puts and gets random keys with 64 clients. At the last step come the chores: a full
+list, a compaction, a backup and a new member, each after a restart with the page cache as --caches says. Four clients
+write meanwhile. An election is a failure."""
+
 import argparse
 import glob
 import json
@@ -20,10 +21,17 @@ from memory import PeakHeap
 from report import render
 
 MIB = 1 << 20
-DISK_PER_BYTE = 15 # generous: four nodes, a snapshot, and the logs, which grow during a transfer
-COLUMNS = (("put_rate", "Put per s", 0), ("put_p99_ms", "Put p99 ms", 1), ("get_rate", "Get per s", 0),
-           ("get_p99_ms", "Get p99 ms", 1), ("heap_mib", "heap MiB", 0), ("start_ms", "start ms", 0),
-           ("state_mib", "state MiB", 0), ("elections", "elections", 0))
+DISK_PER_BYTE = 15  # generous: four nodes, a snapshot, and the logs, which grow during a transfer
+COLUMNS = (
+    ("put_rate", "Put per s", 0),
+    ("put_p99_ms", "Put p99 ms", 1),
+    ("get_rate", "Get per s", 0),
+    ("get_p99_ms", "Get p99 ms", 1),
+    ("heap_mib", "heap MiB", 0),
+    ("start_ms", "start ms", 0),
+    ("state_mib", "state MiB", 0),
+    ("elections", "elections", 0),
+)
 
 
 def restart(cluster, cold):
@@ -66,6 +74,7 @@ def grow(cluster, args, before, keys, size):
 
 # ---- chores
 
+
 def full_list(cluster, args, keys, size):
     cluster.grpc_load(args.grpc_load, "list", 1, keys, size, keys)
 
@@ -87,6 +96,7 @@ def backup(cluster, *_):
 
 def new_member(cluster, *_):
     """Until it votes. Then it is removed again."""
+
     def votes():
         if node.poll() is not None:
             raise BenchError(f"the new member has exited with status {node.returncode}")
@@ -102,44 +112,102 @@ CHORES = {"a full list": full_list, "a compaction": compaction, "a backup": back
 def do_chore(cluster, args, chore, cache, keys, size):
     restart(cluster, cold=cache == "cold")
     term, began = cluster.term(), time.monotonic()
-    with subprocess.Popen(cluster.grpc_command(args.grpc_load, "put", 4, keys, size, 24 * 3600), stdout=subprocess.PIPE,
-                          text=True) as writers, PeakHeap(cluster.processes) as heap:
+    with (
+        subprocess.Popen(
+            cluster.grpc_command(args.grpc_load, "put", 4, keys, size, 24 * 3600), stdout=subprocess.PIPE, text=True
+        ) as writers,
+        PeakHeap(cluster.processes) as heap,
+    ):
         try:
             CHORES[chore](cluster, args, keys, size)
             seconds = time.monotonic() - began
-            time.sleep(0.2) # the writers have started
+            time.sleep(0.2)  # the writers have started
         finally:
             writers.terminate()
         puts = parse_result(writers.communicate()[0])
-    return {"chore": chore, "cache": cache, "seconds": seconds, "heap_mib": heap.bytes / MIB,
-            "elections": cluster.term() - term, **puts}
+    return {
+        "chore": chore,
+        "cache": cache,
+        "seconds": seconds,
+        "heap_mib": heap.bytes / MIB,
+        "elections": cluster.term() - term,
+        **puts,
+    }
 
 
 # ---- results
 
+
 def show(name, result, markdown):
-    print(render([[name, "", *(title for _, title, _ in COLUMNS)],
-                  *([f"{step['keys']:,} keys", "", *(f"{step[what]:,.{digits}f}" for what, _, digits in COLUMNS)]
-                    for step in result["steps"])], markdown), end="\n\n")
-    print(render([["", "page cache", "seconds", "Put p99 ms", "longest ms", "refused", "heap MiB", "elections"],
-                  *([c["chore"], c["cache"], f"{c['seconds']:.0f}", f"{c['p99_us'] / 1000:,.1f}", f"{c['max_us'] / 1000:,.0f}",
-                     f"{c['refused']:.0f}", f"{c['heap_mib']:.0f}", str(c["elections"])] for c in result["chores"])],
-                 markdown), end="\n\n", flush=True)
+    print(
+        render(
+            [
+                [name, "", *(title for _, title, _ in COLUMNS)],
+                *(
+                    [f"{step['keys']:,} keys", "", *(f"{step[what]:,.{digits}f}" for what, _, digits in COLUMNS)]
+                    for step in result["steps"]
+                ),
+            ],
+            markdown,
+        ),
+        end="\n\n",
+    )
+    print(
+        render(
+            [
+                ["", "page cache", "seconds", "Put p99 ms", "longest ms", "refused", "heap MiB", "elections"],
+                *(
+                    [
+                        c["chore"],
+                        c["cache"],
+                        f"{c['seconds']:.0f}",
+                        f"{c['p99_us'] / 1000:,.1f}",
+                        f"{c['max_us'] / 1000:,.0f}",
+                        f"{c['refused']:.0f}",
+                        f"{c['heap_mib']:.0f}",
+                        str(c["elections"]),
+                    ]
+                    for c in result["chores"]
+                ),
+            ],
+            markdown,
+        ),
+        end="\n\n",
+        flush=True,
+    )
 
 
 def plot(results, path):
     """A row of four panels for each series."""
-    panels = (("requests per second", ("put_rate", "get_rate")), ("p99, ms", ("put_p99_ms", "get_p99_ms")),
-              ("heap, MiB", ("heap_mib",)), ("start, ms", ("start_ms",)))
-    script = [f"set terminal pngcairo size 1280,{300 * len(results)} font 'sans,10'", f"set output '{path}'",
-              f"set multiplot layout {len(results)},4", "set logscale x", "set yrange [0:*]", "set grid ytics",
-              "set format x '%.0s%c'", "set offsets 0, 0, graph 0.25, 0", "set key horizontal"]
+    panels = (
+        ("requests per second", ("put_rate", "get_rate")),
+        ("p99, ms", ("put_p99_ms", "get_p99_ms")),
+        ("heap, MiB", ("heap_mib",)),
+        ("start, ms", ("start_ms",)),
+    )
+    script = [
+        f"set terminal pngcairo size 1280,{300 * len(results)} font 'sans,10'",
+        f"set output '{path}'",
+        f"set multiplot layout {len(results)},4",
+        "set logscale x",
+        "set yrange [0:*]",
+        "set grid ytics",
+        "set format x '%.0s%c'",
+        "set offsets 0, 0, graph 0.25, 0",
+        "set key horizontal",
+    ]
     for name, result in results.items():
         unit = 1 if name == "keys" else result["size"]
         script.append(f"set xlabel '{'keys of 256 B' if name == 'keys' else 'bytes in values of 4 KiB'}'")
         for title, lines in panels:
-            script += [f"set title '{title}'", "plot " + ", ".join(
-                f"'-' with linespoints lw 2 pt 7 title '{line[:3].title() if len(lines) > 1 else ''}'" for line in lines)]
+            script += [
+                f"set title '{title}'",
+                "plot "
+                + ", ".join(
+                    f"'-' with linespoints lw 2 pt 7 title '{line[:3].title() if len(lines) > 1 else ''}'"
+                    for line in lines
+                ),
+            ]
             for line in lines:
                 script += [*(f"{step['keys'] * unit} {step[line]}" for step in result["steps"]), "e"]
     subprocess.run(["gnuplot"], input="\n".join(script), text=True, check=True)
@@ -157,8 +225,10 @@ def measure(args, size, first, last):
             for chore in CHORES:
                 progress(f"{chore}, {cache}")
                 chores.append(do_chore(cluster, args, chore, cache, keys, size))
-                progress(f"  {chores[-1]['seconds']:.0f} s, longest Put {chores[-1]['max_us'] / 1000:,.0f} ms, "
-                         f"{chores[-1]['elections']} elections")
+                progress(
+                    f"  {chores[-1]['seconds']:.0f} s, longest Put {chores[-1]['max_us'] / 1000:,.0f} ms, "
+                    f"{chores[-1]['elections']} elections"
+                )
     return {"size": size, "steps": steps, "chores": chores}
 
 

@@ -3,8 +3,9 @@
 Keys are random. Before the writes are measured, Holdfast's history is filled, so that it compacts as they go; the work
 that the filling has left is finished first. etcd never compacts by default, and is spared all that.
 
-CPU is that of all three nodes, and heap the peak of the largest node. The bytes are those that reach the disk for each request
-and node, including the flush after the run; nothing else should use that disk."""
+CPU is that of all three nodes, and heap the peak of the largest node. The bytes are those that reach the disk for each
+request and node, including the flush after the run; nothing else should use that disk."""
+
 import argparse
 import collections
 import itertools
@@ -26,9 +27,15 @@ ROWS = [
     Row("page", "a page of 500 from 20,000 keys of 2 kB", "page", 4, 20000, 2000),
     Row("count", "a count of them, not cached", "count", 4, 20000, 2000),
 ]
-COLUMNS = (("rate", "per s", 0), ("p50_us", "p50 µs", 0), ("p99_us", "p99 µs", 0), ("cpu_us", "CPU µs", 0),
-           ("heap_mib", "heap MiB", 0), ("written_kib", "written KiB", 1))
-FLUSH_SECONDS = 2 # an idle node has flushed by then
+COLUMNS = (
+    ("rate", "per s", 0),
+    ("p50_us", "p50 µs", 0),
+    ("p99_us", "p99 µs", 0),
+    ("cpu_us", "CPU µs", 0),
+    ("heap_mib", "heap MiB", 0),
+    ("written_kib", "written KiB", 1),
+)
+FLUSH_SECONDS = 2  # an idle node has flushed by then
 
 
 def key_count(row, args):
@@ -51,25 +58,39 @@ def measure(cluster, row, args):
     if row.load == "put":
         time.sleep(FLUSH_SECONDS)
         result["written_kib"] = (cluster.written_bytes() - written) / len(cluster.urls) / result["requests"] / 1024
-    result.update(cpu_us=(cluster.cpu_seconds() - cpu) * 1e6 / result["requests"], heap_mib=heap.bytes / (1 << 20),
-                  elections=cluster.term() - term)
+    result.update(
+        cpu_us=(cluster.cpu_seconds() - cpu) * 1e6 / result["requests"],
+        heap_mib=heap.bytes / (1 << 20),
+        elections=cluster.term() - term,
+    )
     return result
 
 
 def lines(title, by_system):
     medians = {system: [median(runs, what) for what, _, _ in COLUMNS] for system, runs in by_system.items()}
     for system, values in medians.items():
-        yield [title, system, *("" if value is None else f"{value:,.{digits}f}" for value, (_, _, digits) in zip(values, COLUMNS)),
-               f"{sum(result['elections'] for result in by_system[system]):.0f}"]
+        yield [
+            title,
+            system,
+            *("" if value is None else f"{value:,.{digits}f}" for value, (_, _, digits) in zip(values, COLUMNS)),
+            f"{sum(result['elections'] for result in by_system[system]):.0f}",
+        ]
     first, *others = medians
     for other in others:
-        yield [title, f"{first} / {other}", *(f"{a / b:.2f}" if b else "" for a, b in zip(medians[first], medians[other])), ""]
+        yield [
+            title,
+            f"{first} / {other}",
+            *(f"{a / b:.2f}" if b else "" for a, b in zip(medians[first], medians[other])),
+            "",
+        ]
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_flags(parser)
-    parser.add_argument("--rows", default="*", help="names, with commas, may hold *: " + " ".join(row.name for row in ROWS))
+    parser.add_argument(
+        "--rows", default="*", help="names, with commas, may hold *: " + " ".join(row.name for row in ROWS)
+    )
     parser.add_argument("--shrink", type=int, default=1, help="divides all sizes, for a short trial")
     parser.add_argument("--json", metavar="FILE", help="every single run")
     args = parser.parse_args()
@@ -82,8 +103,10 @@ def main():
                 for row in same_data:
                     result = measure(cluster, row, args)
                     results.setdefault(row.title, {}).setdefault(system, []).append(result)
-                    progress(f"{row.name:10} round {number + 1} {system:9} {result['rate']:8.0f}/s"
-                             f"  p99 {result['p99_us'] / 1000:7.2f} ms")
+                    progress(
+                        f"{row.name:10} round {number + 1} {system:9} {result['rate']:8.0f}/s"
+                        f"  p99 {result['p99_us'] / 1000:7.2f} ms"
+                    )
     if "etcd" in made:
         print(subprocess.run(["etcd", "--version"], capture_output=True, text=True, check=True).stdout.splitlines()[0])
     table = [line for title, by_system in results.items() for line in lines(title, by_system)]

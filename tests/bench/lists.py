@@ -1,7 +1,10 @@
 """The time of a paged list as the number of pods grows, for three nodes of Holdfast and three of etcd.
 
-Each cluster is filled once, and grows from size to size. At each size, kubernetes_load.go lists all pods in pages of 500,
-during 1,000 updates a second. A system's series ends at the first size at which it fails, or a list takes longer than --limit."""
+Each cluster is filled once, and grows from size to size. At each size, kubernetes_load.go lists all pods in pages of
+500, during 1,000 updates a second. A system's series ends at the first size at which it fails, or a list takes longer
+than --limit.
+"""
+
 import argparse
 import json
 import time
@@ -10,7 +13,7 @@ from clusters import BenchError, add_flags, progress, run, systems
 from go_loads import add_go_flags, run_kubernetes_load
 from report import plot, render
 
-SETTLE_SECONDS = 2 # by then, both systems have written to disk what the filling has left in memory
+SETTLE_SECONDS = 2  # by then, both systems have written to disk what the filling has left in memory
 
 
 def measure(cluster, args, sizes):
@@ -32,7 +35,9 @@ def main():
     add_flags(parser)
     add_go_flags(parser)
     parser.set_defaults(seconds=3, limit=90)
-    parser.add_argument("--pods", default="10000,30000,75000,150000,250000,500000", help="the sizes, in ascending order")
+    parser.add_argument(
+        "--pods", default="10000,30000,75000,150000,250000,500000", help="the sizes, in ascending order"
+    )
     parser.add_argument("--rate", type=int, default=1000, help="updates a second")
     parser.add_argument("--plot", metavar="FILE.png", help="needs gnuplot")
     parser.add_argument("--json", metavar="FILE")
@@ -41,15 +46,25 @@ def main():
     for system, make in systems(args).items():
         with make(3) as cluster:
             results[system] = dict(measure(cluster, args, sizes))
-    table = [[f"{pods:,}", *(f"{series[pods]:.2f}" if pods in series else "" for series in results.values())] for pods in sizes]
+    table = [
+        [f"{pods:,}", *(f"{series[pods]:.2f}" if pods in series else "" for series in results.values())]
+        for pods in sizes
+    ]
     print(render([["pods", *(f"{system}, s" for system in results)], *table], args.markdown), flush=True)
     if args.json:
         with open(args.json, "w", encoding="utf-8") as file:
             json.dump(results, file, indent=1)
     if args.plot:
-        plot(args.plot, f"A list of all pods in pages of 500, during {args.rate:,} updates a second", "pods of 3 kB", "seconds",
-             [(system, "linespoints lw 2 pt 7", series.items()) for system, series in results.items()],
-             "set xrange [0:*]", "set yrange [0:*]", "set key top left")
+        plot(
+            args.plot,
+            f"A list of all pods in pages of 500, during {args.rate:,} updates a second",
+            "pods of 3 kB",
+            "seconds",
+            [(system, "linespoints lw 2 pt 7", series.items()) for system, series in results.items()],
+            "set xrange [0:*]",
+            "set yrange [0:*]",
+            "set key top left",
+        )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
 """How much memory a process has for itself."""
+
 import contextlib
 import re
 import threading
@@ -28,5 +29,5 @@ class PeakHeap(threading.Thread):
     def run(self):
         while not self.over.wait(0.05):
             for process in self.processes:
-                with contextlib.suppress(OSError, AttributeError): # it has ended
+                with contextlib.suppress(OSError, AttributeError):  # it has ended
                     self.bytes = max(self.bytes, anonymous_bytes(process.pid))

@@ -1,4 +1,5 @@
 """Results as a table, for people or in Markdown, and as a plot."""
+
 import statistics
 import subprocess
 
@@ -25,9 +26,17 @@ def render(lines, markdown):
 
 def plot(path, heading, x_label, y_label, series, *settings):
     """Writes a PNG file.  Each of the `series` is a name, a style of gnuplot's, and a list of points."""
-    script = ["set terminal pngcairo size 800,450 font 'sans,11'", f"set output '{path}'", f"set title '{heading}'",
-              f"set xlabel '{x_label}'", f"set ylabel '{y_label}'", "set grid ytics", *settings,
-              "plot " + ", ".join(f"'-' with {style} title '{name.replace('holdfast', 'Holdfast')}'" for name, style, _ in series)]
+    script = [
+        "set terminal pngcairo size 800,450 font 'sans,11'",
+        f"set output '{path}'",
+        f"set title '{heading}'",
+        f"set xlabel '{x_label}'",
+        f"set ylabel '{y_label}'",
+        "set grid ytics",
+        *settings,
+        "plot "
+        + ", ".join(f"'-' with {style} title '{name.replace('holdfast', 'Holdfast')}'" for name, style, _ in series),
+    ]
     for _, _, points in series:
         script += [*(f"{x} {y}" for x, y in points), "e"]
     subprocess.run(["gnuplot"], input="\n".join(script), text=True, check=True)

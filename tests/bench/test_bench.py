@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The measurements work, and say what is missing: a second of each."""
+
 import os
 import shutil
 import subprocess
@@ -18,9 +19,14 @@ setUpModule = ram_disk.use_in_module
 
 
 def run(program, *flags, **environment):
-    return subprocess.run([sys.executable, os.path.join(HERE, program), "--holdfast", HOLDFAST, *flags],
-                          capture_output=True, text=True, timeout=300, check=False,
-                          env={**os.environ, "HOLDFAST_ELECTION_TIMEOUT": "600-1000ms", **environment})
+    return subprocess.run(
+        [sys.executable, os.path.join(HERE, program), "--holdfast", HOLDFAST, *flags],
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+        env={**os.environ, "HOLDFAST_ELECTION_TIMEOUT": "600-1000ms", **environment},
+    )
 
 
 class Bench(unittest.TestCase):
@@ -34,8 +40,20 @@ class Bench(unittest.TestCase):
         return ran.stdout
 
     def test_two_builds_are_compared(self):
-        table = self.check(run("grpc_table.py", *self.flags, "--grpc-load", GRPC_LOAD, "--rows", "count", "--shrink", "100",
-                               "--against", HOLDFAST))
+        table = self.check(
+            run(
+                "grpc_table.py",
+                *self.flags,
+                "--grpc-load",
+                GRPC_LOAD,
+                "--rows",
+                "count",
+                "--shrink",
+                "100",
+                "--against",
+                HOLDFAST,
+            )
+        )
         self.assertRegex(table, r" against +\d")
         self.assertEqual(os.listdir(self.directory), [], "the nodes' directories are gone")
 
@@ -44,20 +62,55 @@ class Bench(unittest.TestCase):
         self.assertRegex(table, r"(?m)^expired per s +\d")
 
     def test_the_grpc_benchmark_runs(self):
-        table = self.check(run("grpc_table.py", *self.flags, "--grpc-load", GRPC_LOAD, "--rows", "put-64KiB,page,count",
-                               "--shrink", "100"))
+        table = self.check(
+            run(
+                "grpc_table.py",
+                *self.flags,
+                "--grpc-load",
+                GRPC_LOAD,
+                "--rows",
+                "put-64KiB,page,count",
+                "--shrink",
+                "100",
+            )
+        )
         self.assertRegex(table, r"(?m)^a count of them, not cached +holdfast +\d")
 
     def test_the_growth_benchmark_runs(self):
-        table = self.check(run("growth.py", *self.flags, "--grpc-load", GRPC_LOAD, "--series", "keys", "--keys", "12000",
-                               "--caches", "cold", "--holdfast-flags=--log-keep=10 --flush-interval=1s"))
+        table = self.check(
+            run(
+                "growth.py",
+                *self.flags,
+                "--grpc-load",
+                GRPC_LOAD,
+                "--series",
+                "keys",
+                "--keys",
+                "12000",
+                "--caches",
+                "cold",
+                "--holdfast-flags=--log-keep=10 --flush-interval=1s",
+            )
+        )
         self.assertRegex(table, r"(?m)^12,000 keys +\d")
         self.assertRegex(table, r"(?m)^a new member +cold +\d")
 
     def test_the_cold_benchmark_runs(self):
-        ran = run("cold.py", *self.flags, "--grpc-load", GRPC_LOAD, "--megabytes", "1", "--sizes", "256", "--memory", "2048",
-                  "--disk-reads", os.path.join(BUILD, "tests/bench/disk_reads"),
-                  "--holdfast-flags=--flush-interval=1s")
+        ran = run(
+            "cold.py",
+            *self.flags,
+            "--grpc-load",
+            GRPC_LOAD,
+            "--megabytes",
+            "1",
+            "--sizes",
+            "256",
+            "--memory",
+            "2048",
+            "--disk-reads",
+            os.path.join(BUILD, "tests/bench/disk_reads"),
+            "--holdfast-flags=--flush-interval=1s",
+        )
         if "run this as root" in ran.stderr:
             self.skipTest("needs root, to create memory cgroups")
         for row in ("Get", "a watch", "a new member", "failover"):
@@ -65,7 +118,9 @@ class Bench(unittest.TestCase):
 
     @unittest.skipUnless(shutil.which("etcdctl"), "etcdctl is not installed")
     def test_the_chores_benchmark_runs(self):
-        table = self.check(run("chores.py", *self.flags, "--grpc-load", GRPC_LOAD, "--values", "200", "--value-size", "100"))
+        table = self.check(
+            run("chores.py", *self.flags, "--grpc-load", GRPC_LOAD, "--values", "200", "--value-size", "100")
+        )
         self.assertRegex(table, r"(?m)^restore +seconds +\d")
         self.assertRegex(table, r"p99 during / before +\d")
 

@@ -3,22 +3,23 @@
     tests/run tests/chaos/chaos.py [--nodes N] [--witness] [--rounds N] [--rate N] [--seed N]
         [--faults NAME,...] [--options NAME,...] [--namespaces] [--machine FIELD=N,...] [--backup]
 
-Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
-all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
-watch (chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semaphore and jobs (chaos_queues.py), and no node's revision may go backwards
-(chaos_revisions.py).  While the faults stay unchanged, a node that passes /readyz must serve a read (chaos_readiness.py),
-and clients that wait on any node must go on if a majority does (chaos_waiters.py).  The seed also chooses
-the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
-be.  After healing, writes must commit, leases must end and the term must stop growing.  A run goes on until
-each kind of event has happened (`Run.lacking`), and fails if its progress stops.
-A run with drills ends with a real recovery or restore (chaos_split.py).
-With --backup, random moments of a continuous backup must match the recorded changes (chaos_backup.py).
-The seed is printed; after a failure all logs and the history are kept."""
+Eight clients record their requests and responses while faults are injected, alone and combined.  At the end all nodes
+must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients watch
+(chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semaphore and jobs (chaos_queues.py), and no node's
+revision may go backwards (chaos_revisions.py).  While the faults stay unchanged, a node that passes /readyz must serve
+a read (chaos_readiness.py), and clients that wait on any node must go on if a majority does (chaos_waiters.py).  The
+seed also chooses the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the
+slower that may be.  After healing, writes must commit, leases must end and the term must stop growing.  A run goes on
+until each kind of event has happened (`Run.lacking`), and fails if its progress stops.  A run with drills ends with a
+real recovery or restore (chaos_split.py).  With --backup, random moments of a continuous backup must match the recorded
+changes (chaos_backup.py).  The seed is printed; after a failure all logs and the history are kept."""
+
 import argparse
 import bisect
 import collections
 import contextlib
 import dataclasses
+import http.client
 import itertools
 import json
 import math
@@ -27,7 +28,6 @@ import re
 import subprocess
 import sys
 import time
-import http.client
 
 import chaos_damage
 import chaos_faults
@@ -45,7 +45,9 @@ from chaos_queues import Queues
 from chaos_revisions import Revisions
 from chaos_waiters import Waiters
 from chaos_watchers import Watchers
-from support import disk_faults as disk, machine as machines, namespaces
+from support import disk_faults as disk
+from support import machine as machines
+from support import namespaces
 from support.chaos_cluster import ChaosCluster, Proxy, seeded
 from support.cluster import DEFAULT_TIMEOUTS, HANG_S, SEED, ask, wait_for
 
@@ -54,13 +56,20 @@ WATCHERS = int(os.environ.get("HOLDFAST_WATCHERS", 5))
 ROUNDS = 10
 # Numbers of answered requests.  Mostly the cluster recovers between two rounds, sometimes not.
 BEFORE_FIRST_FAULT, BETWEEN_ROUNDS, AFTER_HEALING, PER_ROUND = 300, (0, 100, 300), 100, 150
-STABLE_S = 4 # after healing, a term must last at least this long
-FRUITLESS_ROUNDS_MAX = 3 # in a row, each with a fault that is meant to cause a lacking event
-SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that raise an alarm
-FULL_RATE = 400 # about the requests a second without --rate, for which the other figures are chosen
+STABLE_S = 4  # after healing, a term must last at least this long
+FRUITLESS_ROUNDS_MAX = 3  # in a row, each with a fault that is meant to cause a lacking event
+SLOW_FLUSH_MS = 30  # with queueing and hiccups, a write may take the 250 ms that raise an alarm
+FULL_RATE = 400  # about the requests a second without --rate, for which the other figures are chosen
 LEASED = "leased/"
-ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS + chaos_damage.DAMAGE + \
-    (chaos_split.Drill,) + chaos_firewall.FIREWALL
+ALL = (
+    chaos_faults.ALL
+    + chaos_members.MEMBERS
+    + chaos_wipes.WIPES
+    + chaos_members.SNAPSHOTS
+    + chaos_damage.DAMAGE
+    + (chaos_split.Drill,)
+    + chaos_firewall.FIREWALL
+)
 
 
 def slowdown(rate):
@@ -84,7 +93,7 @@ class Run:
         self.step_s = HANG_S + 100 * cluster.commit_s
         self.counts = collections.Counter()
         self.problems = []
-        self.checkers = [] # each has its own list `problems`
+        self.checkers = []  # each has its own list `problems`
         self.freezes = contextlib.ExitStack()
         self.rounds, self.upcoming = 0, self.initial_order()
         self.membership = chaos_members.Membership(self, len(cluster.nodes))
@@ -105,11 +114,13 @@ class Run:
 
     def wait(self, what, condition, progress=lambda: None):
         """Like wait_for, but ends at the run's first problem."""
+
         def checked():
             self.check_processes()
             if self.all_problems():
                 raise Aborted
             return condition()
+
         wait_for(what, checked, seconds=self.step_s, progress=progress)
 
     def wait_count(self, what, count, target):
@@ -128,8 +139,14 @@ class Run:
         snapshot, a freeze, a lost site and a drill."""
         upcoming = list(self.kinds)
         self.rng.shuffle(upcoming)
-        for early in ((chaos_faults.Freeze,), chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS,
-                      (chaos_witness.SiteLost,), (chaos_split.Drill,)):
+        for early in (
+            (chaos_faults.Freeze,),
+            chaos_members.FINISHED,
+            chaos_wipes.WIPES,
+            chaos_members.SNAPSHOTS,
+            (chaos_witness.SiteLost,),
+            (chaos_split.Drill,),
+        ):
             kinds = [kind for kind in upcoming if kind in early]
             if kinds:
                 upcoming.remove(kinds[0])
@@ -150,7 +167,7 @@ class Run:
     def check_processes(self):
         """A node may exit only with a status that an injected fault explains."""
         for node in self.cluster.nodes:
-            process = node.process # other threads start nodes, too
+            process = node.process  # other threads start nodes, too
             status = process.poll()
             if status is None or process.ended_by_us:
                 continue
@@ -159,7 +176,7 @@ class Run:
                 self.problem(f"{node.name} ended with status {status}: {''.join(node.log().splitlines()[-1:])}")
             else:
                 self.count(f"ended with status {status}")
-            process.ended_by_us = True # report it only once
+            process.ended_by_us = True  # report it only once
 
     def heal(self):
         self.cluster.heal_all()
@@ -201,9 +218,12 @@ class Run:
             for fault in faults:
                 fault.tick()
             self.check_processes()
-        if self.pool: # not `wait`: the faults must be undone even after a problem
-            wait_for("requests end during the faults",
-                     lambda: self.pool.ended() >= ended + 2 * CLIENTS or self.all_problems(), progress=self.pool.ended)
+        if self.pool:  # not `wait`: the faults must be undone even after a problem
+            wait_for(
+                "requests end during the faults",
+                lambda: self.pool.ended() >= ended + 2 * CLIENTS or self.all_problems(),
+                progress=self.pool.ended,
+            )
         if self.cluster.network.kind == "namespaces" and all(fault.is_static for fault in faults):
             chaos_firewall.expect_writes(self)
         if are_steady:
@@ -211,7 +231,7 @@ class Run:
         for fault in faults:
             fault.end()
         self.heal()
-        for fault in sorted(faults, key=lambda fault: isinstance(fault, chaos_members.Background)): # attacks end first
+        for fault in sorted(faults, key=lambda fault: isinstance(fault, chaos_members.Background)):  # attacks end first
             fault.finish()
         self.rounds += 1
         self.check_processes()
@@ -220,7 +240,7 @@ class Run:
 
     def inject_faults(self):
         """Injects rounds of faults while the clients run."""
-        for kind in chaos_firewall.FIREWALL: # each alone first, so that even a short run checks that writes resume
+        for kind in chaos_firewall.FIREWALL:  # each alone first, so that even a short run checks that writes resume
             if kind in self.kinds:
                 self.round_alone(kind)
         for _ in range(self.planned_rounds):
@@ -241,19 +261,32 @@ class Run:
         """The first event that is still too rare, its count, and a fault that causes it; or None."""
         counts, kinds = self.counts, self.kinds
         # Each has the fault, the event, its count, and the count that is needed.
-        events = [(kind, what, counts[what], needed) for kind in kinds for causes, what, needed in (
-            (chaos_members.FINISHED, "changes of the members finished", 1),
-            (chaos_wipes.WIPES, "disks wiped", 2), # the first is wiped before the clients write
-            ((chaos_witness.SiteLost,), chaos_witness.MARKED, 1),
-            ((chaos_faults.Freeze, chaos_split.Drill), kind.name, 1)) if kind in causes]
-        if self.planned_rounds >= len(kinds): # each kind has been drawn
-            events += [(sure, what, counts[what], 1) for kind, sure, what in (
-                (chaos_faults.PowerAll, chaos_faults.PowerDuringFlush, "of them lost"),
-                (chaos_faults.FailingDisk, chaos_faults.FatalDisk, "ended with status 74")) if kind in kinds]
+        events = [
+            (kind, what, counts[what], needed)
+            for kind in kinds
+            for causes, what, needed in (
+                (chaos_members.FINISHED, "changes of the members finished", 1),
+                (chaos_wipes.WIPES, "disks wiped", 2),  # the first is wiped before the clients write
+                ((chaos_witness.SiteLost,), chaos_witness.MARKED, 1),
+                ((chaos_faults.Freeze, chaos_split.Drill), kind.name, 1),
+            )
+            if kind in causes
+        ]
+        if self.planned_rounds >= len(kinds):  # each kind has been drawn
+            events += [
+                (sure, what, counts[what], 1)
+                for kind, sure, what in (
+                    (chaos_faults.PowerAll, chaos_faults.PowerDuringFlush, "of them lost"),
+                    (chaos_faults.FailingDisk, chaos_faults.FatalDisk, "ended with status 74"),
+                )
+                if kind in kinds
+            ]
         outcomes = self.pool.snapshot()
-        events += [(chaos_members.FallsBehind, "snapshots installed", self.snapshots_installed(), int(self.short_log)),
-                   (chaos_faults.KillAll, "leaders", self.terms(), 1 + self.planned_rounds / 5),
-                   (chaos_faults.KillAll, "requests that met a fault", outcomes["unknown"] + outcomes["failed"], 1)]
+        events += [
+            (chaos_members.FallsBehind, "snapshots installed", self.snapshots_installed(), int(self.short_log)),
+            (chaos_faults.KillAll, "leaders", self.terms(), 1 + self.planned_rounds / 5),
+            (chaos_faults.KillAll, "requests that met a fault", outcomes["unknown"] + outcomes["failed"], 1),
+        ]
         return next(((what, count, kind) for kind, what, count, needed in events if count < needed), None)
 
     def cause_lacking_events(self):
@@ -277,6 +310,7 @@ class Run:
         def ended():
             response = self.cluster.data_nodes()[0].request("GET", f"/kv?prefix={LEASED}")
             return response.status == 200 and not response.json()["kvs"]
+
         wait_for("the leases that were not renewed have ended", ended, seconds=self.step_s)
 
     def execute(self):
@@ -289,8 +323,11 @@ class Run:
             node.faults.set(disk.LIE, int(self.lying))
         if self.short_log:
             chaos_members.write_large_values(cluster.wait_leader())
-        with (Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster, slowdown(self.rate)) as revisions,
-              self.backup or contextlib.nullcontext()):
+        with (
+            Watchers(cluster, WATCHERS, self.seed) as watchers,
+            Revisions(cluster, slowdown(self.rate)) as revisions,
+            self.backup or contextlib.nullcontext(),
+        ):
             self.checkers = [watchers, revisions]
             self.run_clients(cluster)
             self.wait_count("the nodes report their revisions", lambda: revisions.observed, 100)
@@ -301,15 +338,19 @@ class Run:
                 self.backup.finish(max(watchers.truth))
                 self.problems += self.backup.check(watchers.truth, self.log)
         self.count("revisions observed", revisions.observed)
-        self.log(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, which changed nodes "
-                 f"{sum(watcher.hops for watcher in watchers.threads)} times")
+        self.log(
+            f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, which changed nodes "
+            f"{sum(watcher.hops for watcher in watchers.threads)} times"
+        )
         self.converge()
         self.read_all()
 
     def run_clients(self, cluster):
-        with (ClientPool(cluster, self.seed, self.rate) as pool,
-              Locks(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as locks,
-              Queues(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as queues):
+        with (
+            ClientPool(cluster, self.seed, self.rate) as pool,
+            Locks(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as locks,
+            Queues(cluster, self.seed, slowdown(self.rate), pool.shared.request_s) as queues,
+        ):
             self.pool, pool.shared.uses_queues = pool, True
             self.checkers.append(pool.shared)
             self.wait_answers(BEFORE_FIRST_FAULT)
@@ -320,11 +361,14 @@ class Run:
                 self.backup.maybe_kill(chance=0)
             healed, queues.draining = time.monotonic(), True
             cluster.wait_ready()
-            if not self.is_stable(): # a stall can spoil a sample, but one good sample among many could be luck
-                self.wait("after healing, most requests are answered and the term stops growing",
-                          lambda: self.is_stable() and self.is_stable())
-            self.wait_count("requests succeed", lambda: pool.snapshot()["ok"],
-                            PER_ROUND * self.rounds / self.request_scale)
+            if not self.is_stable():  # a stall can spoil a sample, but one good sample among many could be luck
+                self.wait(
+                    "after healing, most requests are answered and the term stops growing",
+                    lambda: self.is_stable() and self.is_stable(),
+                )
+            self.wait_count(
+                "requests succeed", lambda: pool.snapshot()["ok"], PER_ROUND * self.rounds / self.request_scale
+            )
             self.wait("a condition fails", lambda: pool.snapshot()["condition"])
             self.wait("a ready node serves a read", lambda: chaos_readiness.expect_ready_nodes_to_read(self))
             locks.wait_for_each_api(healed)
@@ -348,7 +392,7 @@ class Run:
         return max((node.status() or {"term": 0})["term"] for node in self.cluster.nodes)
 
     def last_write(self):
-        ask(self.cluster.data_nodes()[0], "DELETE", "/kv?prefix=" + CLAIMS) # so that the lease clock comes to rest
+        ask(self.cluster.data_nodes()[0], "DELETE", "/kv?prefix=" + CLAIMS)  # so that the lease clock comes to rest
         for node in self.cluster.data_nodes():
             response = ask(node, "PUT", "/kv/the-last-write", {"value": node.name})
             if response.status != 200:
@@ -373,9 +417,19 @@ class Run:
 
         def same_index():
             statuses = [node.status() for node in self.cluster.data_nodes()]
-            return all(statuses) and len({(s["applied_index"], s["commit_index"], s["revision"], s["keys"],
-                                       s["log_last_index"]) for s in statuses}) == 1 and statuses
-        lasting = {"clock_wrong", "network_slow"} # clocks stay wrong, and recovery takes time
+            return (
+                all(statuses)
+                and len(
+                    {
+                        (s["applied_index"], s["commit_index"], s["revision"], s["keys"], s["log_last_index"])
+                        for s in statuses
+                    }
+                )
+                == 1
+                and statuses
+            )
+
+        lasting = {"clock_wrong", "network_slow"}  # clocks stay wrong, and recovery takes time
         if any(node.faults.get(disk.WALL_MS) for node in self.cluster.nodes):
             lasting.add("certificate_expires")
         if self.cluster.machine.flush_ms > SLOW_FLUSH_MS:
@@ -384,20 +438,25 @@ class Run:
         def without_alarms():
             statuses = same_index()
             return statuses and all(set(status["alarms"]) <= lasting for status in statuses) and statuses
+
         try:
             statuses = wait_for("the alarms of the faults end", without_alarms)
-        except AssertionError: # the alarms are reported below
+        except AssertionError:  # the alarms are reported below
             statuses = wait_for("all nodes have applied the same entries", same_index)
         if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
-            self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
-                         f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")
+            self.problem(
+                f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
+                f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}"
+            )
         first = self.listing(self.cluster.data_nodes()[0], "&consistency=stale")
         for node in self.cluster.data_nodes()[1:]:
             other = self.listing(node, "&consistency=stale")
             if other != first:
                 keys = sorted(k for k in first.keys() | other.keys() if first.get(k) != other.get(k))
-                self.problem(f"{node.name} differs from {self.cluster.data_nodes()[0].name} in {len(keys)} keys: "
-                             f"{[(k, first.get(k), other.get(k)) for k in keys[:3]]}")
+                self.problem(
+                    f"{node.name} differs from {self.cluster.data_nodes()[0].name} in {len(keys)} keys: "
+                    f"{[(k, first.get(k), other.get(k)) for k in keys[:3]]}"
+                )
         self.keys = len(first)
 
     def read_all(self):
@@ -417,8 +476,9 @@ class Run:
             for key in sorted(named):
                 record = {"op": "get", "key": key, "process": 99, "call": call, "return": done, "outcome": "ok"}
                 if key in found:
-                    record.update(value=found[key]["value"], revision=found[key]["revision"],
-                                  version=found[key]["version"])
+                    record.update(
+                        value=found[key]["value"], revision=found[key]["revision"], version=found[key]["version"]
+                    )
                 out.write(json.dumps(record) + "\n")
 
     # ---- checks
@@ -440,8 +500,11 @@ class Run:
                 if op["outcome"] != "ok" or op["op"] == "get":
                     continue
                 revision = op.get("revision") or op.get("store_revision")
-                changes = op["op"] in ("set", "cas") or op.get("found") or \
-                    any(step["op"] == "set" or step.get("found") for step in op.get("ops", ()))
+                changes = (
+                    op["op"] in ("set", "cas")
+                    or op.get("found")
+                    or any(step["op"] == "set" or step.get("found") for step in op.get("ops", ()))
+                )
                 if revision is None or not changes:
                     continue
                 writes.append((op["call"], op["return"], revision))
@@ -454,8 +517,10 @@ class Run:
         for call, _, revision in writes:
             earlier = bisect.bisect_left(ends, call)
             if earlier and highest[earlier - 1] >= revision:
-                self.problem(f"a write of revision {revision} began after revision {highest[earlier - 1]} "
-                             f"was acknowledged:\n{seen[revision]}{seen[highest[earlier - 1]]}")
+                self.problem(
+                    f"a write of revision {revision} began after revision {highest[earlier - 1]} "
+                    f"was acknowledged:\n{seen[revision]}{seen[highest[earlier - 1]]}"
+                )
                 return
         self.log(f"{len(writes)} acknowledged changes have revisions in the order of time")
 
@@ -478,23 +543,34 @@ class Run:
     def check_coverage(self):
         """Prints what has happened, and checks that the tools for faults were in effect."""
         outcomes = self.pool.shared.outcomes
-        counters = {name: sum(node.faults.get(slot) for node in self.cluster.all_nodes)
-                    for name, slot in (("flushes", disk.SYNCS), ("refused by the disk", disk.FAILED),
-                                       ("connections led through the proxy", disk.CONNECTS),
-                                       ("readings of the wall clock", disk.WALL_READS))}
+        counters = {
+            name: sum(node.faults.get(slot) for node in self.cluster.all_nodes)
+            for name, slot in (
+                ("flushes", disk.SYNCS),
+                ("refused by the disk", disk.FAILED),
+                ("connections led through the proxy", disk.CONNECTS),
+                ("readings of the wall clock", disk.WALL_READS),
+            )
+        }
         terms = self.terms()
         installed = self.snapshots_installed()
         self.log(f"{sum(outcomes.values())} operations: {outcomes}; {self.pool.shared.kinds}")
         self.log(f"{self.rounds} rounds of faults: {dict(self.counts)}")
-        self.log(f"{installed} snapshots installed; {len(self.cluster.nodes)} members at the end: "
-                 f"{' '.join(node.name for node in self.cluster.nodes)}")
+        self.log(
+            f"{installed} snapshots installed; {len(self.cluster.nodes)} members at the end: "
+            f"{' '.join(node.name for node in self.cluster.nodes)}"
+        )
         self.log(f"{terms} leaders; {counters}; {self.keys} keys at the end")
         wanted = [
             (counters["flushes"] > 0, "disk calls are intercepted"),
-            (self.cluster.network.kind != "proxy" or counters["connections led through the proxy"] > 0,
-             "peer traffic passes the proxy"),
-            (self.counts[chaos_firewall.RESUMED] >= len(set(self.kinds) & set(chaos_firewall.FIREWALL)),
-             "writes resume behind each firewall"),
+            (
+                self.cluster.network.kind != "proxy" or counters["connections led through the proxy"] > 0,
+                "peer traffic passes the proxy",
+            ),
+            (
+                self.counts[chaos_firewall.RESUMED] >= len(set(self.kinds) & set(chaos_firewall.FIREWALL)),
+                "writes resume behind each firewall",
+            ),
         ]
         for good, what in wanted:
             if not good:
@@ -526,8 +602,20 @@ def possible(kinds, cluster):
     return tuple(kind for kind in kinds if not reasons[kind])
 
 
-def execute(nodes, rounds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None,
-            witness=False, rate=0, backup=False):
+def execute(
+    nodes,
+    rounds,
+    seed,
+    kinds=ALL,
+    lying=False,
+    keep=True,
+    network=Proxy,
+    options=None,
+    machine=None,
+    witness=False,
+    rate=0,
+    backup=False,
+):
     """Runs one chaos test and returns its problems."""
     log_keep = choose_log_keep(kinds, seed)
     kinds += chaos_witness.WITNESS * witness
@@ -535,20 +623,25 @@ def execute(nodes, rounds, seed, kinds=ALL, lying=False, keep=True, network=Prox
     options = chaos_options.draw(seed) if options is None else options
     # Ten rounds allow commits of 10 ms, 100 rounds of a second, and 200 rounds the slowest machine.
     # With a rate, the machine must be fast enough for it.
-    machine = machine or machines.draw(seeded(seed, "machine"),
-                                       min((rounds / 100) ** 2, 1 / rate if rate else math.inf))
+    machine = machine or machines.draw(
+        seeded(seed, "machine"), min((rounds / 100) ** 2, 1 / rate if rate else math.inf)
+    )
     if network is not Proxy:
         print("the machine's round trip and bandwidth do not apply: only the proxy can slow a link")
         machine = dataclasses.replace(machine, round_trip_ms=0, link_kb_s=0)
     log_keep = math.ceil(log_keep / max(machine.request_scale, slowdown(rate)))
-    print(f"chaos: {nodes} nodes{' and a witness' * witness}, {rounds} rounds, seed {seed}, network: {network.kind}, "
-          f"log-keep: {log_keep}, options: {','.join(options) or 'none'}, {machine}", flush=True)
+    print(
+        f"chaos: {nodes} nodes{' and a witness' * witness}, {rounds} rounds, seed {seed}, network: {network.kind}, "
+        f"log-keep: {log_keep}, options: {','.join(options) or 'none'}, {machine}",
+        flush=True,
+    )
     cluster = cluster_for(nodes, slots, log_keep, network, machine, witness)
     if chaos_faults.Freeze in kinds:
         cluster.use_volume()
 
     def new_run(cluster):
         return Run(cluster, rounds, seed, kinds, log_keep > 0, lying, rate, backup)
+
     with chaos_options.applied(cluster, options):
         kinds = possible(kinds, cluster)
         if not kinds:
@@ -559,8 +652,17 @@ def execute(nodes, rounds, seed, kinds=ALL, lying=False, keep=True, network=Prox
 
 def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None, witness=False):
     flags = (f"--log-keep={log_keep}", *chaos_members.SNAPSHOT_FLAGS) if log_keep else ()
-    return ChaosCluster(nodes, "--log-level=info", *flags, *chaos_damage.FLAGS, network=network, slots=slots,
-                        machine=machine, witness=witness, environment=DEFAULT_TIMEOUTS)
+    return ChaosCluster(
+        nodes,
+        "--log-level=info",
+        *flags,
+        *chaos_damage.FLAGS,
+        network=network,
+        slots=slots,
+        machine=machine,
+        witness=witness,
+        environment=DEFAULT_TIMEOUTS,
+    )
 
 
 def execute_on(cluster, new_run, keep=True):
@@ -603,15 +705,25 @@ def main():
     parser.add_argument("--rounds", type=int, default=ROUNDS, help="of random faults; a slow --machine gets fewer")
     parser.add_argument("--seed", type=int, default=SEED)
     parser.add_argument("--faults", default="", help="only these, by their names")
-    parser.add_argument("--options", type=chaos_options.named,
-                        help=f"instead of random ones: none, or some of {','.join(chaos_options.ALL)}")
-    parser.add_argument("--machine", type=machines.named,
-                        help="instead of a random one, for example flush_ms=200,round_trip_ms=280")
-    parser.add_argument("--backup", action="store_true", help="follows the cluster with a continuous backup, and restores from that")
-    parser.add_argument("--lying-disks", action="store_true",
-                        help="flushes do nothing: with 'all lose power' the run must fail")
-    parser.add_argument("--namespaces", action="store_true",
-                        help="nodes in network namespaces instead of behind a proxy, and the faults of chaos_firewall.py")
+    parser.add_argument(
+        "--options",
+        type=chaos_options.named,
+        help=f"instead of random ones: none, or some of {','.join(chaos_options.ALL)}",
+    )
+    parser.add_argument(
+        "--machine", type=machines.named, help="instead of a random one, for example flush_ms=200,round_trip_ms=280"
+    )
+    parser.add_argument(
+        "--backup", action="store_true", help="follows the cluster with a continuous backup, and restores from that"
+    )
+    parser.add_argument(
+        "--lying-disks", action="store_true", help="flushes do nothing: with 'all lose power' the run must fail"
+    )
+    parser.add_argument(
+        "--namespaces",
+        action="store_true",
+        help="nodes in network namespaces instead of behind a proxy, and the faults of chaos_firewall.py",
+    )
     options = parser.parse_args()
     if options.witness and options.nodes not in (2, 4):
         parser.error("--witness needs --nodes 2 or --nodes 4")
@@ -620,10 +732,19 @@ def main():
         if why_not:
             print(f"SKIPPED: no network namespaces here: {why_not}")
             return 77
-    problems = execute(options.nodes, options.rounds, options.seed, named(options.faults),
-                    lying=options.lying_disks, options=options.options, machine=options.machine,
-                    witness=options.witness, rate=options.rate, backup=options.backup,
-                    network=namespaces.Namespaces if options.namespaces else Proxy)
+    problems = execute(
+        options.nodes,
+        options.rounds,
+        options.seed,
+        named(options.faults),
+        lying=options.lying_disks,
+        options=options.options,
+        machine=options.machine,
+        witness=options.witness,
+        rate=options.rate,
+        backup=options.backup,
+        network=namespaces.Namespaces if options.namespaces else Proxy,
+    )
     return 1 if problems else 0
 
 

@@ -1,5 +1,6 @@
 """A continuous backup follows the cluster during chaos, and is itself killed now and then.  Afterwards random moments
 are restored from its folder, and compared with the changes that the watchers have recorded."""
+
 import shutil
 
 from support.chaos_cluster import seeded
@@ -10,8 +11,8 @@ MOMENTS = 10
 
 
 def recorded_at(truth, revision):
-    """The keys that the recorded changes decide at that revision, with None for a deleted key, and whether those are all
-    keys.  They are not if a compaction has hidden a revision from every watcher."""
+    """The keys that the recorded changes decide at that revision, with None for a deleted key, and whether those are
+    all keys.  They are not if a compaction has hidden a revision from every watcher."""
     keys = {}
     while revision in truth:
         for event in reversed(truth[revision]):
@@ -54,8 +55,14 @@ class Backup:
 
     def restored_at(self, revision):
         data = self.cluster.directory + "/restored"
-        done = run("restore", self.folder, f"--at={revision}", "--id=restored", f"--data-dir={data}",
-                   f"--min-revision={10 ** 13}") # a leader's clock may have been ahead
+        done = run(
+            "restore",
+            self.folder,
+            f"--at={revision}",
+            "--id=restored",
+            f"--data-dir={data}",
+            f"--min-revision={10**13}",
+        )  # a leader's clock may have been ahead
         assert done.returncode == 0, done
         keys = exported(data + "/restored/state/data.mdb")
         shutil.rmtree(data)
@@ -67,15 +74,20 @@ class Backup:
         if doctor.returncode != 0 or "warning  run" in doctor.stdout:
             yield f"the backup is damaged: {doctor.stdout}"
             return
-        revisions = sorted({revision for first, last in stretches for revision in range(first, last + 1)} & truth.keys())
+        revisions = sorted(
+            {revision for first, last in stretches for revision in range(first, last + 1)} & truth.keys()
+        )
         log(f"the backup has {len(stretches)} stretches, which cover {len(revisions)} of {len(truth)} revisions")
         if len(revisions) < MOMENTS:
             yield f"this run proves nothing, the backup covers too little: {doctor.stdout}"
             return
         for revision in self.rng.sample(revisions, MOMENTS):
             restored, (recorded, is_all) = self.restored_at(revision), recorded_at(truth, revision)
-            wrong = [key for key in recorded.keys() | (restored.keys() if is_all else set())
-                     if restored.get(key) != recorded.get(key)]
+            wrong = [
+                key
+                for key in recorded.keys() | (restored.keys() if is_all else set())
+                if restored.get(key) != recorded.get(key)
+            ]
             if wrong:
                 yield f"restored at revision {revision}, these keys differ from the history: {sorted(wrong)[:5]}"
         log(f"{MOMENTS} moments were restored, and compared with the history")

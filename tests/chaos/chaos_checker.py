@@ -1,4 +1,5 @@
 """The base of the checkers that run in the background of a chaos run."""
+
 import threading
 
 from support.chaos_cluster import rest

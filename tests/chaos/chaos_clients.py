@@ -2,6 +2,7 @@
 
 They use raw HTTP or gRPC, because they must know whether a request was sent.  An operation is
 `ok`, `condition` (refused, the response has the reason), `failed` (certainly not done) or `unknown`."""
+
 import json
 import socket
 import threading
@@ -13,7 +14,7 @@ from support.cluster import HANG_S
 
 TIMEOUT_S, STRETCH_MAX = 0.2, 50
 KEYS = 10
-CLAIMS = "claims/" # they must stay until all clients have stopped
+CLAIMS = "claims/"  # they must stay until all clients have stopped
 CLIENTS, PAUSE_S = 8, 0.004
 # Operations with an unknown outcome stay open forever, and the checker must try each at every position. So the
 # clients move to fresh keys after this many operations.
@@ -100,8 +101,8 @@ class Shared:
         self.in_epoch = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.outcomes = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.kinds = {}
-        self.latency_s = 0 # a moving average of the answered requests
-        self.uses_queues = False # also bounded counters and touches
+        self.latency_s = 0  # a moving average of the answered requests
+        self.uses_queues = False  # also bounded counters and touches
         self.problems = []
 
     def answered(self):
@@ -138,11 +139,11 @@ class Client(threading.Thread):
         self.shared, self.number = shared, number
         self.rng = seeded(seed, "client", number)
         self.connections = [self.connection_class(node) for node in nodes]
-        self.revisions = {} # what was last seen of a key
+        self.revisions = {}  # what was last seen of a key
         self.writes = 0
-        self.expiring = set() # keys that it has given a time to live
-        self.short_lived = None # a key that expires during the run, and that it has not yet found absent
-        self.stretch = 1 # of the timeout
+        self.expiring = set()  # keys that it has given a time to live
+        self.short_lived = None  # a key that expires during the run, and that it has not yet found absent
+        self.stretch = 1  # of the timeout
         self.path = f"{shared.directory}/history.{number}.jsonl"
 
     def run(self):
@@ -150,11 +151,11 @@ class Client(threading.Thread):
             while not self.shared.stopping.is_set():
                 try:
                     self.send_random_request()
-                except Exception as error: # pylint: disable=broad-except
+                except Exception as error:
                     self.shared.problems.append(f"client {self.number}: {error!r}")
                     raise
                 rest(self.rng.random() * 2 * self.shared.pause_s())
-            for key in sorted(self.expiring): # or the lease clock would keep the log from coming to rest
+            for key in sorted(self.expiring):  # or the lease clock would keep the log from coming to rest
                 self.write({"op": "delete", "key": key})
         for connection in self.connections:
             connection.close()
@@ -175,8 +176,17 @@ class Client(threading.Thread):
     def send_random_request(self):
         choice = self.rng.random()
         if choice < 0.10 and self.shared.uses_queues:
-            self.rng.choice((self.append, self.pop, self.claim, self.count_to_bound, self.count_down, self.use_ttl,
-                             self.watch_expiry))()
+            self.rng.choice(
+                (
+                    self.append,
+                    self.pop,
+                    self.claim,
+                    self.count_to_bound,
+                    self.count_down,
+                    self.use_ttl,
+                    self.watch_expiry,
+                )
+            )()
         elif choice < 0.30:
             self.read()
         elif choice < 0.40:
@@ -203,8 +213,8 @@ class Client(threading.Thread):
         return self.stretch * TIMEOUT_S + 5 * self.shared.request_s()
 
     def adapt_timeout(self, took_s):
-        """It grows while most requests are slow, but not for one node in three.  Each timeout costs a new connection, so
-        on a busy machine a fixed one would keep all clients in TLS handshakes."""
+        """It grows while most requests are slow, but not for one node in three.  Each timeout costs a new connection,
+        so on a busy machine a fixed one would keep all clients in TLS handshakes."""
         factor = 1.4 if took_s > 0.6 * self.timeout_s() else 0.8
         self.stretch = min(max(self.stretch * factor, 1), STRETCH_MAX)
 
@@ -227,7 +237,7 @@ class Client(threading.Thread):
             record["status"] = status
             on_response(status, json.loads(response))
         except NotSent:
-            time.sleep(0.01) # the node is down: back off
+            time.sleep(0.01)  # the node is down: back off
             record["outcome"] = "failed"
             record["return"] = time.monotonic_ns()
         except OSError:
@@ -253,14 +263,16 @@ class Client(threading.Thread):
 
         def on_response(status, response):
             if status == 200:
-                record.update(outcome="ok", value=response["value"], revision=response["revision"],
-                              version=response["version"])
+                record.update(
+                    outcome="ok", value=response["value"], revision=response["revision"], version=response["version"]
+                )
                 self.revisions[record["key"]] = response["revision"]
             elif status == 404 and response["error"]["code"] == "key_not_found":
                 record["outcome"] = "ok"
                 self.revisions.pop(record["key"], None)
             else:
                 self.error(record, status, response)
+
         self.send(record, "GET", f"/kv/{record['key']}", self.time_limit() + list(how), None, on_response)
         return record
 
@@ -286,6 +298,7 @@ class Client(threading.Thread):
                 self.refused(record, response, key)
             else:
                 self.error(record, status, response)
+
         if record["op"] == "delete":
             self.send(record, "DELETE", f"/kv/{key}", query, None, on_response)
         else:
@@ -293,8 +306,11 @@ class Client(threading.Thread):
             self.send(record, "PUT", f"/kv/{key}", query, body, on_response)
 
     def refused(self, record, response, key):
-        record.update(outcome="condition", failed_op=response["error"].get("operation", 0),
-                      failed_revision=response["error"]["revision"])
+        record.update(
+            outcome="condition",
+            failed_op=response["error"].get("operation", 0),
+            failed_revision=response["error"]["revision"],
+        )
         self.revisions[key] = response["error"]["revision"]
 
     def batch(self):
@@ -322,6 +338,7 @@ class Client(threading.Thread):
                 self.refused(record, response, response["error"]["key"])
             else:
                 self.error(record, status, response)
+
         body = json.dumps({"operations": asked}).encode()
         self.send(record, "POST", "/batch", self.time_limit(), body, on_response)
 
@@ -339,7 +356,10 @@ class Client(threading.Thread):
                 self.record_result(step, response["results"][0])
             else:
                 self.error(step, status, response)
-        self.send(step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [operation]}).encode(), on_response)
+
+        self.send(
+            step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [operation]}).encode(), on_response
+        )
 
     def count_to_bound(self):
         step = {"op": "add", "key": f"b.{self.shared.epoch}", "by": "3", "number_below": "11"}
@@ -353,7 +373,10 @@ class Client(threading.Thread):
                 step["outcome"] = "condition"
             else:
                 self.error(step, status, response)
-        self.send(step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [operation]}).encode(), on_response)
+
+        self.send(
+            step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [operation]}).encode(), on_response
+        )
 
     def count_down(self):
         key = f"b.{self.shared.epoch}"
@@ -390,8 +413,14 @@ class Client(threading.Thread):
         self.expiring.add(self.short_lived)
         put = {"op": "set", "key": self.short_lived, "value": value}
         self.write(put, "ttl=1s")
-        expiry = {"op": "delete", "key": put["key"], "process": self.number, "node": put["node"], "outcome": "unknown",
-                  "call": put["call"] + 1_000_000_000}
+        expiry = {
+            "op": "delete",
+            "key": put["key"],
+            "process": self.number,
+            "node": put["node"],
+            "outcome": "unknown",
+            "call": put["call"] + 1_000_000_000,
+        }
         self.file.write(json.dumps(expiry, separators=(",", ":")) + "\n")
 
     def touch(self, key):
@@ -408,13 +437,17 @@ class Client(threading.Thread):
             else:
                 self.error(record, status, response)
             record.setdefault("outcome", "ok")
+
         self.send(record, "POST", "/touch", self.time_limit() + [f"key={key}", "ttl=24h"], b"", on_response)
 
     def append(self):
         prefix, value = f"q.{self.shared.epoch}/", str(self.rng.randrange(1, 2**14))
         step = {"op": "append", "prefix": prefix, "value": value}
         record = {"op": "txn", "if": [{"op": "compare", "prefix": prefix, "count_below": "4"}], "then": [step]}
-        body = {"if": [{"prefix": prefix, "count": {"lt": 4}}], "then": [{"type": "append", "prefix": prefix, "value": value}]}
+        body = {
+            "if": [{"prefix": prefix, "count": {"lt": 4}}],
+            "then": [{"type": "append", "prefix": prefix, "value": value}],
+        }
         self.send_txn(record, body, lambda result: step.update(revision=result["revision"]), self.wait())
 
     def wait(self):
@@ -428,8 +461,16 @@ class Client(threading.Thread):
                 step.update(value=response["results"][0].get("value"))
             else:
                 self.error(record, status, response)
+
         record = {"op": "txn", "then": [step]}
-        self.send(record, "POST", "/batch", self.time_limit() + self.wait(), json.dumps({"operations": [operation]}).encode(), on_response)
+        self.send(
+            record,
+            "POST",
+            "/batch",
+            self.time_limit() + self.wait(),
+            json.dumps({"operations": [operation]}).encode(),
+            on_response,
+        )
 
     def pop(self):
         step = {"op": "pop", "prefix": f"q.{self.shared.epoch}/"}
@@ -447,6 +488,7 @@ class Client(threading.Thread):
                     on_result(result)
             else:
                 self.error(record, status, response)
+
         self.send(record, "POST", "/txn", [*self.time_limit(), *query], json.dumps(body).encode(), on_response)
 
     def txn(self):
@@ -473,6 +515,7 @@ class Client(threading.Thread):
 
 class GrpcConnection(HttpConnection):
     """The same through etcd's API, with errors translated to their REST form."""
+
     NOT_APPLIED = ("no leader", "too many requests", "server stopped", "space exceeded", "not capable")
 
     def send(self, method, target, body, timeout_s):
@@ -508,10 +551,22 @@ class GrpcClient(Client):
             call = grpc_client.PUT, {**key, "value": record["value"].encode(), "prev_kv": 1}
         if kind == "cas":
             record["expected"] = self.expect(record["key"])
-            call = grpc_client.TXN, {"compare": [{**key, "target": 2, "mod_revision": record["expected"]}],
-                                     "success": [{"request_put": call[1]}], "failure": [{"request_range": key}]}
-        self.send(record, "GET" if kind == "get" else "POST", "", [], call,
-                 lambda status, response: self.on_response(record, status, response))
+            call = (
+                grpc_client.TXN,
+                {
+                    "compare": [{**key, "target": 2, "mod_revision": record["expected"]}],
+                    "success": [{"request_put": call[1]}],
+                    "failure": [{"request_range": key}],
+                },
+            )
+        self.send(
+            record,
+            "GET" if kind == "get" else "POST",
+            "",
+            [],
+            call,
+            lambda status, response: self.on_response(record, status, response),
+        )
 
     def on_response(self, record, status, response):
         if status != 200:
@@ -536,8 +591,7 @@ class ClientPool:
 
     def __init__(self, cluster, seed, rate=0):
         self.shared = Shared(cluster, rate)
-        self.clients = [(GrpcClient if n % 2 else Client)(self.shared, cluster.slots, n, seed)
-                        for n in range(CLIENTS)]
+        self.clients = [(GrpcClient if n % 2 else Client)(self.shared, cluster.slots, n, seed) for n in range(CLIENTS)]
 
     def __enter__(self):
         for client in self.clients:

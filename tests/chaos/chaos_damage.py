@@ -1,4 +1,5 @@
 """Bits flip in the state of one node at a time.  The node must repair itself, without an operator."""
+
 import http.client
 import os
 import time
@@ -8,7 +9,7 @@ from support.disk_faults import flip
 
 FLAGS = ("--scrub-interval=2s",)
 META_ROWS = (b"applied_index", b"applied_term", b"digest", b"configuration", b" voter,incarnation=")
-AGAIN_S = 5 # a flush may have replaced the damaged pages by sound copies
+AGAIN_S = 5  # a flush may have replaced the damaged pages by sound copies
 
 
 class BitsFlip(Background):
@@ -19,7 +20,7 @@ class BitsFlip(Background):
         # Of two nodes, the leader may have the only copy of a write, and other faults change the leader.
         only_follower = members.has_witness and members.base == 3
         members.until(lambda: not only_follower or self.healed)
-        with members.lock: # no other node loses its disk or leaves meanwhile
+        with members.lock:  # no other node loses its disk or leaves meanwhile
             node = self.cluster.leader() if rng.random() < 0.5 else None
             node = node if node in self.cluster.nodes else rng.choice(self.cluster.data_nodes())
             if only_follower:
@@ -34,7 +35,7 @@ class BitsFlip(Background):
             while (status := self.status(node))["repairs"] == before:
                 if time.monotonic() > again and "state_damaged" not in status["alarms"] and self.damage(node, texts):
                     again = time.monotonic() + AGAIN_S
-                    if rng.random() < 0.5: # otherwise the scrub or a restart finds it
+                    if rng.random() < 0.5:  # otherwise the scrub or a restart finds it
                         self.read(node, key, value)
                 members.pause()
             self.run.count("states repaired")

@@ -1,6 +1,7 @@
 """The faults of a chaos run: each begins, lasts, and is undone.
 
 All random choices come from the run's seed.  Timing does not, so a seed repeats the faults, not the run."""
+
 import contextlib
 import functools
 import signal
@@ -8,10 +9,11 @@ import threading
 import time
 import types
 
-from support import disk_faults as disk, overload
+from support import disk_faults as disk
+from support import overload
 from support.chaos_cluster import rest, shuffled, some_of
 
-ELECTION_S = 0.3 # of DEFAULT_TIMEOUTS, which the nodes get
+ELECTION_S = 0.3  # of DEFAULT_TIMEOUTS, which the nodes get
 STATUS_IO, STATUS_START = 74, 75
 
 
@@ -25,8 +27,8 @@ def needs_proxy(cluster):
 
 class Fault:
     name = ""
-    is_static = False # it only kills nodes or blocks links, once: see chaos_firewall.expect_writes
-    is_steady = False # it is not static, but also does not change once it has begun: see chaos_readiness.py
+    is_static = False  # it only kills nodes or blocks links, once: see chaos_firewall.expect_writes
+    is_steady = False  # it is not static, but also does not change once it has begun: see chaos_readiness.py
 
     def __init__(self, run):
         self.run, self.cluster, self.rng = run, run.cluster, run.rng
@@ -60,6 +62,7 @@ class Fault:
 
 
 # ---- processes
+
 
 class Kill(Fault):
     power, is_static = False, True
@@ -139,6 +142,7 @@ class Restart(Fault):
 
 class Pause(Fault):
     """SIGSTOP for 0.1 to 10 election timeouts.  It ends by itself, because other faults may wait for a paused node."""
+
     name = "pause"
 
     def begin(self):
@@ -161,6 +165,7 @@ class Pause(Fault):
 
 
 # ---- network
+
 
 class IsolateLeader(Fault):
     name, is_static = "isolate the leader", True
@@ -192,6 +197,7 @@ class OneLink(Fault):
 
 class OneWay(Fault):
     """An asymmetric partition: a node cannot send to, or receive from, one or all of the others."""
+
     name, is_static = "one way", True
 
     def begin(self):
@@ -226,12 +232,14 @@ class Flapping(Fault):
 
 class Resets(Flapping):
     """Links flap, and their connections are reset."""
+
     name, reset_chance = "resets", 0.5
     why_not = staticmethod(needs_proxy)
 
 
 class Latency(Fault):
     """Adds enough latency that several messages are in flight."""
+
     name, is_steady = "far away", True
     why_not = staticmethod(needs_proxy)
 
@@ -248,6 +256,7 @@ class Latency(Fault):
 
 # ---- disks and clocks
 
+
 class SlowDisk(Fault):
     name, is_steady = "slow disk", True
 
@@ -260,6 +269,7 @@ class SlowDisk(Fault):
 
 class Freeze(Fault):
     """fsfreeze on the volume that all nodes share.  It ends by itself, because other faults may wait for the disk."""
+
     name = "freeze"
 
     @staticmethod
@@ -267,7 +277,7 @@ class Freeze(Fault):
         return None if cluster.volume else "it needs root, and a loop device"
 
     def begin(self):
-        self.end() # a round may draw two
+        self.end()  # a round may draw two
         self.run.freezes.enter_context(self.cluster.volume.frozen(ELECTION_S * self.rng.uniform(1, 10)))
 
     def end(self):
@@ -276,6 +286,7 @@ class Freeze(Fault):
 
 class BadDisk(Fault):
     """The node must wait for space or exit with its documented status, and recover once the disk works."""
+
     is_steady = True
 
     def break_disk(self, node):
@@ -321,6 +332,7 @@ class FullDisk(BadDisk):
 
 class WallClock(Fault):
     """The wall clock jumps, and keeps the offset."""
+
     name, is_steady = "wall clock", True
 
     def begin(self):
@@ -331,6 +343,7 @@ class WallClock(Fault):
 
 
 # ---- clients
+
 
 class Attacker:
     """A connection that sends the clients' token.  Without it, a node with authentication would do no work."""
@@ -346,6 +359,7 @@ class Attacker:
 
 class Overload(Fault):
     """The expensive requests of test_overload.py, each with a sixteenth of the connections and few keys."""
+
     name = "overload"
     KEYS = 2000
     GREEDY = overload.large_reads, overload.unread, overload.large_batches, overload.waits
@@ -358,8 +372,9 @@ class Overload(Fault):
 
     def attack(self, node):
         target = types.SimpleNamespace(connect=functools.partial(Attacker, node))
-        self.attacks.enter_context(overload.repeating(
-            target, 1, lambda connection, _: overload.fill(connection, overload.MANY, self.KEYS)))
+        self.attacks.enter_context(
+            overload.repeating(target, 1, lambda connection, _: overload.fill(connection, overload.MANY, self.KEYS))
+        )
         self.start(target, greedy=False)
 
     def start(self, target, greedy):
@@ -374,6 +389,7 @@ class Overload(Fault):
 
 class GreedyClients(Overload):
     """The other attacks of test_overload.py: many connections that wait, or ask for large responses."""
+
     name = "greedy clients"
 
     @staticmethod

@@ -1,5 +1,6 @@
 """The faults of a firewall between the nodes, and the check that writes resume during a fault.  Both need
 --namespaces.  The first fault of each kind takes the form that no majority can simply ignore."""
+
 import http.client
 import itertools
 import time
@@ -8,7 +9,7 @@ from chaos_faults import Fault
 from support.chaos_cluster import shuffled
 
 RESUMED = "writes resumed during a fault"
-VALUE = b"v" * 4000 # larger than any packet
+VALUE = b"v" * 4000  # larger than any packet
 
 
 class FirewallFault(Fault):
@@ -27,18 +28,20 @@ class FirewallFault(Fault):
 
 
 class SmallPackets(FirewallFault):
-    """An MTU black hole: heartbeats pass, entries do not.  On all links of a node or on one, in one direction or both."""
+    """An MTU black hole: heartbeats pass, entries do not.  On all links of a node or on one, in one direction or
+    both."""
+
     name = "small packets"
 
     def begin(self):
         node = self.cluster.wait_leader() if self.is_first else self.leader_or_any()
         others = [other for other in self.cluster.nodes if other is not node]
         if self.is_first and self.cluster.witness:
-            others.remove(self.cluster.witness) # the witness may admit no other leader
+            others.remove(self.cluster.witness)  # the witness may admit no other leader
         elif not self.is_first and self.rng.random() < 0.4:
             others = [self.rng.choice(others)]
-        size = self.rng.choice((500, 576, 1280, 1400)) # IPv4 promises 576
-        outward, inward = self.rng.choice(((True, True), (True, False), (False, True))[:2 if self.is_first else 3])
+        size = self.rng.choice((500, 576, 1280, 1400))  # IPv4 promises 576
+        outward, inward = self.rng.choice(((True, True), (True, False), (False, True))[: 2 if self.is_first else 3])
         self.targets += [node.name, f"{'<' * inward}{size}{'>' * outward}"]
         self.add_targets(*others)
         for other in others:
@@ -50,6 +53,7 @@ class SmallPackets(FirewallFault):
 
 class OneSideDials(FirewallFault):
     """Of each pair only one can dial; or one node, such as a witness behind NAT, can only dial, or only be dialed."""
+
     name = "one side dials"
 
     def begin(self):
@@ -65,6 +69,7 @@ class OneSideDials(FirewallFault):
 
 class Forgetful(FirewallFault):
     """The firewall forgets connections after a few idle seconds, and at its start those of one node or all."""
+
     name = "forgetful firewall"
 
     def begin(self):
@@ -82,10 +87,14 @@ FIREWALL = (SmallPackets, OneSideDials, Forgetful)
 def must_commit(cluster):
     """Whether a majority can exchange entries, and one of its nodes can be elected.  A witness admits only the
     nodes that have every write, and that may be any one of them."""
-    majorities = [set(group) for group in itertools.combinations(cluster.running(), len(cluster.nodes) // 2 + 1)
-                  if all(cluster.network.carries_entries(a, b) for a, b in itertools.combinations(group, 2))]
-    return any(cluster.witness not in group for group in majorities) or \
-        all(any(node in group for group in majorities) for node in cluster.data_nodes())
+    majorities = [
+        set(group)
+        for group in itertools.combinations(cluster.running(), len(cluster.nodes) // 2 + 1)
+        if all(cluster.network.carries_entries(a, b) for a, b in itertools.combinations(group, 2))
+    ]
+    return any(cluster.witness not in group for group in majorities) or all(
+        any(node in group for group in majorities) for node in cluster.data_nodes()
+    )
 
 
 def failure_to_write(node, waited_s):
@@ -104,16 +113,21 @@ def expect_writes(run):
         return
     running = cluster.running()
     nodes = [node for node in running if not node.witness]
-    groups = [[node] for node in nodes
-              if all(cluster.network.carries_entries(node, other) for other in running if other is not node)]
+    groups = [
+        [node]
+        for node in nodes
+        if all(cluster.network.carries_entries(node, other) for other in running if other is not node)
+    ]
     for group in groups or [nodes]:
         for node in itertools.cycle(group):
             failure = failure_to_write(node, time.monotonic() - begun)
             if failure is None:
                 break
             if time.monotonic() - begun > run.step_s:
-                run.problem(f"a majority can exchange entries, but for {time.monotonic() - begun:.0f} s no write "
-                            f"succeeded through {' or '.join(each.name for each in group)}; last {failure}")
+                run.problem(
+                    f"a majority can exchange entries, but for {time.monotonic() - begun:.0f} s no write "
+                    f"succeeded through {' or '.join(each.name for each in group)}; last {failure}"
+                )
                 return
             time.sleep(0.1)
     run.count(RESUMED)

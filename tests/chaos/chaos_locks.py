@@ -1,7 +1,9 @@
 """Clients that compete for one lock during chaos: through REST, etcd's Lock service, and the recipe of etcd's clients.
 
 A client holds the lock from the response until it sends the release, but no longer than its lease was promised.  No two
-such times may overlap, and the fencing tokens must grow.  Requests are retried on other nodes, so copies of them meet."""
+such times may overlap, and the fencing tokens must grow.  Requests are retried on other nodes, so copies of them meet.
+"""
+
 import base64
 import collections
 import contextlib
@@ -15,7 +17,7 @@ from chaos_checker import Checker
 from support.chaos_cluster import seeded
 from support.cluster import HANG_S, wait_for
 
-NAME = "leased/lock" # the run waits until the keys under leased/ have expired
+NAME = "leased/lock"  # the run waits until the keys under leased/ have expired
 TTL_MAX_S = 60
 Hold = collections.namedtuple("Hold", "begin end token api")
 
@@ -34,7 +36,7 @@ class LeaseHolder(threading.Thread):
     def __init__(self, pool, rng):
         super().__init__(daemon=True)
         self.pool, self.rng, self.ttl = pool, rng, None
-        self.connections = {} # by slot
+        self.connections = {}  # by slot
 
     def attempt(self):
         raise NotImplementedError
@@ -64,8 +66,13 @@ class LeaseHolder(threading.Thread):
     def send(self, method, path, body=None, headers=None):
         cluster = self.pool.cluster
         for _ in range(3):
-            response = self.request(self.rng.choice(cluster.data_nodes()), method, path, body and json.dumps(body),
-                                    {**cluster.client_headers, **(headers or {})})
+            response = self.request(
+                self.rng.choice(cluster.data_nodes()),
+                method,
+                path,
+                body and json.dumps(body),
+                {**cluster.client_headers, **(headers or {})},
+            )
             if response is not None:
                 if response.status < 300:
                     return response.json()
@@ -94,8 +101,11 @@ class Contender(LeaseHolder):
 
     def rest(self):
         wait_ms = self.rng.choice((100, 1000 * self.ttl))
-        held = self.send("POST", f"/locks/{NAME}?ttl={self.ttl}s&wait={wait_ms}ms",
-                         headers={"Idempotency-Key": f"{self.rng.getrandbits(64):x}"})
+        held = self.send(
+            "POST",
+            f"/locks/{NAME}?ttl={self.ttl}s&wait={wait_ms}ms",
+            headers={"Idempotency-Key": f"{self.rng.getrandbits(64):x}"},
+        )
         self.lease = int(held["lease"], 16)
         return held["token"]
 
@@ -133,6 +143,7 @@ class Contender(LeaseHolder):
 
 class Locks(Checker):
     """with Locks(cluster, seed, slowdown, request_s) as locks: ...; locks.problems()"""
+
     APIS = "rest", "rest", "service", "recipe"
 
     def __init__(self, cluster, seed, slowdown, request_s):
@@ -143,8 +154,13 @@ class Locks(Checker):
     def wait_for_each_api(self, since):
         def served():
             return {hold.api for hold in self.holds if hold.begin > since}
-        wait_for("each API gets the lock after healing", lambda: served() == set(self.APIS),
-                 seconds=HANG_S + 200 * self.cluster.commit_s, progress=served)
+
+        wait_for(
+            "each API gets the lock after healing",
+            lambda: served() == set(self.APIS),
+            seconds=HANG_S + 200 * self.cluster.commit_s,
+            progress=served,
+        )
 
     def problems(self):
         for earlier, later in itertools.pairwise(sorted(self.holds)):

@@ -2,6 +2,7 @@
 
 Each runs in its own thread, concurrently with other faults.  A change is retried until it takes effect,
 and must make progress after healing."""
+
 import faulthandler
 import http.client
 import itertools
@@ -13,8 +14,8 @@ import time
 from chaos_faults import Fault
 from support.cluster import ask, wait_for
 
-REMOVED_STATUSES = (0, 77) # removed while running; or restarted after its removal
-ATTEMPT_S = 15 # after this time, a request is repeated on another node
+REMOVED_STATUSES = (0, 77)  # removed while running; or restarted after its removal
+ATTEMPT_S = 15  # after this time, a request is repeated on another node
 TAKE_OVER_S = 3
 VOTING = ("leader", "voter", "witness")
 LARGE_KEYS, LARGE_VALUE_SIZE = 24, 128 * 1024
@@ -38,8 +39,8 @@ class Membership:
         self.has_witness = self.cluster.witness is not None
         self.lock = threading.Lock()
         self.over = threading.Event()
-        self.steps = 0 # the progress of all changes
-        self.last = None # the last request and its result
+        self.steps = 0  # the progress of all changes
+        self.last = None  # the last request and its result
 
     def send(self, rng, method, path, body=None):
         """Sends the request to a random running node. Returns the response, or None."""
@@ -48,8 +49,9 @@ class Membership:
             return None
         node = rng.choice(running)
         try:
-            response = node.request(method, path, json.dumps(body) if body else None,
-                                    timeout=ATTEMPT_S + 8 * self.cluster.commit_s)
+            response = node.request(
+                method, path, json.dumps(body) if body else None, timeout=ATTEMPT_S + 8 * self.cluster.commit_s
+            )
             self.last = f"{method} {path} of {node.name}: {response}"
             return response
         except (OSError, http.client.HTTPException) as error:
@@ -72,8 +74,11 @@ class Membership:
         """(Name, raft address) to role.
         One address may have two members: a dead one and its replacement."""
         listed = self.listed()
-        return None if listed is None else \
-            {(member["name"] or "", member["raft_addr"]): member["role"] for member in listed}
+        return (
+            None
+            if listed is None
+            else {(member["name"] or "", member["raft_addr"]): member["role"] for member in listed}
+        )
 
     def pause(self):
         if self.over.wait(0.1):
@@ -86,14 +91,16 @@ class Membership:
 
     def wait_done(self, what, thread):
         """After healing: waits for the thread of a change."""
+
         def done():
             is_done = not thread.is_alive()
-            self.cluster.heal_all() # the thread may have isolated a node just now
+            self.cluster.heal_all()  # the thread may have isolated a node just now
             return is_done
+
         try:
             self.run.wait(f"'{what}' completes after healing", done, lambda: self.steps)
         except AssertionError as error:
-            faulthandler.dump_traceback() # shows what the thread waits for
+            faulthandler.dump_traceback()  # shows what the thread waits for
             raise AssertionError(f"{error}; members: {self.roles()}; last request: {self.last}") from None
 
     def is_settled(self, rng):
@@ -119,7 +126,7 @@ class Membership:
         """Takes the nodes down while writes have all their copies.  Another fault may intervene between the check and
         the kill, so only a commit without the nodes proves that the others have every write."""
         for attempt in itertools.count(1):
-            while not self.has_all_copies(): # not `until`: another attempt is no progress
+            while not self.has_all_copies():  # not `until`: another attempt is no progress
                 self.pause()
             self.cluster.take_down(nodes)
             end = time.monotonic() + attempt * TAKE_OVER_S + 20 * self.cluster.commit_s
@@ -154,8 +161,8 @@ class Membership:
             role = current and current.get((node.name, node.raft_addr))
             if promote and role == "learner":
                 self.send(rng, "POST", f"/cluster/members/{node.name}/promote")
-            return role in VOTING and \
-                (instead_of is None or (instead_of.name, instead_of.raft_addr) not in current)
+            return role in VOTING and (instead_of is None or (instead_of.name, instead_of.raft_addr) not in current)
+
         self.until(is_voter)
         return node
 
@@ -184,9 +191,10 @@ class Membership:
             # A new node's name may not have reached all members yet.
             self.send(rng, "DELETE", f"/cluster/members/{rng.choice((node.name, node.raft_addr))}")
             return False
+
         self.until(is_out)
         if not node.running() and node.expected_status is None and rng.random() < 0.5:
-            node.start() # it does not know that it was removed
+            node.start()  # it does not know that it was removed
         self.until(lambda: not node.running())
         if node.process.poll() not in REMOVED_STATUSES and not node.process.ended_by_us and not node.expected_status:
             self.run.problem(f"{node.name} was removed and ended with status {node.process.poll()}")
@@ -213,6 +221,7 @@ class Membership:
         def as_asked():
             current = self.roles()
             return current and sorted(current) == asked and set(current.values()) == roles
+
         try:
             wait_for("the members are as asked", as_asked)
         except AssertionError:
@@ -221,6 +230,7 @@ class Membership:
 
 class Background(Fault):
     """A fault that runs in its own thread."""
+
     healed = False
 
     def begin(self):
@@ -233,7 +243,7 @@ class Background(Fault):
             self.work()
         except RunEnded:
             pass
-        except Exception as error: # pylint: disable=broad-except
+        except Exception as error:
             self.run.problem(f"{self.name}: {error!r}")
 
     def work(self):
@@ -247,6 +257,7 @@ class Background(Fault):
 
 # ---- members
 
+
 class Change(Background):
     def work(self):
         members = self.run.membership
@@ -254,7 +265,7 @@ class Change(Background):
             begun = time.monotonic()
             self.change(members, self.own)
             members.settle(self.own)
-            if members.has_witness and len(self.cluster.nodes) > members.base: # the run is to test its own shape
+            if members.has_witness and len(self.cluster.nodes) > members.base:  # the run is to test its own shape
                 members.leave(self.own, self.any_member(self.own, 0))
                 members.settle(self.own)
             self.run.count("changes of the members finished")
@@ -316,6 +327,7 @@ class MemberReplaced(Change):
 
 class LeaderTransfer(Background):
     """The leadership is handed over on request; while nodes die it may stay where it is."""
+
     name = "leader transfer"
 
     def work(self):
@@ -329,6 +341,7 @@ class LeaderTransfer(Background):
 
 class TwoChanges(Background):
     """Two clients each add a learner that never starts. If both succeed, the second must have seen the first."""
+
     name = "two changes"
 
     def work(self):
@@ -338,8 +351,10 @@ class TwoChanges(Background):
             unused_addrs = self.cluster.unused_addrs
 
             def one(i, rng):
-                responses[i] = members.send(rng, "POST", "/cluster/members",
-                                         {"raft_addr": unused_addrs[i], "learner": True})
+                responses[i] = members.send(
+                    rng, "POST", "/cluster/members", {"raft_addr": unused_addrs[i], "learner": True}
+                )
+
             threads = [threading.Thread(target=one, args=(i, random.Random(self.own.random()))) for i in (0, 1)]
             for thread in threads:
                 thread.start()
@@ -354,8 +369,11 @@ class TwoChanges(Background):
         for response in responses:
             if response is not None and response.code() == "change_under_way":
                 self.run.count("changes refused since another was under way")
-        know_both = [response for response in accepted
-                     if {m["raft_addr"] for m in response.json()["members"]} >= set(unused_addrs)]
+        know_both = [
+            response
+            for response in accepted
+            if {m["raft_addr"] for m in response.json()["members"]} >= set(unused_addrs)
+        ]
         if len(accepted) == 2 and not know_both:
             self.run.problem(f"two changes at once were accepted: {responses}")
 
@@ -372,13 +390,16 @@ class TwoChanges(Background):
             for address in here if current is not None else []:
                 members.send(self.own, "DELETE", f"/cluster/members/{address}")
             return quiet > 3
+
         members.until(withdrawn)
 
 
 # ---- snapshots
 
+
 class SnapshotCut(Background):
     """A follower misses more than the log keeps, and while it fetches the state it or the sender dies."""
+
     name = "snapshot cut short"
 
     @staticmethod
@@ -425,6 +446,7 @@ class SnapshotCut(Background):
 
 class FallsBehind(Fault):
     """A follower stays down until it needs a snapshot, and then installs it."""
+
     name = "follower falls behind"
 
     def begin(self):
@@ -440,12 +462,18 @@ class FallsBehind(Fault):
 
 def wait_log_dropped(run):
     """Waits until the running nodes have dropped all entries that they have now, and the next one."""
+
     def indexes(name):
-        return [wait_for(f"{node.name} answers", node.status)[name]
-                for node in run.cluster.data_nodes() if node.running()]
+        return [
+            wait_for(f"{node.name} answers", node.status)[name] for node in run.cluster.data_nodes() if node.running()
+        ]
+
     last = max(indexes("log_last_index"))
-    run.wait(f"the logs drop entry {last + 1}", lambda: min(indexes("log_first_index")) > last + 1,
-             lambda: min(*indexes("log_last_index"), last + 2 * max(LOG_KEEPS)))
+    run.wait(
+        f"the logs drop entry {last + 1}",
+        lambda: min(indexes("log_first_index")) > last + 1,
+        lambda: min(*indexes("log_last_index"), last + 2 * max(LOG_KEEPS)),
+    )
 
 
 def write_large_values(node):

@@ -1,4 +1,5 @@
 """The options of a chaos run's nodes.  Features that work alone can fail together, so each run draws its own set."""
+
 import argparse
 import contextlib
 import os
@@ -11,8 +12,9 @@ from support.otlp_collector import Collector
 
 
 def holdfast(cluster, *words):
-    return subprocess.run([os.path.abspath(PROGRAM), *words], cwd=cluster.directory, check=True,
-                          capture_output=True, text=True).stdout
+    return subprocess.run(
+        [os.path.abspath(PROGRAM), *words], cwd=cluster.directory, check=True, capture_output=True, text=True
+    ).stdout
 
 
 def tls(cluster, _cleanup):
@@ -21,8 +23,11 @@ def tls(cluster, _cleanup):
     holdfast(cluster, "cert", "init")
     holdfast(cluster, "cert", "issue", "node", *{node.host for node in cluster.slots})
     cluster.tls = ssl.create_default_context(cafile=f"{cluster.directory}/ca.crt")
-    return [f"--cluster-key-file={cluster.directory}/cluster.key",
-            f"--tls-cert={cluster.directory}/node.crt", f"--tls-key={cluster.directory}/node.key"]
+    return [
+        f"--cluster-key-file={cluster.directory}/cluster.key",
+        f"--tls-cert={cluster.directory}/node.crt",
+        f"--tls-key={cluster.directory}/node.key",
+    ]
 
 
 def auth(cluster, _cleanup):
@@ -87,7 +92,7 @@ def admit_clients(cluster, leader):
     role = {"permissions": [{"prefix": "", "access": "write"}]}
     response = ask(leader, "PUT", "/auth/roles/client", role)
     assert response.status < 300, response
-    for number in range(10): # a request whose response was lost may have taken the name
+    for number in range(10):  # a request whose response was lost may have taken the name
         response = ask(leader, "POST", "/auth/tokens", {"name": f"client{number}", "roles": ["client"]})
         if response.status != 409:
             break

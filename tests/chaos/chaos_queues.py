@@ -1,7 +1,9 @@
 """Workers that share a semaphore and a job queue during chaos.  Some keep a slot or a claim until it expires.
 
-A worker holds a slot from the response until it sends the release, but no longer than the ttl from when it asked.  No more
-than SLOTS such times may overlap.  Finishing a job counts it; in the end, each submitted job must have the count 1."""
+A worker holds a slot from the response until it sends the release, but no longer than the ttl from when it asked.  No
+more than SLOTS such times may overlap.  Finishing a job counts it; in the end, each submitted job must have the count
+1."""
+
 import itertools
 import time
 
@@ -12,7 +14,7 @@ from support.cluster import HANG_S, wait_for
 
 WORKERS, SLOTS = 3, 2
 JOBS, DONE = "jobs/waiting/", "jobs/done/"
-SEMAPHORE, CLAIMS = "leased/slots/", "leased/claims/" # the run waits until the keys under leased/ have expired
+SEMAPHORE, CLAIMS = "leased/slots/", "leased/claims/"  # the run waits until the keys under leased/ have expired
 
 
 class Worker(LeaseHolder):
@@ -41,17 +43,24 @@ class Worker(LeaseHolder):
         deadline = time.monotonic() + 1.5 * self.ttl
         while is_late and time.monotonic() < deadline and not self.pool.draining and not self.pool.ended.wait(0.1):
             pass
-        self.txn([{"key": job["claim"], "revision": job["claim_revision"]}], {"type": "add", "key": DONE + job["value"]},
-                 {"type": "delete", "key": job["key"]}, {"type": "delete", "key": job["claim"]})
+        self.txn(
+            [{"key": job["claim"], "revision": job["claim_revision"]}],
+            {"type": "add", "key": DONE + job["value"]},
+            {"type": "delete", "key": job["key"]},
+            {"type": "delete", "key": job["claim"]},
+        )
 
     def hold_slot(self):
         asked = time.monotonic()
-        slot = self.txn([{"prefix": SEMAPHORE, "count": {"lt": SLOTS}}],
-                        {"type": "append", "prefix": SEMAPHORE, "value": "", "ttl": f"{self.ttl}s"}, may_wait=True)
+        slot = self.txn(
+            [{"prefix": SEMAPHORE, "count": {"lt": SLOTS}}],
+            {"type": "append", "prefix": SEMAPHORE, "value": "", "ttl": f"{self.ttl}s"},
+            may_wait=True,
+        )
         begin = time.monotonic()
         if slot is None:
             return
-        if self.rng.random() < 0.1: # it counts as held until it expires
+        if self.rng.random() < 0.1:  # it counts as held until it expires
             self.pool.holds.append((begin, asked + self.ttl))
             return
         self.pool.ended.wait(self.rng.uniform(0, 0.2))
@@ -77,14 +86,20 @@ class Queues(Checker):
     def problems(self, listing):
         """`listing(query)` reads keys.  A job that is submitted after the queue was empty is not counted."""
         submitted = set(self.submitted)
-        wait_for("all jobs are finished", lambda: not listing("&prefix=" + JOBS), seconds=HANG_S + 200 * self.cluster.commit_s,
-                 progress=lambda: len(listing("&prefix=" + JOBS)))
+        wait_for(
+            "all jobs are finished",
+            lambda: not listing("&prefix=" + JOBS),
+            seconds=HANG_S + 200 * self.cluster.commit_s,
+            progress=lambda: len(listing("&prefix=" + JOBS)),
+        )
         counts = {key.removeprefix(DONE): kv["value"] for key, kv in listing("&prefix=" + DONE).items()}
         for name in submitted | counts.keys():
             if counts.get(name) != "1":
                 yield f"job {name} was finished {counts.get(name, 0)} times"
         holders = 0
-        for at, change in sorted(edge for begin, end in [*self.holds] if begin < end for edge in ((begin, 1), (end, -1))):
+        for at, change in sorted(
+            edge for begin, end in [*self.holds] if begin < end for edge in ((begin, 1), (end, -1))
+        ):
             holders += change
             if holders > SLOTS:
                 yield f"the semaphore had {holders} holders at {at}"

@@ -1,7 +1,8 @@
 """Checks that a node which says that it is ready serves a read, once the faults have been unchanged for a while.
 
-A node needs time to notice a fault.  So the faults stay until /readyz and a read agree on every node, several times in a row.
-Only a node that keeps claiming to be ready while its reads fail is a problem."""
+A node needs time to notice a fault.  So the faults stay until /readyz and a read agree on every node, several times in
+a row.  Only a node that keeps claiming to be ready while its reads fail is a problem."""
+
 import http.client
 import time
 
@@ -9,7 +10,7 @@ from chaos_faults import ELECTION_S
 from chaos_members import ATTEMPT_S
 
 SERVED, UNREADY = "ready nodes served a read", "nodes were not ready"
-AGREEMENTS = 3 # in a row, because a single one may fall into an election
+AGREEMENTS = 3  # in a row, because a single one may fall into an election
 
 
 def is_ready(node):
@@ -40,7 +41,9 @@ def expect_ready_nodes_to_read(run):
         agreements = 0 if failures else agreements + 1
         waited = time.monotonic() - begun
         if failures and waited > run.step_s:
-            run.problem(f"the faults have been unchanged for {waited:.0f} s, but nodes pass /readyz and fail a read: {failures}")
+            run.problem(
+                f"the faults have been unchanged for {waited:.0f} s, but nodes pass /readyz and fail a read: {failures}"
+            )
             return []
     run.count(SERVED, len(ready))
     run.count(UNREADY, len(running) - len(ready))

@@ -1,6 +1,9 @@
 """Polls the revision at each address. It must never go backwards, whatever happens to the node.
 
-The header of etcd's Status also counts the writes that the node has answered but not yet applied. So it may be ahead of the others."""
+The header of etcd's Status also counts the writes that the node has answered but not yet applied. So it may be ahead of
+the others.
+"""
+
 import http.client
 import itertools
 import json
@@ -12,8 +15,12 @@ ETCD_STATUS = "/v3/maintenance/status"
 REQUESTS = (
     ("/status", "GET", None, lambda response: response.json()["revision"]),
     ("/livez", "GET", None, lambda response: response.headers["Holdfast-Revision"]),
-    ("/v3/kv/range", "POST", json.dumps({"key": "eA==", "serializable": True}),
-     lambda response: response.json()["header"]["revision"]),
+    (
+        "/v3/kv/range",
+        "POST",
+        json.dumps({"key": "eA==", "serializable": True}),
+        lambda response: response.json()["header"]["revision"],
+    ),
     (ETCD_STATUS, "POST", "{}", lambda response: response.json()["header"].get("revision")),
 )
 

@@ -1,5 +1,6 @@
-"""Second clusters, made by `holdfast recover` and `holdfast restore`.  A drill is a fault like any other, and must fence
-nothing.  A real recovery gives up writes, so it comes after a run's history has been checked."""
+"""Second clusters, made by `holdfast recover` and `holdfast restore`.  A drill is a fault like any other, and must
+fence nothing.  A real recovery gives up writes, so it comes after a run's history has been checked."""
+
 import http.client
 import os
 import shutil
@@ -31,6 +32,7 @@ def must_run(*words):
 
 class Drill(Background):
     """A copy of the cluster runs on another address, with the same secrets, while the other faults continue."""
+
     name = "drill"
 
     def work(self):
@@ -38,7 +40,7 @@ class Drill(Background):
         copy = Node(cluster, f"drill{self.own.getrandbits(32)}", cluster.ports.take(), cluster.ports.take())
         flags, backup = [*copy.flags(), "--peers="], copy.log_path + ".backup"
         members.until(lambda: save_backup(cluster, self.own.choice(cluster.data_nodes()), backup))
-        must_run("restore", backup, "--min-revision=1", *flags) # the nodes' clocks may be ahead
+        must_run("restore", backup, "--min-revision=1", *flags)  # the nodes' clocks may be ahead
         try:
             for _ in range(2):
                 copy.start("--insecure", *flags)
@@ -65,8 +67,11 @@ def found_cluster(run, rng, survivor):
     cluster, backup = run.cluster, os.path.join(run.cluster.directory, "last.backup")
     wait_for("a backup is made", lambda: save_backup(cluster, survivor, backup))
     cluster.take_down(cluster.nodes + cluster.leaving)
-    survivor.line = [flag for flag in survivor.flags() if flag.split("=")[0] in
-                     ("--id", "--raft-addr", "--http-addr", "--data-dir", "--insecure")]
+    survivor.line = [
+        flag
+        for flag in survivor.flags()
+        if flag.split("=")[0] in ("--id", "--raft-addr", "--http-addr", "--data-dir", "--insecure")
+    ]
     how = rng.choice(("recover", "restore"))
     run.log(f"{how}({survivor.name})")
     if how == "restore":
@@ -77,12 +82,12 @@ def found_cluster(run, rng, survivor):
 
 
 def supersede(run):
-    """The old members return in any order, some of them twice.  None may be elected, and all must be fenced for good.  Then
-    the operator goes back to the old cluster, which must have all of its data."""
+    """The old members return in any order, some of them twice.  None may be elected, and all must be fenced for good.
+    Then the operator goes back to the old cluster, which must have all of its data."""
     cluster, rng = run.cluster, seeded(run.seed, "supersede")
     survivor = rng.choice(cluster.data_nodes())
     old = [node for node in cluster.nodes if node is not survivor]
-    if len(old) < 2: # they are no majority
+    if len(old) < 2:  # they are no majority
         return
     holder = next(node for node in old if not node.witness)
     content = lasting_keys(run, holder)
@@ -93,8 +98,9 @@ def supersede(run):
             node.kill()
         node.start()
         # A member that has not met the new cluster yet would rightly help to elect a leader.
-        wait_for(f"{node.name} meets the new cluster",
-                 lambda node=node: "split" in (node.status() or {}).get("alarms", ()))
+        wait_for(
+            f"{node.name} meets the new cluster", lambda node=node: "split" in (node.status() or {}).get("alarms", ())
+        )
         time.sleep(rng.choice((0, 0.3)))
     for again in False, True:
         for node in old:

@@ -1,8 +1,9 @@
 """Checks that clients which wait on a node go on whenever a majority does.
 
-Before the faults of a round begin, a watch and a transaction wait for one key on every node.  Once the faults are steady,
-that key is written.  If that succeeds, each of those requests must end: with the key, or with an error that sends its
-client to another node."""
+Before the faults of a round begin, a watch and a transaction wait for one key on every node.  Once the faults are
+steady, that key is written.  If that succeeds, each of those requests must end: with the key, or with an error that
+sends its client to another node."""
+
 import contextlib
 import http.client
 import json
@@ -13,7 +14,7 @@ from support.cluster import wait_for
 from support.watcher import Watch
 
 RELEASED = "waiting clients went on"
-WAIT_S = 600 # the longest that a node allows
+WAIT_S = 600  # the longest that a node allows
 
 
 def watch(node, key):
@@ -40,7 +41,9 @@ class Waiter(threading.Thread):
 class Waiters:
     def __init__(self, run):
         self.run, self.key = run, f"awaited/{run.rounds}"
-        self.waiters = [Waiter(wait, node, self.key) for node in run.cluster.data_nodes() for wait in (watch, transaction)]
+        self.waiters = [
+            Waiter(wait, node, self.key) for node in run.cluster.data_nodes() for wait in (watch, transaction)
+        ]
 
     def write_through(self, node):
         with contextlib.suppress(OSError, http.client.HTTPException):

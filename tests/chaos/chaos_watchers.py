@@ -1,5 +1,6 @@
 """Clients that watch all keys during chaos, and move between nodes. Each must receive every revision once, in order,
 with the same events."""
+
 import contextlib
 import http.client
 import json
@@ -74,8 +75,11 @@ class Watchers(Checker):
 
     def catch_up(self):
         """Waits until every watcher has received every revision."""
-        revision = wait_for("the leader reports its revision",
-                            lambda: (self.cluster.wait_leader().status() or {}).get("revision"))
-        wait_for("the watchers have seen everything",
-                 lambda: self.problems or all(watcher.next > revision for watcher in self.threads),
-                 progress=lambda: min(watcher.next for watcher in self.threads))
+        revision = wait_for(
+            "the leader reports its revision", lambda: (self.cluster.wait_leader().status() or {}).get("revision")
+        )
+        wait_for(
+            "the watchers have seen everything",
+            lambda: self.problems or all(watcher.next > revision for watcher in self.threads),
+            progress=lambda: min(watcher.next for watcher in self.threads),
+        )

@@ -3,6 +3,7 @@ in the node's log, as an operator would, until the node is a member again.
 
 At most a minority of the voters is wiped at a time: the other disks hold every acknowledged write, even
 while their nodes are down.  With a witness that needs more care: see `Membership.prepare_loss`."""
+
 import os
 import re
 import shlex
@@ -41,7 +42,7 @@ class Wiped:
 
     def start(self):
         self.update_join_flag()
-        started = os.path.exists(self.node.log_path) # a member that was added may not have been
+        started = os.path.exists(self.node.log_path)  # a member that was added may not have been
         self.log_from = os.path.getsize(self.node.log_path) if started else 0
         self.node.start()
 
@@ -74,8 +75,10 @@ class Wiped:
         if self.node not in self.cluster.nodes:
             self.members.mark_member(self.node)
         if self.restore_flags:
-            self.node.line = self.usual # the original flags; the data directory takes precedence
-        self.run.count("wiped nodes that followed advice" if self.refused else "wiped nodes let in by their usual flags")
+            self.node.line = self.usual  # the original flags; the data directory takes precedence
+        self.run.count(
+            "wiped nodes that followed advice" if self.refused else "wiped nodes let in by their usual flags"
+        )
         return True
 
     def restart(self):
@@ -91,11 +94,13 @@ class Wiped:
         elif replace:
             self.node.line = [*without(self.node.line, "--replace="), replace[-1]]
             self.rejoin()
-        elif self.node.process.poll() in (self.node.expected_status or ()): # another fault broke the new disk
+        elif self.node.process.poll() in (self.node.expected_status or ()):  # another fault broke the new disk
             self.start()
         else:
-            raise AssertionError(f"{self.node.name} has lost its disk, ended with status "
-                                 f"{self.node.process.poll()} and does not say how it comes back: {output[-600:]}")
+            raise AssertionError(
+                f"{self.node.name} has lost its disk, ended with status "
+                f"{self.node.process.poll()} and does not say how it comes back: {output[-600:]}"
+            )
 
     def follow_advice(self, move, flags):
         subprocess.run(["sh", "-c", move + "true"], check=True)
@@ -133,7 +138,7 @@ class DiskWiped(Change):
 
     def change(self, members, rng):
         how = rng.choice((self.any_moment, self.only_copies, self.newcomer))
-        if not self.run.counts["only copies wiped"]: # the riskiest case is with the founding members
+        if not self.run.counts["only copies wiped"]:  # the riskiest case is with the founding members
             how = self.only_copies
         bring_back(self.run, how(members, rng))
 
@@ -156,12 +161,12 @@ class DiskWiped(Change):
         if leader not in nodes:
             return self.any_moment(members, rng)
         others = shuffled(rng, [node for node in nodes if node is not leader])
-        others.sort(key=lambda node: not node.is_founder) # under the id of its lost disk it might vote twice
-        others.sort(key=lambda node: not node.witness) # so less than half of the nodes with data are wiped
-        holders, lagging = others[:len(nodes) // 2], others[len(nodes) // 2:]
+        others.sort(key=lambda node: not node.is_founder)  # under the id of its lost disk it might vote twice
+        others.sort(key=lambda node: not node.witness)  # so less than half of the nodes with data are wiped
+        holders, lagging = others[: len(nodes) // 2], others[len(nodes) // 2 :]
         self.cluster.take_down(lagging)
         time.sleep(rng.uniform(0.5, 2) * ELECTION_S)
-        wiped = self.lose(rng, holders[:minority(self.cluster)])
+        wiped = self.lose(rng, holders[: minority(self.cluster)])
         self.cluster.take_down([leader])
         for one in wiped:
             one.start()

@@ -1,4 +1,5 @@
 """The faults that only a cluster with a witness has.  The witness also suffers most of the others."""
+
 import time
 
 from chaos_faults import ELECTION_S, PowerOne
@@ -11,6 +12,7 @@ MARKED = "commits that needed a mark"
 class SiteLost(Background):
     """Half of the nodes fail, so the others commit by marks.  Then the halves may swap: the nodes that return are a
     majority with the witness, and only its stored mark keeps them from serving their old state."""
+
     name = "site lost"
 
     def work(self):

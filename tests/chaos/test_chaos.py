@@ -2,6 +2,7 @@
 """Three real nodes under all kinds of faults: see chaos.py.  test_chaos_variants.py has the other clusters.
 
 HOLDFAST_CHAOS_ROUNDS: rounds of random faults (10)."""
+
 import unittest
 
 import chaos

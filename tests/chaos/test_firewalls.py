@@ -1,5 +1,6 @@
 """Each fault of chaos_firewall.py once, on an idle cluster.  The long runs of test_chaos.py mix them with the other
 faults, under load.  Needs root."""
+
 import unittest
 
 import chaos

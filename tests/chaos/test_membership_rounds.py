@@ -3,6 +3,7 @@ killed and links are cut.  The history must be linearizable, and the cluster as 
 
 HOLDFAST_MEMBER_ROUNDS: rounds of add, promote, remove (3; 100 in the long form).
 HOLDFAST_MEMBER_REPLACEMENTS: dead nodes that are replaced by one command (2; 20)."""
+
 import contextlib
 import http.client
 import json
@@ -101,8 +102,9 @@ class VoterSampler(threading.Thread):
                 except (OSError, http.client.HTTPException, ValueError):
                     continue
                 if reply.get("from_leader"):
-                    self.seen.add(frozenset((m["id"], m["role"] == "leaving") for m in reply["members"]
-                                            if m["role"] != "learner"))
+                    self.seen.add(
+                        frozenset((m["id"], m["role"] == "leaving") for m in reply["members"] if m["role"] != "learner")
+                    )
 
 
 class Rounds(chaos.Run):
@@ -111,13 +113,15 @@ class Rounds(chaos.Run):
         # Replacements come among the rounds.
         order = ["round"] * ROUNDS + ["replacement"] * REPLACEMENTS
         self.rng.shuffle(order)
-        wait_log_dropped(self) # so each new member needs a snapshot
+        wait_log_dropped(self)  # so each new member needs a snapshot
         for step, what in enumerate(order, 1):
             begun = time.monotonic()
             getattr(self, what)()
             self.count(what + "s")
-            self.log(f"{what} {self.counts[what + 's']}: {time.monotonic() - begun:.1f} s, now "
-                     f"{' '.join(node.name for node in self.cluster.nodes)}")
+            self.log(
+                f"{what} {self.counts[what + 's']}: {time.monotonic() - begun:.1f} s, now "
+                f"{' '.join(node.name for node in self.cluster.nodes)}"
+            )
             self.wait_count("requests succeed", lambda: self.pool.snapshot()["ok"], step * ANSWERS_PER_STEP)
 
     def faults(self):
@@ -125,11 +129,13 @@ class Rounds(chaos.Run):
 
     def guarded(self, change, *arguments, with_faults=True):
         """Runs a change, which must complete after the faults are healed."""
+
         def work():
             try:
                 change(self.rng, *arguments)
-            except Exception as error: # pylint: disable=broad-except
+            except Exception as error:
                 self.problem(f"{change.__name__}: {error!r}")
+
         thread = threading.Thread(target=work, daemon=True)
         lacks_faults = self.faults() < 1 + (self.counts["rounds"] + 1) // 2
         with Disruptor(self, seeded(self.rng.random()), lacks_faults) if with_faults else contextlib.nullcontext():
@@ -161,7 +167,7 @@ class Rounds(chaos.Run):
         if len(accepted) == 2 and self.still_leads(leader, term):
             self.problem("of two changes at once both were accepted")
         for node in accepted:
-            self.membership.mark_leaving(node) # it may have exited already
+            self.membership.mark_leaving(node)  # it may have exited already
         for node in accepted:
             self.guarded(self.membership.leave, node, with_faults=False)
         if len(accepted) == 2:
@@ -174,7 +180,7 @@ class Rounds(chaos.Run):
         """Those whose removal was accepted."""
         connections = [leader.connect() for _ in nodes]
         before = [connection.request("GET", "/status").json() for connection in connections][0]
-        leader.pause() # or the first change could be complete before the second is sent
+        leader.pause()  # or the first change could be complete before the second is sent
         os.waitid(os.P_PID, leader.process.pid, os.WSTOPPED)
         for connection, node in zip(connections, nodes):
             connection.http.request("DELETE", f"/cluster/members/{node.raft_addr}?timeout=60s")
@@ -223,7 +229,7 @@ class Rounds(chaos.Run):
 class MembershipRounds(unittest.TestCase):
     def test_membership_changes_stay_linearizable_under_kills_and_partitions(self):
         cluster = chaos.cluster_for(3, 6, LOG_KEEP)
-        cluster.extra += ("--http-threads=0",) # a thread that waits for a processor would separate two changes at once
+        cluster.extra += ("--http-threads=0",)  # a thread that waits for a processor would separate two changes at once
         problems = chaos.execute_on(cluster, lambda cluster: Rounds(cluster, 0, SEED, (), short_log=True))
         self.assertEqual(problems, [])
 

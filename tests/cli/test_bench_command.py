@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """holdfast bench on real nodes: its counts are accurate, and it deletes its keys."""
+
 import json
 import os
 import pty
@@ -27,8 +28,9 @@ def command(cluster, *flags):
 
 def begin(test, cluster, *flags, **more):
     """Starts the benchmark without waiting for it."""
-    process = subprocess.Popen(command(cluster, *flags), **{"stdout": subprocess.PIPE, "stderr": subprocess.PIPE,
-                                                             "text": True, **more})
+    process = subprocess.Popen(
+        command(cluster, *flags), **{"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, **more}
+    )
     test.addCleanup(process.communicate)
     test.addCleanup(process.kill)
     return process
@@ -44,8 +46,10 @@ def count(node, prefix=""):
 
 def wait_writes(node, n):
     """Waits for n more revisions."""
+
     def revision():
         return ask(node, "GET", "/kv?prefix=none&count_only=1").json()["revision"]
+
     target = revision() + n
     wait_for(f"{n} more writes are applied", lambda: revision() >= target, progress=revision)
 
@@ -143,8 +147,8 @@ class Loads(SharedCluster, ResultChecks):
 
     def test_stale_reads_are_spread_over_the_nodes(self):
         def reads():
-            return [node.request("GET", "/stats").json()["latency_us"]["read"]["count"]
-                    for node in self.cluster.nodes]
+            return [node.request("GET", "/stats").json()["latency_us"]["read"]["count"] for node in self.cluster.nodes]
+
         before = reads()
         # Clients take the next request when they are free.  Without a rate, two nodes could serve all of them
         # while the third waits for a processor.
@@ -169,8 +173,7 @@ class Loads(SharedCluster, ResultChecks):
 
     def test_the_requested_rate_is_kept(self):
         result = self.run_json("--rate=200", "--requests=300")
-        self.assertEqual((result["rate_wanted_per_second"], result["succeeded"], result["unsent"]),
-                         (200, 300, 0))
+        self.assertEqual((result["rate_wanted_per_second"], result["succeeded"], result["unsent"]), (200, 300, 0))
         self.assertGreaterEqual(result["elapsed_us"], 1490000)  # the last is due then
 
     def test_latency_is_measured_from_the_scheduled_time(self):
@@ -188,10 +191,11 @@ class Loads(SharedCluster, ResultChecks):
 
     def test_text_output_shows_the_results(self):
         ran = bench(self.cluster, "--load=mixed", "--requests=1000", "--seed=3")
-        self.assertEqual((ran.returncode, ran.stderr),
-                         (0, 'writes keys under "bench/", and deletes them at the end\n'))
-        self.assertTrue(ran.stdout.startswith('mixed, 8 clients, 500 keys, values of 256 B, seed 3\n'
-                                              'created 500 keys in '), ran.stdout)
+        self.assertEqual((ran.returncode, ran.stderr), (0, 'writes keys under "bench/", and deletes them at the end\n'))
+        self.assertTrue(
+            ran.stdout.startswith("mixed, 8 clients, 500 keys, values of 256 B, seed 3\ncreated 500 keys in "),
+            ran.stdout,
+        )
         self.assertRegex(ran.stdout, r"(?m)^1000 requests succeeded in [\d.]+m?s, [\d.]+/s$")
         self.assertRegex(ran.stdout, r"(?m)^0 failed, (1 retry|\d+ retries)$")
         self.assertRegex(ran.stdout, r"(?m)^LATENCY +REQUESTS +MEAN +P50 +P90 +P99 +P99.9 +MAX$")
@@ -202,7 +206,7 @@ class Loads(SharedCluster, ResultChecks):
         self.assertTrue(ran.stdout.endswith("deleted 500 keys\n"))
 
     def test_a_custom_key_prefix_is_used(self):
-        prefix = "load \"1\"/\u00e4"
+        prefix = 'load "1"/\u00e4'
         ran = bench(self.cluster, "--requests=50", "--keep-keys", f"--prefix={prefix}", "--output=json")
         self.assertEqual(ran.returncode, 0, ran.stderr)
         result = json.loads(ran.stdout)
@@ -238,11 +242,16 @@ class Loads(SharedCluster, ResultChecks):
             self.node.request("DELETE", f"/kv/{key}")
 
     def test_invalid_flags_are_rejected_before_any_write(self):
-        for flags, output in ((["--clients=0"], "--clients"), (["--keys=10000001"], "--keys"),
-                            (["--nonsense"], 'has no flag --nonsense'), (["--load=x"], "--load"),
-                            (["--seconds=now"], "--seconds"), (["--prefix="], "an empty prefix"),
-                            (["--prefix=" + 8185 * "p"], "--prefix has more than 8184 bytes"),
-                            (["--load=batch", "--batch=100", "--value-size=1MiB"], "it is at most 1")):
+        for flags, output in (
+            (["--clients=0"], "--clients"),
+            (["--keys=10000001"], "--keys"),
+            (["--nonsense"], "has no flag --nonsense"),
+            (["--load=x"], "--load"),
+            (["--seconds=now"], "--seconds"),
+            (["--prefix="], "an empty prefix"),
+            (["--prefix=" + 8185 * "p"], "--prefix has more than 8184 bytes"),
+            (["--load=batch", "--batch=100", "--value-size=1MiB"], "it is at most 1"),
+        ):
             with self.subTest(flags=flags):
                 ran = bench(self.cluster, *flags)
                 self.assertEqual((ran.returncode, ran.stdout, ran.stderr.count("\n")), (2, "", 1))
@@ -254,8 +263,13 @@ class Loads(SharedCluster, ResultChecks):
 
     def test_bench_runs_in_the_shell(self):
         endpoints = ",".join(node.url for node in self.cluster.nodes)
-        ran = subprocess.run([PROGRAM, "shell", f"--endpoints={endpoints}"], capture_output=True, text=True,
-                             input="bench --requests=50 --keys=10 --timeout=60s\nget a\n", timeout=HANG_S)
+        ran = subprocess.run(
+            [PROGRAM, "shell", f"--endpoints={endpoints}"],
+            capture_output=True,
+            text=True,
+            input="bench --requests=50 --keys=10 --timeout=60s\nget a\n",
+            timeout=HANG_S,
+        )
         self.assertEqual(ran.returncode, 0, ran.stderr)
         self.assertIn("50 requests succeeded", ran.stdout)
         self.assertTrue(ran.stdout.endswith("keys\na\n"), ran.stdout)
@@ -300,8 +314,13 @@ class Loads(SharedCluster, ResultChecks):
                     return True
             return re.search(pattern, output)
 
-        wait_for("the progress is shown", lambda: shown(rb"\r\d+ of 600 s  \d+/s  p50 [\d.]+\S+  p99 [\d.]+\S+  "
-                                                        rb"failed 0\x1b\[K"))
+        wait_for(
+            "the progress is shown",
+            lambda: shown(
+                rb"\r\d+ of 600 s  \d+/s  p50 [\d.]+\S+  p99 [\d.]+\S+  "
+                rb"failed 0\x1b\[K"
+            ),
+        )
         process.send_signal(signal.SIGINT)
         wait_for("it says that it ends", lambda: shown(rb"\nstopping; interrupt again to exit immediately"))
         out, _ = process.communicate(timeout=HANG_S)
@@ -362,7 +381,7 @@ class Failures(unittest.TestCase, ResultChecks):
         with ChaosCluster(3) as cluster:
             leader = cluster.wait_ready()
             behind = next(node for node in cluster.nodes if node is not leader)
-            cluster.network.command(f"rate {leader.number} {behind.number} 1000") # kB/s
+            cluster.network.command(f"rate {leader.number} {behind.number} 1000")  # kB/s
             ran = bench(cluster, "--load=get", "--consistency=stale", "--keys=5000", "--requests=300")
             self.assertEqual(ran.returncode, 0, ran.stdout)
 
@@ -379,8 +398,13 @@ class Failures(unittest.TestCase, ResultChecks):
             process.send_signal(signal.SIGINT)
             _, err = process.communicate(timeout=HANG_S)
             self.assertEqual(process.returncode, -signal.SIGINT)
-            self.assertTrue(err.endswith("holdfast: aborted; keys may be left under \"bench/\"; to delete "
-                                         "them: holdfast delete --prefix=bench/\n"), err)
+            self.assertTrue(
+                err.endswith(
+                    'holdfast: aborted; keys may be left under "bench/"; to delete '
+                    "them: holdfast delete --prefix=bench/\n"
+                ),
+                err,
+            )
 
     def test_a_stall_shows_in_the_latency_at_a_fixed_rate(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
@@ -418,7 +442,7 @@ class Failures(unittest.TestCase, ResultChecks):
             cluster.nodes[0].kill()
             with socket.create_server(("127.0.0.1", cluster.nodes[0].http_port)) as listener:
                 listener.settimeout(HANG_S)
-                listener.accept()[0].close() # a request is under way, and will fail
+                listener.accept()[0].close()  # a request is under way, and will fail
             process.send_signal(signal.SIGINT)
             out, err = process.communicate(timeout=HANG_S)
             self.assertEqual(process.returncode, 3, err)

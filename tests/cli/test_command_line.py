@@ -1,4 +1,5 @@
 """The command line as a whole: commands, help, versions, and the manual that names every flag."""
+
 import contextlib
 import json
 import os
@@ -15,8 +16,14 @@ setUpModule = ram_disk.use_in_module
 
 
 def run(*arguments, stdin="", environment=None):
-    ran = subprocess.run([PROGRAM, *arguments], capture_output=True, text=True, input=stdin,
-                         timeout=HANG_S, env={**os.environ, **(environment or {})})
+    ran = subprocess.run(
+        [PROGRAM, *arguments],
+        capture_output=True,
+        text=True,
+        input=stdin,
+        timeout=HANG_S,
+        env={**os.environ, **(environment or {})},
+    )
     return ran.returncode, ran.stdout, ran.stderr
 
 
@@ -37,13 +44,25 @@ class Commands(unittest.TestCase):
         for way in (["help"], ["--help"], ["-help"], ["-h"]):
             code, out, _ = run(*way)
             self.assertEqual(code, 0)
-            for command in ("server", "get", "put", "delete", "list", "batch", "status", "info", "bench",
-                            "shell", "demo", "version", "help"):
+            for command in (
+                "server",
+                "get",
+                "put",
+                "delete",
+                "list",
+                "batch",
+                "status",
+                "info",
+                "bench",
+                "shell",
+                "demo",
+                "version",
+                "help",
+            ):
                 self.assertRegex(out, rf"(?m)^  {command} ")
 
     def test_each_command_has_help(self):
-        for command in ("server", "get", "put", "delete", "list", "batch", "status", "info", "bench",
-                        "shell", "demo"):
+        for command in ("server", "get", "put", "delete", "list", "batch", "status", "info", "bench", "shell", "demo"):
             with self.subTest(command=command):
                 for way in (["help", command], [command, "--help"]):
                     code, out, err = run(*way)
@@ -74,8 +93,10 @@ class Commands(unittest.TestCase):
             down.kill()
             code, out, err = run("reload", "--output=json", environment=cluster.client_environment())
             self.assertEqual(code, 3, err)
-            self.assertEqual({node["node"]: "error" in node for node in json.loads(out)["nodes"]},
-                             {node.http_addr: node is down for node in cluster.nodes})
+            self.assertEqual(
+                {node["node"]: "error" in node for node in json.loads(out)["nodes"]},
+                {node.http_addr: node is down for node in cluster.nodes},
+            )
 
     def test_help_exists_for_the_help_and_version_commands(self):
         for way in (["help", "--help"], ["help", "-h"], ["--help", "help"]):
@@ -93,19 +114,24 @@ class Commands(unittest.TestCase):
         self.assertIn("usage:", out)
 
     def test_unknown_commands_and_modes_get_a_hint(self):
-        for arguments, expected_text in ((["sevrer"], 'did you mean "server"?'), (["quit"], "holdfast help"),
-                                (["rm", "k"], "use: holdfast delete"), (["keys"], "holdfast list --keys-only"),
-                                (["put", "k"], "put takes KEY VALUE|-; see: holdfast help put"),
-                                (["put", "k", "a", "b"], "needs quotes"),
-                                (["-mode=servr"], "server, client or demo"),
-                                (["-id=node1"], "a command is required"),
-                                (["compact", "3"], "compact takes --to=WHEN"),
-                                (["--output", "json", "gte", "k"], 'did you mean "get"?'),
-                                (["put", "k", "-x"], "put -- before"),
-                                (["demo", "--tuor"], "did you mean --tour?"),
-                                (["demo", "--nodes=0"], "from 1 to 7"), (["version", "x"], "unexpected argument"),
-                                (["demo", "--tour", "--nodes=1"], "--nodes=3"),
-                                (["get", "--ouput=json", "k"], "")):
+        for arguments, expected_text in (
+            (["sevrer"], 'did you mean "server"?'),
+            (["quit"], "holdfast help"),
+            (["rm", "k"], "use: holdfast delete"),
+            (["keys"], "holdfast list --keys-only"),
+            (["put", "k"], "put takes KEY VALUE|-; see: holdfast help put"),
+            (["put", "k", "a", "b"], "needs quotes"),
+            (["-mode=servr"], "server, client or demo"),
+            (["-id=node1"], "a command is required"),
+            (["compact", "3"], "compact takes --to=WHEN"),
+            (["--output", "json", "gte", "k"], 'did you mean "get"?'),
+            (["put", "k", "-x"], "put -- before"),
+            (["demo", "--tuor"], "did you mean --tour?"),
+            (["demo", "--nodes=0"], "from 1 to 7"),
+            (["version", "x"], "unexpected argument"),
+            (["demo", "--tour", "--nodes=1"], "--nodes=3"),
+            (["get", "--ouput=json", "k"], ""),
+        ):
             with self.subTest(arguments=arguments):
                 code, _, err = run(*arguments)
                 self.assertEqual(code, 2, err)
@@ -120,8 +146,11 @@ class Commands(unittest.TestCase):
             for flag, value in flags.items():
                 first, expected = seen.setdefault(flag, (command, value))
                 self.assertEqual(value, expected, f"{flag} of {command} and of {first}")
-            for sign, needed in (("[PREFIX]", ["--prefix"]), ("  --prefix=", ["--percent"]),
-                                 ("  --endpoints=", ["--timeout", "--token-file", "--cacert"])):
+            for sign, needed in (
+                ("[PREFIX]", ["--prefix"]),
+                ("  --prefix=", ["--percent"]),
+                ("  --endpoints=", ["--timeout", "--token-file", "--cacert"]),
+            ):
                 if sign in text:
                     self.assertLessEqual(set(needed), set(flags), f"{command} has {sign}")
         self.assertIn("--prefix", seen)
@@ -132,7 +161,9 @@ class Commands(unittest.TestCase):
         self.assertRegex(out, r"holdfast \d+\.\d+\.\d+\nlmdb \d.*\nlibevent \d.*\nlibcurl \d")
 
     def test_help_leaves_out_the_flags_for_tuning(self):
-        short, full = (set(re.findall(r"(?m)^  (--[a-z-]+)", run("server", way)[1])) for way in ("--help", "--help-all"))
+        short, full = (
+            set(re.findall(r"(?m)^  (--[a-z-]+)", run("server", way)[1])) for way in ("--help", "--help-all")
+        )
         self.assertEqual(short - full, {"--help-all"})
         self.assertIn("--linger", full - short)
         self.assertIn("--peers", short)
@@ -178,8 +209,11 @@ class Client(SharedCluster):
 
     def test_flags_may_precede_the_command(self):
         endpoints = self.environment["HOLDFAST_ENDPOINTS"]
-        for flags in ([f"--endpoints={endpoints}"], ["--endpoints", endpoints, "--output", "text"],
-                      ["-timeout=5s", "--only-endpoints", f"-endpoints={endpoints}"]):
+        for flags in (
+            [f"--endpoints={endpoints}"],
+            ["--endpoints", endpoints, "--output", "text"],
+            ["-timeout=5s", "--only-endpoints", f"-endpoints={endpoints}"],
+        ):
             with self.subTest(flags=flags):
                 code, out, err = run(*flags, "set", "a", "1")
                 self.assertEqual(code, 0, err)
@@ -188,8 +222,11 @@ class Client(SharedCluster):
 
     def test_negative_numbers_are_not_flags(self):
         for value in ("-5", "-0.5", "-.5", "-1e9"):
-            for words in (["put", "number", value], ["put", "--timeout=5s", value, "x", "--output=json"],
-                          ["batch", "set", "number", value]):
+            for words in (
+                ["put", "number", value],
+                ["put", "--timeout=5s", value, "x", "--output=json"],
+                ["batch", "set", "number", value],
+            ):
                 code, _, err = run(*words, environment=self.environment)
                 self.assertEqual(code, 0, err)
             self.assertEqual(run("get", "number", environment=self.environment)[1], value + "\n")
@@ -226,18 +263,28 @@ class Client(SharedCluster):
     def test_no_command_replaces_anything_but_a_regular_file(self):
         folder = os.path.join(self.cluster.directory, "files")
         os.mkdir(folder)
-        for words in ["keygen", f"{folder}/key"], ["cert", "init", f"--dir={folder}"], ["cert", "issue", f"--dir={folder}", "a"]:
+        for words in (
+            ["keygen", f"{folder}/key"],
+            ["cert", "init", f"--dir={folder}"],
+            ["cert", "issue", f"--dir={folder}", "a"],
+        ):
             self.assertEqual(run(*words)[0], 0)
         backup = ["backup", f"{folder}/b", "--force", f"--endpoints={self.cluster.nodes[0].url}"]
         kinds = {"a symbolic link": lambda path: os.symlink(path + ".real", path), "a pipe": os.mkfifo}
         if os.geteuid() == 0:
-            with contextlib.suppress(PermissionError): # a container may forbid it
+            with contextlib.suppress(PermissionError):  # a container may forbid it
                 os.mknod(f"{folder}/null", stat.S_IFCHR | 0o600, os.stat("/dev/null").st_rdev)
                 kinds["a device"] = lambda path: os.link(f"{folder}/null", path)
         cases = [(name, kind, backup) for name in ("b", "b.part", "b.sha256") for kind in kinds]
-        cases += [(name, "a symbolic link", words) for name, words in (
-            ("key", ["keygen", "--add", f"{folder}/key"]), ("ca.crt", ["cert", "init", "--renew", f"--dir={folder}"]),
-            ("a.crt", ["cert", "issue", "--renew", f"--dir={folder}", "a"]), ("ca.crl", ["cert", "revoke", f"--dir={folder}", "a"]))]
+        cases += [
+            (name, "a symbolic link", words)
+            for name, words in (
+                ("key", ["keygen", "--add", f"{folder}/key"]),
+                ("ca.crt", ["cert", "init", "--renew", f"--dir={folder}"]),
+                ("a.crt", ["cert", "issue", "--renew", f"--dir={folder}", "a"]),
+                ("ca.crl", ["cert", "revoke", f"--dir={folder}", "a"]),
+            )
+        ]
         for name, kind, words in cases:
             with self.subTest(name, kind=kind):
                 path = f"{folder}/{name}"
@@ -253,8 +300,10 @@ class Client(SharedCluster):
                 self.assertEqual((code, after), (2, before), errors)
                 self.assertIn(f"{path} is {kind}, not a regular file", errors)
 
-        os.mkfifo(f"{folder}/.holdfast_history") # opening it would block the shell
-        status, _ = run_on_terminal("shell", backup[-1], typed="get a\nquit\n", env={**os.environ, "HOME": folder, "TERM": "dumb"})
+        os.mkfifo(f"{folder}/.holdfast_history")  # opening it would block the shell
+        status, _ = run_on_terminal(
+            "shell", backup[-1], typed="get a\nquit\n", env={**os.environ, "HOME": folder, "TERM": "dumb"}
+        )
         self.assertEqual(status, 0)
 
     def test_health_is_one_line(self):
@@ -270,15 +319,29 @@ class AllKeys(unittest.TestCase):
     def test_every_client_needs_an_explicit_word_to_change_all_keys(self):
         with Cluster(1) as cluster, cluster.client() as db:
             at = {"HOLDFAST_ENDPOINTS": cluster.wait_ready().url}
-            to_empty = ["--to=1", "--yes"] # the store was empty at revision 1
+            to_empty = ["--to=1", "--yes"]  # the store was empty at revision 1
             db.put("key", "")
-            for words in (["delete", "--prefix="], ["delete"], ["delete", "--all", "key"], ["delete", "--all", "--prefix=a"],
-                          ["revert", "--prefix=", *to_empty], ["revert", "", *to_empty], ["revert", *to_empty],
-                          ["delete", "-a"], ["delete", "--al"], ["revert", "-a", *to_empty],
-                          ["batch", "delete-prefix", ""], ["txn", "then", "delete-prefix", ""], ["batch", "pop", ""]):
+            for words in (
+                ["delete", "--prefix="],
+                ["delete"],
+                ["delete", "--all", "key"],
+                ["delete", "--all", "--prefix=a"],
+                ["revert", "--prefix=", *to_empty],
+                ["revert", "", *to_empty],
+                ["revert", *to_empty],
+                ["delete", "-a"],
+                ["delete", "--al"],
+                ["revert", "-a", *to_empty],
+                ["batch", "delete-prefix", ""],
+                ["txn", "then", "delete-prefix", ""],
+                ["batch", "pop", ""],
+            ):
                 self.assertEqual(run(*words, environment=at)[0], 2, words)
-            for command, text in (("batch", "delete --prefix="), ("batch", '{"operations":[{"type":"delete_prefix","prefix":""}]}'),
-                                  ("txn", '{"then":[{"type":"get","key":"a"},{"type":"delete_prefix","prefix_b64":""}]}')):
+            for command, text in (
+                ("batch", "delete --prefix="),
+                ("batch", '{"operations":[{"type":"delete_prefix","prefix":""}]}'),
+                ("txn", '{"then":[{"type":"get","key":"a"},{"type":"delete_prefix","prefix_b64":""}]}'),
+            ):
                 code, _, errors = run(command, stdin=text, environment=at)
                 self.assertEqual((code, "delete-all" in errors), (2, True), errors)
             code, _, errors = run("batch", stdin='{"operations":[{"type":"pop","prefix":""}]}', environment=at)
@@ -295,10 +358,15 @@ class AllKeys(unittest.TestCase):
             self.assertRaises(ValueError, db.revert, to=1)
             self.assertEqual(run("delete", "--all", "--dry-run", environment=at)[1], "would delete 2 keys\n")
 
-            for delete in (lambda: run("delete", "--all", environment=at), lambda: run("revert", "--all", *to_empty, environment=at),
-                           lambda: self.assertIn("delete-all: deleted 1\n", run("batch", "delete-all", environment=at)[1]),
-                           lambda: run("txn", "then", "delete-all", "get", "key", environment=at),
-                           db.delete_all, lambda: db.batch([holdfast.op.delete_all()]), lambda: db.revert(all_keys=True, to=1)):
+            for delete in (
+                lambda: run("delete", "--all", environment=at),
+                lambda: run("revert", "--all", *to_empty, environment=at),
+                lambda: self.assertIn("delete-all: deleted 1\n", run("batch", "delete-all", environment=at)[1]),
+                lambda: run("txn", "then", "delete-all", "get", "key", environment=at),
+                db.delete_all,
+                lambda: db.batch([holdfast.op.delete_all()]),
+                lambda: db.revert(all_keys=True, to=1),
+            ):
                 db.put("key", "")
                 delete()
                 self.assertEqual(db.count(), 0)
@@ -323,7 +391,10 @@ class Outage(unittest.TestCase):
             address = f"127.0.0.1:{cluster.ports.take()}"
             self.assertEqual(run("member", "add", address, environment=environment)[0], 0)
             code, out, err = run("defrag", environment=environment)
-            self.assertEqual((code, err), (3, f"{address}: skipped, because it has not joined the cluster yet; see: holdfast doctor\n"))
+            self.assertEqual(
+                (code, err),
+                (3, f"{address}: skipped, because it has not joined the cluster yet; see: holdfast doctor\n"),
+            )
             self.assertIn("node1: from ", out)
 
     def test_commands_report_a_lost_quorum_and_a_lost_cluster(self):
@@ -336,14 +407,20 @@ class Outage(unittest.TestCase):
             with cluster.client() as db:
                 wait_for("the second command waits", lambda: db.count("job/") == 2)
             lost.kill()
-            wait_for("no leader is known", lambda: (status := left.status()) and not status["leader"] and status["unreachable"])
+            wait_for(
+                "no leader is known",
+                lambda: (status := left.status()) and not status["leader"] and status["unreachable"],
+            )
             for command in "member", "info":
                 _, out, err = run(command, environment=environment)
                 self.assertRegex(out, rf"(?m)^{lost.name} .* down ")
                 self.assertRegex(out, rf"(?m)^{left.name} .* unknown ")
                 self.assertIn("no leader", err)
             self.assertIn("have no leader", run("status", environment=environment)[2])
-            self.assertIn(f"{lost.http_addr}: skipped, because it does not answer", run("defrag", "--timeout=3s", environment=environment)[2])
+            self.assertIn(
+                f"{lost.http_addr}: skipped, because it does not answer",
+                run("defrag", "--timeout=3s", environment=environment)[2],
+            )
             code, out, err = run("health", environment=environment)
             self.assertEqual(code, 3, err)
             self.assertRegex(out, r"is unhealthy: .*holdfast doctor\n\Z", err)

@@ -31,15 +31,24 @@ expect() { # what is offered, then the words
 commands=$("$program" help | sed -n 's/^  \([a-z]*\)  *[a-z].*/\1/p' | sort -u)
 offered=$(offer holdfast "")
 for command in $commands; do
-    [[ " $offered" == *" $command "* ]] || { echo "command $command is not completed"; failed=1; }
+    [[ " $offered" == *" $command "* ]] || {
+        echo "command $command is not completed"
+        failed=1
+    }
     flags=$("$program" "$command" --help 2>/dev/null | grep -o -- '--[a-z][a-z-]*=\{0,1\}' | sort -u)
     known=$(words=("$program") && _holdfast_flags "$command" | tr '\n' ' ')
     for flag in $flags; do
         [[ " $known " == *" ${flag%=}"[=\ ]* ]] ||
-            { echo "flag $flag of $command is not completed"; failed=1; }
+            {
+                echo "flag $flag of $command is not completed"
+                failed=1
+            }
     done
 done
-[[ $(wc -w <<<"$commands") -ge 10 ]] || { echo "the program lists too few commands: $commands"; failed=1; }
+[[ $(wc -w <<<"$commands") -ge 10 ]] || {
+    echo "the program lists too few commands: $commands"
+    failed=1
+}
 
 # ---- values
 expect "json " holdfast get --output = j
@@ -59,7 +68,10 @@ END
 chmod +x "$dir/fake"
 expect "app/1 app/2 " "$dir/fake" get --endpoints = db1:80 app/
 asked=$(cat "$dir/asked")
-[[ $asked == "list --keys-only "*" --delimiter=/ --endpoints=db1:80 -- app/" ]] || { echo "asked: $asked"; failed=1; }
+[[ $asked == "list --keys-only "*" --delimiter=/ --endpoints=db1:80 -- app/" ]] || {
+    echo "asked: $asked"
+    failed=1
+}
 expect "app/1 app/2 " "$dir/fake" put ""
 expect "app/1 app/2 " "$dir/fake" --timeout=1s set ""
 expect " " "$dir/fake" put app/1 "" # the value

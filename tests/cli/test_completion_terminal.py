@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Completion in an interactive bash: tab inserts the exact key, whatever it contains, and never executes part of it."""
+
 import os
 import pty
 import select
@@ -23,7 +24,7 @@ fi
 
 
 def encode(key):
-    return "".join(chr(c) if 0x20 < c < 0x7f and c != 0x25 else f"%{c:02X}" for c in key.encode())
+    return "".join(chr(c) if 0x20 < c < 0x7F and c != 0x25 else f"%{c:02X}" for c in key.encode())
 
 
 class Bash:
@@ -31,8 +32,11 @@ class Bash:
         self.dir = tempfile.mkdtemp(prefix="holdfast-bash-")
         self.write("holdfast", FAKE)
         os.chmod(os.path.join(self.dir, "holdfast"), 0o755)
-        self.write("rc", f"PS1='ready> '\ncd '{self.dir}'\nPATH='{self.dir}':$PATH\nbind 'set bell-style none'\n"
-                         f"source '{os.path.abspath(TOP)}/completion/holdfast'\n")
+        self.write(
+            "rc",
+            f"PS1='ready> '\ncd '{self.dir}'\nPATH='{self.dir}':$PATH\nbind 'set bell-style none'\n"
+            f"source '{os.path.abspath(TOP)}/completion/holdfast'\n",
+        )
         self.pid, self.terminal = pty.fork()
         if self.pid == 0:
             os.environ.update(TERM="dumb", HOME=self.dir, LC_ALL="C.UTF-8")
@@ -50,7 +54,7 @@ class Bash:
             ready, _, _ = select.select([self.terminal], [], [], max(0, deadline - time.monotonic()))
             assert ready, f"{text!r} did not come; on the screen: {self.screen!r}"
             self.screen += os.read(self.terminal, 65536).decode(errors="replace")
-        self.screen = self.screen[self.screen.index(text) + len(text):]
+        self.screen = self.screen[self.screen.index(text) + len(text) :]
 
     def type_line(self, line):
         """The arguments that holdfast gets when this is typed."""
@@ -71,8 +75,24 @@ class Bash:
 
 
 class Completion(unittest.TestCase):
-    KEYS = ("zz;echo pwned>pwned", "zz$(touch pwned)", "zz`touch pwned`", "zz a 'b' \"c\"", "zz\\n", "zz&touch pwned",
-            "zz:1", "zz=1", "zz@1", "zzä", "zz/1", "zz%41", "zz*", "zz'", 'zz"', "zz\n1")
+    KEYS = (
+        "zz;echo pwned>pwned",
+        "zz$(touch pwned)",
+        "zz`touch pwned`",
+        "zz a 'b' \"c\"",
+        "zz\\n",
+        "zz&touch pwned",
+        "zz:1",
+        "zz=1",
+        "zz@1",
+        "zzä",
+        "zz/1",
+        "zz%41",
+        "zz*",
+        "zz'",
+        'zz"',
+        "zz\n1",
+    )
 
     def test_a_key_is_completed_verbatim(self):
         bash = Bash()

@@ -1,4 +1,5 @@
 """Long-running commands read their credentials again when those are refused, and exit if that does not help."""
+
 import os
 import pathlib
 import shutil
@@ -21,8 +22,17 @@ class Tokens(unittest.TestCase):
         cluster.extra = (*cluster.extra, "--auth", f"--root-token-file={root_file(cluster)}")
         cluster.token = ROOT
         self.node = self.enterContext(cluster).wait_ready()
-        output_of("role", "set", "app", "read:", "write:", "admin:backup", f"--endpoints={self.node.url}",
-                  f"--token-file={root_file(cluster)}", "--timeout=60s")
+        output_of(
+            "role",
+            "set",
+            "app",
+            "read:",
+            "write:",
+            "admin:backup",
+            f"--endpoints={self.node.url}",
+            f"--token-file={root_file(cluster)}",
+            "--timeout=60s",
+        )
         self.file = pathlib.Path(cluster.directory, "app.token")
         self.file.touch(0o600)
         self.file.write_text(self.token("old"))
@@ -37,8 +47,16 @@ class Tokens(unittest.TestCase):
         return expect_status(self.node.put(key, "value of " + key), 200)["revision"]
 
     def start(self, command, *words):
-        program = Program(None, PROGRAM, command, f"--endpoints={self.node.url}", f"--token-file={self.file}",
-                          "--timeout=60s", *words, stdin=subprocess.PIPE)
+        program = Program(
+            None,
+            PROGRAM,
+            command,
+            f"--endpoints={self.node.url}",
+            f"--token-file={self.file}",
+            "--timeout=60s",
+            *words,
+            stdin=subprocess.PIPE,
+        )
         self.addCleanup(program.stdin.close)
         self.addCleanup(program.end)
         return program
@@ -62,11 +80,13 @@ class Tokens(unittest.TestCase):
             holder.terminate()
             waiter.prints(r"\d+")
 
-        return {backup: lambda: backup.wait_saved(self.put("saved")),
-                watch: lambda: (self.put("late"), watch.prints(".*value of late.*")),
-                pop: lambda: (self.put("jobs/1"), self.assertEqual(pop.wait_end(), 0, pop.lines)),
-                holder: hand_over,
-                waiter: lambda: self.assertIsNone(waiter.poll(), waiter.lines)}
+        return {
+            backup: lambda: backup.wait_saved(self.put("saved")),
+            watch: lambda: (self.put("late"), watch.prints(".*value of late.*")),
+            pop: lambda: (self.put("jobs/1"), self.assertEqual(pop.wait_end(), 0, pop.lines)),
+            holder: hand_over,
+            waiter: lambda: self.assertIsNone(waiter.poll(), waiter.lines),
+        }
 
     def check_all_continue(self, rotate):
         # The waiter gets the lock within the hour only if the holder can release it.
@@ -90,6 +110,7 @@ class Tokens(unittest.TestCase):
             wrong = {"Authorization": "Bearer wrong"}
             wait_for("the lockout", lambda: self.node.request("GET", "/kv/k", None, wrong).status == 429, every=0.001)
             self.delete("old")
+
         self.check_all_continue(rotate)
 
     def test_a_file_that_is_empty_when_the_old_token_ends(self):
@@ -97,8 +118,9 @@ class Tokens(unittest.TestCase):
             new = self.token("new")
             with self.file.open("w") as file:
                 self.delete("old")
-                time.sleep(0.3) # lets the commands find the file empty
+                time.sleep(0.3)  # lets the commands find the file empty
                 file.write(new)
+
         self.check_all_continue(rotate)
 
     def test_commands_exit_if_the_token_stays_refused(self):

@@ -1,4 +1,5 @@
 """`holdfast demo`: the tour, a killed leader, Ctrl-C, a directory that is kept."""
+
 import fcntl
 import os
 import re
@@ -36,16 +37,28 @@ def http(method, url, body=None):
 
 class DemoTest(unittest.TestCase):
     def test_the_demo_tour_runs_and_cleans_up(self):
-        ran = subprocess.run([PROGRAM, "demo", "--tour"], capture_output=True, text=True,
-                             timeout=HANG_S, check=False, env={**os.environ, **STABLE_LEADER})
+        ran = subprocess.run(
+            [PROGRAM, "demo", "--tour"],
+            capture_output=True,
+            text=True,
+            timeout=HANG_S,
+            check=False,
+            env={**os.environ, **STABLE_LEADER},
+        )
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
         self.assertIn("nothing lost", ran.stdout)
         directory = re.search(r"the data is in (\S+)", ran.stdout).group(1)
         self.assertFalse(os.path.exists(directory), "a directory of its own is removed")
 
     def test_the_tour_works_with_a_witness(self):
-        ran = subprocess.run([PROGRAM, "demo", "--tour", "--witness"], capture_output=True, text=True,
-                             timeout=HANG_S, check=False, env={**os.environ, **STABLE_LEADER})
+        ran = subprocess.run(
+            [PROGRAM, "demo", "--tour", "--witness"],
+            capture_output=True,
+            text=True,
+            timeout=HANG_S,
+            check=False,
+            env={**os.environ, **STABLE_LEADER},
+        )
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
         self.assertNotIn("node3: all", ran.stdout)
 
@@ -87,8 +100,9 @@ class DemoTest(unittest.TestCase):
             self.assertIn(f"kept in {folder}", demo.output)
         with Demo("--dir", folder, "--nodes=1") as demo:
             self.assertTrue(self.reads(demo.nodes()["node1"][0]), "it is still there")
-        ran = subprocess.run([PROGRAM, "demo", "--dir", folder], capture_output=True, text=True,
-                             timeout=HANG_S, check=False)
+        ran = subprocess.run(
+            [PROGRAM, "demo", "--dir", folder], capture_output=True, text=True, timeout=HANG_S, check=False
+        )
         self.assertNotEqual(ran.returncode, 0)
         self.assertIn("a different size", ran.stderr)
 

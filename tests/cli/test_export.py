@@ -2,6 +2,7 @@
 
 HOLDFAST_EXPORT_KEYS: how many keys make the round trip (20,000; a million in check-long, which also compares the rate
 with that of batches)."""
+
 import base64
 import contextlib
 import filecmp
@@ -20,8 +21,19 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import (HANG_S, PROGRAM, SANITIZED, STABLE_LEADER, TOP, Cluster, SharedCluster, ask, env_int,
-                             holdfast, main)
+from support.cluster import (
+    HANG_S,
+    PROGRAM,
+    SANITIZED,
+    STABLE_LEADER,
+    TOP,
+    Cluster,
+    SharedCluster,
+    ask,
+    env_int,
+    holdfast,
+    main,
+)
 from support.commands import backup, run
 
 KEYS = env_int("HOLDFAST_EXPORT_KEYS", 20_000)
@@ -37,16 +49,24 @@ def lines_of(*items):
 def forge(whole, changes, space=1 << 20):
     """A backup with changed rows (None: removed), and with a digest and checksums that match."""
     reader = runpy.run_path(f"{TOP}/examples/python/read_backup.py")
-    xxh3 = lambda data, seed: reader["xxh3"](data, len(data), seed)
+
+    def xxh3(data, seed):
+        return reader["xxh3"](data, len(data), seed)
+
     rows = {(table, key): value for table, key, value in reader["rows"](io.BytesIO(whole))}
-    total = lambda: sum(xxh3(value, xxh3(key, table)) for (table, key), value in rows.items() if 1 <= table <= 6)
+
+    def total():
+        return sum(xxh3(value, xxh3(key, table)) for (table, key), value in rows.items() if 1 <= table <= 6)
+
     digest = int(rows[0, b"digest"], 16) - total()
     rows = {name: value for name, value in (rows | changes).items() if value is not None}
     digest = (digest + total()) % 2**64
     rows[0, b"digest"] = b"%016x" % digest
     pieces = [whole[:16] + struct.pack("<Q", space)]
-    pieces += [struct.pack("<IIHI", 6 + len(key + value), table, len(key), len(value)) + key + value
-               for (table, key), value in sorted(rows.items())]
+    pieces += [
+        struct.pack("<IIHI", 6 + len(key + value), table, len(key), len(value)) + key + value
+        for (table, key), value in sorted(rows.items())
+    ]
     padding = -(sum(len(piece) + 8 for piece in pieces) + 32) % 512
     pieces.append(struct.pack("<IIQQ", 16 + padding, 255, len(rows), digest) + bytes(padding))
     seed = 0
@@ -75,29 +95,42 @@ def comparable(path):
     with open(path, "rb") as file:
         for line in file:
             if not line.startswith(b'{"count"'):
-                yield re.sub(rb'"lease":"(\w+)"', lambda found: b"%d" % numbers.setdefault(found[1], len(numbers)), line)
+                yield re.sub(
+                    rb'"lease":"(\w+)"', lambda found: b"%d" % numbers.setdefault(found[1], len(numbers)), line
+                )
 
 
 class RoundTrip(unittest.TestCase):
     @staticmethod
     def fill(cluster, db):
         """Returns the number of keys."""
-        leases = [ask(cluster.nodes[0], "POST", "/leases", {"ttl": f"{hours}h"}).json()["lease"] for hours in range(1, 41)]
+        leases = [
+            ask(cluster.nodes[0], "POST", "/leases", {"ttl": f"{hours}h"}).json()["lease"] for hours in range(1, 41)
+        ]
         for first in range(0, KEYS, 1000):
-            db.batch([holdfast.op.put(b"bin/\xff\0%07d" % i if i % 10 == 1 else f"key/{i:07}",
-                                      random.randbytes(100) if i % 10 == 2 else f'"{i}" \\u0000 \n\u00e9'.ljust(100),
-                                      ttl=7200 if i % 20 == 3 else None,
-                                      lease=random.choice(leases) if i % 2000 < 50 and i % 20 != 3 else None)
-                      for i in range(first, first + 1000)])
+            db.batch(
+                [
+                    holdfast.op.put(
+                        b"bin/\xff\0%07d" % i if i % 10 == 1 else f"key/{i:07}",
+                        random.randbytes(100) if i % 10 == 2 else f'"{i}" \\u0000 \n\u00e9'.ljust(100),
+                        ttl=7200 if i % 20 == 3 else None,
+                        lease=random.choice(leases) if i % 2000 < 50 and i % 20 != 3 else None,
+                    )
+                    for i in range(first, first + 1000)
+                ]
+            )
         db.put(b"\xff" * KEY_MAX, random.randbytes(VALUE_MAX), ttl=3600)
         db.put("k" * KEY_MAX, "\x01" * VALUE_MAX, lease=leases[0])
         db.put("empty", "")
-        return KEYS + 4 # with that of wait_ready
+        return KEYS + 4  # with that of wait_ready
 
     def test_all_kinds_of_keys_survive_in_bounded_memory(self):
         nodes = 3 if KEYS >= 1_000_000 else 1
         with Cluster(nodes, environment=STABLE_LEADER) as source, Cluster(nodes, environment=STABLE_LEADER) as target:
-            path = lambda name: os.path.join(source.directory, name)
+
+            def path(name):
+                return os.path.join(source.directory, name)
+
             source.wait_ready()
             target.wait_ready()
             with source.client() as db:
@@ -106,15 +139,23 @@ class RoundTrip(unittest.TestCase):
             def export(name, *flags):
                 with open(path(name), "wb") as file:
                     return measure("export", *flags, stdout=file)
+
             export_s, export_bytes = export("first", *endpoints(source))
             with subprocess.Popen(["cat", path("first")], stdout=subprocess.PIPE) as pipe:
                 import_s, import_bytes = measure("import", "-", *endpoints(target), stdin=pipe.stdout)
             export("second", *endpoints(target))
-            print(f"{count} keys: export {export_s:.1f} s, {export_bytes >> 20} MiB; "
-                  f"import {import_s:.1f} s, {import_bytes >> 20} MiB")
+            print(
+                f"{count} keys: export {export_s:.1f} s, {export_bytes >> 20} MiB; "
+                f"import {import_s:.1f} s, {import_bytes >> 20} MiB"
+            )
             self.assertTrue(SANITIZED or max(export_bytes, import_bytes) < 64 << 20)
-            self.assertEqual(sum(one == other for one, other in
-                                 zip(comparable(path("first")), comparable(path("second")), strict=True)), count)
+            self.assertEqual(
+                sum(
+                    one == other
+                    for one, other in zip(comparable(path("first")), comparable(path("second")), strict=True)
+                ),
+                count,
+            )
             with source.client() as one, target.client() as other:
                 for key in b"\xff" * KEY_MAX, "k" * KEY_MAX, b"bin/\xff\0%07d" % 1, "key/0000002", "key/0000003":
                     self.assertEqual(one.get(key).value, other.get(key).value)
@@ -124,16 +165,27 @@ class RoundTrip(unittest.TestCase):
             export("third", "--backup=" + path("backup"))
             self.assertTrue(filecmp.cmp(path("first"), path("third"), shallow=False))
             if KEYS >= 1_000_000:
-                batch_s, _ = measure("bench", "--load=batch", "--batch=1000", "--clients=4", "--value-size=100", "--keep-keys",
-                                     f"--keys={KEYS}", f"--requests={KEYS // 1000}", *endpoints(source))
+                batch_s, _ = measure(
+                    "bench",
+                    "--load=batch",
+                    "--batch=1000",
+                    "--clients=4",
+                    "--value-size=100",
+                    "--keep-keys",
+                    f"--keys={KEYS}",
+                    f"--requests={KEYS // 1000}",
+                    *endpoints(source),
+                )
                 print(f"the same number in batches: {batch_s:.1f} s")
                 self.assertLess(max(export_s, import_s), 2 * batch_s)
 
     def test_values_of_the_largest_possible_size_survive(self):
         with Cluster(1, "--max-request-size=10MiB") as cluster, cluster.client() as db:
             cluster.wait_ready()
-            path, values = os.path.join(cluster.directory, "export"), {"large/a": random.randbytes(10 << 20),
-                                                                       "large/b": b"x" * (10 << 20)}
+            path, values = (
+                os.path.join(cluster.directory, "export"),
+                {"large/a": random.randbytes(10 << 20), "large/b": b"x" * (10 << 20)},
+            )
             for key, value in values.items():
                 db.put(key, value)
             with open(path, "wb") as file:
@@ -171,8 +223,10 @@ class Commands(SharedCluster):
             self.db.batch([holdfast.op.delete_prefix("app/")])
             exported = self.command("export", origin, "--prefix=app/").stdout
             *items, last = exported.splitlines(True)
-            self.assertEqual(json.loads(last), {"count": 3, "revision": at,
-                                                "sha256": hashlib.sha256("".join(items).encode()).hexdigest()})
+            self.assertEqual(
+                json.loads(last),
+                {"count": 3, "revision": at, "sha256": hashlib.sha256("".join(items).encode()).hexdigest()},
+            )
             self.assertRegex(self.command("import", "-", input=exported).stdout, r"^imported 3 keys, revision \d+\n$")
             self.assertEqual([item.text for item in self.db.list("app/")], ["0", "1", "2"])
             self.assertEqual(self.db.get("other").text, "new")
@@ -180,24 +234,41 @@ class Commands(SharedCluster):
         self.assertEqual(json.loads(self.command("import", "-", "--output=json", input=nothing).stdout)["keys"], 0)
 
     def test_a_file_written_by_hand_needs_partial_and_its_later_lines_count(self):
-        file = self.write("hand", "".join(f'{{ "value": "{i}", "key": "hand/{i % 2}" }}\r\n\n' for i in range(5000)).strip())
+        file = self.write(
+            "hand", "".join(f'{{ "value": "{i}", "key": "hand/{i % 2}" }}\r\n\n' for i in range(5000)).strip()
+        )
         self.assertIn("--partial", self.command("import", file).stderr)
         self.assertEqual(self.command("import", file, "--partial").returncode, 0)
         self.assertEqual([item.text for item in self.db.list("hand/")], ["4998", "4999"])
 
     def test_the_first_line_of_a_lease_sets_its_time_to_live(self):
-        items = [{"key": f"guessed/{hours}", "value": "", "ttl_ms": hours * 3600_000, "lease": "2" * 16} for hours in (2, 1, 3)]
+        items = [
+            {"key": f"guessed/{hours}", "value": "", "ttl_ms": hours * 3600_000, "lease": "2" * 16}
+            for hours in (2, 1, 3)
+        ]
         self.assertEqual(self.command("import", self.write("guessed", lines_of(*items))).returncode, 0)
-        self.assertEqual([ask(self.node, "GET", f"/kv/{item['key']}").json()["lease_ttl_ms"] for item in items], [2 * 3600_000] * 3)
+        self.assertEqual(
+            [ask(self.node, "GET", f"/kv/{item['key']}").json()["lease_ttl_ms"] for item in items], [2 * 3600_000] * 3
+        )
         self.db.batch([holdfast.op.delete_prefix("guessed/")])
 
     def test_keys_expire_even_if_their_lease_ends_during_the_import(self):
-        leased = lambda key: {"key": key, "value": "", "ttl_ms": 1000, "lease": "1" * 16}
+        def leased(key):
+            return {"key": key, "value": "", "ttl_ms": 1000, "lease": "1" * 16}
+
         # Descending, so one batch is sent at a time; the node's pause outlasts the lease.
-        items = [leased("brief/z"), *({"key": f"filler/{i}", "value": ""} for i in range(20_000)), leased("brief/a"),
-                 {"key": "brief/own", "value": "", "ttl_ms": 1000}]
-        with self.db.watch("brief/", from_revision=self.db.put("mark", "") + 1) as watch, \
-                subprocess.Popen([PROGRAM, "import", self.write("brief", lines_of(*items)), *endpoints(self.cluster)]) as process:
+        items = [
+            leased("brief/z"),
+            *({"key": f"filler/{i}", "value": ""} for i in range(20_000)),
+            leased("brief/a"),
+            {"key": "brief/own", "value": "", "ttl_ms": 1000},
+        ]
+        with (
+            self.db.watch("brief/", from_revision=self.db.put("mark", "") + 1) as watch,
+            subprocess.Popen(
+                [PROGRAM, "import", self.write("brief", lines_of(*items)), *endpoints(self.cluster)]
+            ) as process,
+        ):
             events = list(watch.next(HANG_S).events)
             self.node.pause()
             time.sleep(1.2)
@@ -205,15 +276,22 @@ class Commands(SharedCluster):
             self.assertEqual(process.wait(HANG_S), 0)
             while len(events) < 6:
                 events += watch.next(HANG_S).events
-        self.assertEqual(sorted((event.key, event.type) for event in events),
-                         [(f"brief/{name}", kind) for name in ("a", "own", "z") for kind in ("delete", "put")])
+        self.assertEqual(
+            sorted((event.key, event.type) for event in events),
+            [(f"brief/{name}", kind) for name in ("a", "own", "z") for kind in ("delete", "put")],
+        )
 
     def test_progress_is_shown_only_on_a_terminal(self):
         file = self.write("one", lines_of({"key": "shown", "value": ""}))
-        for words, text in (["import", file], b"importing: 1 key of 1"), (["export", "--prefix=shown"], b"exporting: 1 key"):
+        for words, text in (
+            (["import", file], b"importing: 1 key of 1"),
+            (["export", "--prefix=shown"], b"exporting: 1 key"),
+        ):
             self.assertEqual(self.command(*words).stderr, "")
             ours, theirs = pty.openpty()
-            subprocess.run([PROGRAM, *words, *endpoints(self.cluster)], stdout=subprocess.DEVNULL, stderr=theirs, check=True)
+            subprocess.run(
+                [PROGRAM, *words, *endpoints(self.cluster)], stdout=subprocess.DEVNULL, stderr=theirs, check=True
+            )
             os.close(theirs)
             shown = b""
             with contextlib.suppress(OSError), open(ours, "rb", buffering=0) as terminal:
@@ -222,8 +300,12 @@ class Commands(SharedCluster):
             self.assertIn(text, shown)
 
     def test_a_set_in_a_batch_takes_a_ttl_or_a_lease_but_not_both(self):
-        for members, code in (({"ttl": "999ms"}, "bad_request"), ({"ttl": "1s", "lease": "1" * 16}, "bad_request"),
-                              ({"lease": "1" * 16}, "no_such_lease"), ({"ttl": "1h"}, None)):
+        for members, code in (
+            ({"ttl": "999ms"}, "bad_request"),
+            ({"ttl": "1s", "lease": "1" * 16}, "bad_request"),
+            ({"lease": "1" * 16}, "no_such_lease"),
+            ({"ttl": "1h"}, None),
+        ):
             operation = {"type": "set", "key": "expiring", "value": "", **members}
             self.assertEqual(ask(self.node, "POST", "/batch", {"operations": [operation]}).code(), code)
         item = ask(self.node, "GET", "/kv?prefix=expiring").json()["kvs"][0]
@@ -243,8 +325,14 @@ class Commands(SharedCluster):
         self.assertEqual(run("export", "--backup=" + self.write("forged", forge(whole, {}))).returncode, 0)
         unbound, ghost, huge = {(5, lease + b"bound"): None}, {(5, lease + b"saved/1"): b""}, b"%d" % 2**62
         for message, *cases in (
-                ("index or term", {(0, b"applied_term"): b"0"}, {(0, b"applied_term"): huge}, {(0, b"applied_index"): huge}),
-                ("malformed or inconsistent", unbound, ghost, unbound | ghost, {(4, lease): None}, {(3, b"x"): b""})):
+            (
+                "index or term",
+                {(0, b"applied_term"): b"0"},
+                {(0, b"applied_term"): huge},
+                {(0, b"applied_index"): huge},
+            ),
+            ("malformed or inconsistent", unbound, ghost, unbound | ghost, {(4, lease): None}, {(3, b"x"): b""}),
+        ):
             for changes in cases:
                 refused = run("export", "--backup=" + self.write("forged", forge(whole, changes)))
                 self.assertEqual(refused.returncode, 65, changes)
@@ -257,10 +345,12 @@ class Commands(SharedCluster):
         self.assertEqual(sorted(os.listdir(f"{data}/node1")), ["LOCK", "RESTORING"], "a server must not start there")
 
     def test_a_backup_that_changes_during_the_export_fails_it(self):
-        self.db.put("changing", "c" * VALUE_MAX) # more than a pipe holds
+        self.db.put("changing", "c" * VALUE_MAX)  # more than a pipe holds
         whole = self.good_backup()[0]
         path = self.write("changing", whole)
-        with subprocess.Popen([PROGRAM, "export", f"--backup={path}"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        with subprocess.Popen(
+            [PROGRAM, "export", f"--backup={path}"], stdout=subprocess.PIPE, stderr=subprocess.PIPE
+        ) as process:
             process.stdout.read(1)
             with open(path, "r+b") as file:
                 os.pwrite(file.fileno(), b"X", whole.rindex(b"value123value"))
@@ -280,33 +370,59 @@ class Commands(SharedCluster):
         good = {"key": "bad/first", "value": "1"}
         whole = lines_of(good, {"key": "bad/second", "value": "2"})
         first, second, last = whole.splitlines(True)
-        coded = lambda size: base64.b64encode(bytes(size)).decode()
+
+        def coded(size):
+            return base64.b64encode(bytes(size)).decode()
+
         table = [
-            ("", "is empty"), (first + second, "ends after line 2"), (first + second[:-5], "line 2 is incomplete"),
-            (whole[:-9], "line 3 is incomplete"), (first + last, "line 2 counts 2 keys"),
-            (whole.replace('"2"', '"3"'), "line 3 has a checksum"), (second + first + last, "line 3 has a checksum"),
-            (whole + whole, "line 4 follows the last line"), (first + '{"count":1}\n', "line 2 must have both"),
-            (self.good_backup()[0], "line 1 is not text.*--backup"), ("a\t1\n", "line 1 is not a JSON object"),
-            ("[" * 5000 + "\n", "line 1 is not a JSON object"), (first.strip() + second, "line 1 is not a JSON object"),
+            ("", "is empty"),
+            (first + second, "ends after line 2"),
+            (first + second[:-5], "line 2 is incomplete"),
+            (whole[:-9], "line 3 is incomplete"),
+            (first + last, "line 2 counts 2 keys"),
+            (whole.replace('"2"', '"3"'), "line 3 has a checksum"),
+            (second + first + last, "line 3 has a checksum"),
+            (whole + whole, "line 4 follows the last line"),
+            (first + '{"count":1}\n', "line 2 must have both"),
+            (self.good_backup()[0], "line 1 is not text.*--backup"),
+            ("a\t1\n", "line 1 is not a JSON object"),
+            ("[" * 5000 + "\n", "line 1 is not a JSON object"),
+            (first.strip() + second, "line 1 is not a JSON object"),
             ('{"key":"a","key":"b","value":""}\n', 'line 1 has "key" twice'),
             (b'{"key":"\xff","value":""}\n', "line 1 .* not UTF-8"),
-            *((lines_of(good, item), "line 2 .*" + message) for item, message in [
-                ({"key": "a"}, 'either "value"'), ({"key": "a", "value": 1}, "as a string"),
-                ({"key": "a", "key_b64": "YQ==", "value": ""}, 'either "key"'), ({"key": "", "value": ""}, "0 bytes"),
-                ({"key": "a" * (KEY_MAX + 1), "value": ""}, "8193 bytes"), ({"key": "a", "value_b64": "?"}, "not base64"),
-                ({"key": "a", "value": "b\0c"}, "value_b64"), ({**good, "ttl": 5000}, "unknown member"),
-                ({**good, "ttl_ms": 999}, "ttl_ms"), ({**good, "ttl_ms": 1000.5}, "ttl_ms"),
-                ({**good, "lease": "1" * 16}, "ttl_ms"), ({**good, "ttl_ms": 1000, "lease": "x"}, "hexadecimal"),
-                ({"key": "a", "value": "v" * (10 * 1024 * 1024 + 1)}, "10485761 bytes")])]
+            *(
+                (lines_of(good, item), "line 2 .*" + message)
+                for item, message in [
+                    ({"key": "a"}, 'either "value"'),
+                    ({"key": "a", "value": 1}, "as a string"),
+                    ({"key": "a", "key_b64": "YQ==", "value": ""}, 'either "key"'),
+                    ({"key": "", "value": ""}, "0 bytes"),
+                    ({"key": "a" * (KEY_MAX + 1), "value": ""}, "8193 bytes"),
+                    ({"key": "a", "value_b64": "?"}, "not base64"),
+                    ({"key": "a", "value": "b\0c"}, "value_b64"),
+                    ({**good, "ttl": 5000}, "unknown member"),
+                    ({**good, "ttl_ms": 999}, "ttl_ms"),
+                    ({**good, "ttl_ms": 1000.5}, "ttl_ms"),
+                    ({**good, "lease": "1" * 16}, "ttl_ms"),
+                    ({**good, "ttl_ms": 1000, "lease": "x"}, "hexadecimal"),
+                    ({"key": "a", "value": "v" * (10 * 1024 * 1024 + 1)}, "10485761 bytes"),
+                ]
+            ),
+        ]
+
         # Keys of other tests expire, so the revision may move.
-        changes = lambda: ask(self.node, "GET", "/kv?prefix=bad/&count_only").json()["count"]
+        def changes():
+            return ask(self.node, "GET", "/kv?prefix=bad/&count_only").json()["count"]
+
         for content, message in table:
             with self.subTest(message):
                 refused = self.command("import", self.write("bad", content))
                 self.assertEqual((refused.returncode, refused.stdout), (65, ""), refused.stderr)
                 self.assertRegex(refused.stderr, f"^holdfast: .*/bad.* {message}.*nothing was changed")
         self.assertIn("standard input: line 3", self.command("import", "-", "--partial", input=whole[:-9]).stderr)
-        self.assertIn("set TMPDIR", self.command("import", "-", input=whole, env={**os.environ, "TMPDIR": "/none"}).stderr)
+        self.assertIn(
+            "set TMPDIR", self.command("import", "-", input=whole, env={**os.environ, "TMPDIR": "/none"}).stderr
+        )
         self.assertIn("No such file", self.command("import", "/none").stderr)
         self.assertIn("Is a directory", self.command("import", self.cluster.directory).stderr)
         too_large = self.command("import", "-", input=lines_of(good, {"key": "z", "value_b64": coded(VALUE_MAX + 1)}))
@@ -318,22 +434,34 @@ class Commands(SharedCluster):
         damaged = whole.replace(b"value123value", b"value124value")
         invalid = "not a complete, valid snapshot"
         table = [
-            (b"", None, invalid), (whole[:100], None, invalid), (whole[:len(whole) // 8192 * 4096], None, invalid),
-            (whole[:-4096], checksum, f"cut off at byte {len(whole) - 4096}"), (whole, b"0" * 64, "does not match its .sha256"),
-            (damaged, checksum, r"damaged at byte \d+"), (whole, b"nonsense", "does not begin with a checksum"),
-            (whole + bytes(32), None, "SHA-256 at its end"), (b"foreign " * 5000, None, "not a Holdfast backup"),
-            (b"hi", None, "not a Holdfast backup"), (bytes(512) + whole[512:], None, "damaged at byte 0"),
+            (b"", None, invalid),
+            (whole[:100], None, invalid),
+            (whole[: len(whole) // 8192 * 4096], None, invalid),
+            (whole[:-4096], checksum, f"cut off at byte {len(whole) - 4096}"),
+            (whole, b"0" * 64, "does not match its .sha256"),
+            (damaged, checksum, r"damaged at byte \d+"),
+            (whole, b"nonsense", "does not begin with a checksum"),
+            (whole + bytes(32), None, "SHA-256 at its end"),
+            (b"foreign " * 5000, None, "not a Holdfast backup"),
+            (b"hi", None, "not a Holdfast backup"),
+            (bytes(512) + whole[512:], None, "damaged at byte 0"),
             (bytes(16) + b"\xed\xda\x0c\xed" + bytes(9000), None, "snapshot of etcd"),
-            (gzip.compress(whole), None, "is compressed"), (lzma.compress(whole[:100]), None, "is compressed"),
-            (lines_of({"key": "a", "value": "1"}), None, "holdfast import"), (None, None, "a directory without backups")]
+            (gzip.compress(whole), None, "is compressed"),
+            (lzma.compress(whole[:100]), None, "is compressed"),
+            (lines_of({"key": "a", "value": "1"}), None, "holdfast import"),
+            (None, None, "a directory without backups"),
+        ]
         data = os.path.join(self.cluster.directory, "restored")
         for number, (content, sha256, message) in enumerate(table):
             file = self.cluster.directory if content is None else self.write(f"backup{number}", content)
             if sha256:
                 self.write(f"backup{number}.sha256", sha256)
             before = sorted(os.listdir(self.cluster.directory))
-            for words, statuses in ((["doctor", f"--backup={file}"], [1]), (["export", f"--backup={file}"], [2, 65]),
-                                    (["restore", file, f"--data-dir={data}"], [2, 65])):
+            for words, statuses in (
+                (["doctor", f"--backup={file}"], [1]),
+                (["export", f"--backup={file}"], [2, 65]),
+                (["restore", file, f"--data-dir={data}"], [2, 65]),
+            ):
                 with self.subTest(message, command=words[0]):
                     refused = run(*words)
                     self.assertIn(refused.returncode, statuses, refused.stderr)

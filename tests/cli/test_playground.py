@@ -1,5 +1,6 @@
 """The page of `holdfast demo` in a real browser: each scene, the buttons, and a witness.
 HOLDFAST_PICTURES=DIR keeps screenshots; playground.png is the README's."""
+
 import json
 import os
 import tempfile
@@ -19,7 +20,8 @@ SHOWN_LOG = """return [...document.querySelectorAll(`#log-${arguments[0]} [data-
 MISS_THE_MOMENT = """
 const send = fetch;
 window.missed = 0;
-window.fetch = (url, options) => options.method === "PUT" && missed < 3 && ++missed ? Promise.reject() : send(url, options);
+window.fetch = (url, options) =>
+    options.method === "PUT" && missed < 3 && ++missed ? Promise.reject() : send(url, options);
 """
 browser = None
 
@@ -43,7 +45,7 @@ class Playground(unittest.TestCase):
     def setUpClass(cls):
         folder, ports = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="holdfast-test-")), Ports()
         cls.addClassCleanup(ports.close)
-        with open(f"{folder}/ports", "w", encoding="ascii") as file: # other tests need the demo's usual ports
+        with open(f"{folder}/ports", "w", encoding="ascii") as file:  # other tests need the demo's usual ports
             file.writelines(f"{ports.take()} {ports.take()}\n" for _ in range(3))
         cls.demo = cls.enterClassContext(Demo("--dir", folder, *cls.flags))
         browser.open(cls.demo.page())
@@ -67,7 +69,9 @@ class Playground(unittest.TestCase):
         self.until(f"{selector} shows {texts}", lambda: all(text in (browser.text(selector) or "") for text in texts))
 
     def node(self, role):
-        return self.until(f"a node is {role}", lambda: browser.run(f"return document.querySelector('.node.{role}')?.id"))
+        return self.until(
+            f"a node is {role}", lambda: browser.run(f"return document.querySelector('.node.{role}')?.id")
+        )
 
     def act(self, name, action):
         browser.press(f"#log-{name} [data-action={action}]")
@@ -81,12 +85,19 @@ class Playground(unittest.TestCase):
 
     def log(self, name):
         """{index: (term, committed)} on the page, once that is what the node reports."""
+
         def agreed():
             shown = {index: (term, committed) for index, term, committed in browser.run(SHOWN_LOG, name)}
             status = self.status(name)
-            reported = {index: (next(run["term"] for run in status["log_terms"] if run["first_index"] <= index),
-                                index <= status["commit_index"]) for index in [*shown, status["log_last_index"]]}
+            reported = {
+                index: (
+                    next(run["term"] for run in status["log_terms"] if run["first_index"] <= index),
+                    index <= status["commit_index"],
+                )
+                for index in [*shown, status["log_last_index"]]
+            }
             return shown == reported and shown
+
         return self.until(f"the page shows the log of {name}", agreed)
 
     def see_equal_logs(self):
@@ -98,7 +109,9 @@ class Playground(unittest.TestCase):
         browser.devtools("Emulation.setScrollbarsHidden", hidden=True)
         for screen, suffix in (PHONE, "-phone"), (DESKTOP, ""):
             browser.set_screen(*screen if folder else screen[:2])
-            browser.run("document.activeElement.blur(); scrollTo(0, 0); return import('./nodes.js').then(m => m.refreshed())")
+            browser.run(
+                "document.activeElement.blur(); scrollTo(0, 0); return import('./nodes.js').then(m => m.refreshed())"
+            )
             self.assertEqual(browser.run("const e = document.documentElement; return e.scrollWidth - e.clientWidth"), 0)
             for scheme, ending in (("dark", "-dark.png"), ("light", ".png")) if folder else ():
                 browser.set_scheme(scheme)
@@ -171,11 +184,16 @@ class ThreeNodes(Playground):
     def test_a_single_link_is_cut_and_healed(self):
         def unreachable(name):
             return [peer["id"] for peer in self.status(name)["unreachable"]]
+
         a, b = sorted([self.node("leader"), self.node("follower")])
-        third, = set(self.demo.nodes()) - {a, b}
+        (third,) = set(self.demo.nodes()) - {a, b}
         browser.command("POST", f"element/{browser.find(f'#link-{a}-{b}')}/click")
-        self.until("only that link fails", lambda: [unreachable(name) for name in (a, b, third)]
-                   == [[self.status(b)["id"]], [self.status(a)["id"]], []])
+        self.until(
+            "only that link fails",
+            lambda: (
+                [unreachable(name) for name in (a, b, third)] == [[self.status(b)["id"]], [self.status(a)["id"]], []]
+            ),
+        )
         self.see("#verdict", "takes writes")
         browser.press(".link.cut", f"Heal the link between {a} and {b}")
         self.until("the link works", lambda: not unreachable(a) and not unreachable(b))
@@ -197,13 +215,22 @@ class ThreeNodes(Playground):
         browser.press("#stream")
 
     def test_the_end_of_a_short_log_stays_in_view(self):
-        for ends, columns in ([2, 3], [1, 2, 3, 4, 5, 6, 7]), ([5, 90, 90], [3, 4, 5, 0, 88, 89, 90]), \
-                             ([0, 17, 20], [14, 15, 16, 17, 18, 19, 20]):
-            self.assertEqual(browser.run("return import('./logs.js').then(m => m.chooseColumns(arguments[0], 7))", ends), columns)
+        for ends, columns in (
+            ([2, 3], [1, 2, 3, 4, 5, 6, 7]),
+            ([5, 90, 90], [3, 4, 5, 0, 88, 89, 90]),
+            ([0, 17, 20], [14, 15, 16, 17, 18, 19, 20]),
+        ):
+            self.assertEqual(
+                browser.run("return import('./logs.js').then(m => m.chooseColumns(arguments[0], 7))", ends), columns
+            )
 
     def test_other_pages_and_unknown_links_are_refused(self):
-        for action, headers, code in (("kill", {"Origin": "http://evil.example"}, 403), ("kill", {"Host": "evil.example:8000"}, 403),
-                                      ("cut/node1", {}, 404), ("cut/node9", {}, 404)):
+        for action, headers, code in (
+            ("kill", {"Origin": "http://evil.example"}, 403),
+            ("kill", {"Host": "evil.example:8000"}, 403),
+            ("cut/node1", {}, 404),
+            ("cut/node9", {}, 404),
+        ):
             with self.assertRaises(urllib.error.HTTPError) as refused:
                 request(f"{self.demo.page()}/nodes/node1/{action}", method="POST", headers=headers)
             self.assertEqual(refused.exception.code, code)
@@ -225,8 +252,10 @@ class Witness(Playground):
         self.step("Write five keys", "only a mark")
         self.see("#verdict", "takes writes", "writes have one copy")
         away, leader = self.node("stopped"), self.node("leader")
-        self.until("the witness shows only its mark, at the leader's last entry",
-                   lambda: browser.run(SHOWN_LOG, "node3") == [[max(self.log(leader)), None, False]])
+        self.until(
+            "the witness shows only its mark, at the leader's last entry",
+            lambda: browser.run(SHOWN_LOG, "node3") == [[max(self.log(leader)), None, False]],
+        )
         self.assertEqual(self.status("node3")["log_terms"], [])
         self.review("playground-witness")
         self.act(leader, "kill")

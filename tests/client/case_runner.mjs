@@ -7,8 +7,13 @@ import { Client, HoldfastError, op } from "../../clients/javascript/src/node.js"
 const db = new Client(process.argv[2], { timeout: "10m" });
 
 /** Renames the members of a case to the client's spelling, and makes its counters bigints. */
-const options = json => Object.fromEntries(Object.entries(json).map(([name, value]) =>
-  [name.replace(/_(.)/g, (_, letter) => letter.toUpperCase()), ["by", "min", "max"].includes(name) ? BigInt(value) : value]));
+const options = json =>
+  Object.fromEntries(
+    Object.entries(json).map(([name, value]) => [
+      name.replace(/_(.)/g, (_, letter) => letter.toUpperCase()),
+      ["by", "min", "max"].includes(name) ? BigInt(value) : value,
+    ]),
+  );
 
 function operation(json) {
   const { type, key, prefix, value, by, ...rest } = options(json);
@@ -27,20 +32,37 @@ function operation(json) {
 
 function comparison(json) {
   const { key, prefix, ...tests } = options(json);
-  if (tests.number) tests.number = Object.fromEntries(Object.entries(tests.number).map(([relation, text]) => [relation, BigInt(text)]));
+  if (tests.number)
+    tests.number = Object.fromEntries(Object.entries(tests.number).map(([relation, text]) => [relation, BigInt(text)]));
   return op.compare(key ?? prefix, { prefix: key === undefined, ...tests });
 }
 
-const item = it => it && {
-  type: it.type, key: it.key, value: it.text, revision: it.revision, create_revision: it.createRevision, version: it.version,
-  expires: it.lease !== undefined, ttl_ms: it.ttl, claim: it.claim?.key, expired: it.expired,
-};
+const item = it =>
+  it && {
+    type: it.type,
+    key: it.key,
+    value: it.text,
+    revision: it.revision,
+    create_revision: it.createRevision,
+    version: it.version,
+    expires: it.lease !== undefined,
+    ttl_ms: it.ttl,
+    claim: it.claim?.key,
+    expired: it.expired,
+  };
 const listing = ({ items, prefixes, more }) => ({ items: items.map(item), prefixes, more });
 
 function result(it) {
   if (it.type === "list") return { type: it.type, ok: true, ...listing(it) };
   if ("item" in it) return { ...item(it.item), type: it.type, ok: it.item !== undefined };
-  return { type: it.type, ok: it.deleted !== 0, key: it.key, value: it.value?.toString(), deleted: it.deleted, ttl_ms: it.ttl };
+  return {
+    type: it.type,
+    ok: it.deleted !== 0,
+    key: it.key,
+    value: it.value?.toString(),
+    deleted: it.deleted,
+    ttl_ms: it.ttl,
+  };
 }
 const results = done => ({ ...done, results: done.results.map(result) });
 
@@ -58,7 +80,9 @@ const CALLS = {
   count: ({ prefix, ...rest }) => db.count(prefix, rest),
   batch: async ({ operations, ...rest }) => results(await db.batch(operations.map(operation), rest)),
   txn: async ({ if: tests, then = [], else: otherwise = [], ...rest }) =>
-    results(await db.txn({ if: tests.map(comparison), then: then.map(operation), else: otherwise.map(operation) }, rest)),
+    results(
+      await db.txn({ if: tests.map(comparison), then: then.map(operation), else: otherwise.map(operation) }, rest),
+    ),
   history: async ({ key, prefix, ...rest }) => (await db.history(key ?? { prefix }, rest)).map(item),
   revert: ({ prefix, to }) => db.revert({ prefix }, { to }),
   compact: ({ to }) => db.compact(to),
@@ -76,5 +100,5 @@ function failure(error) {
 for await (const line of createInterface({ input: process.stdin })) {
   const [call, json] = JSON.parse(line);
   const answer = await (async () => CALLS[call](options(json)))().catch(failure);
-  console.log(JSON.stringify(answer ?? null, (_, value) => typeof value === "bigint" ? Number(value) : value));
+  console.log(JSON.stringify(answer ?? null, (_, value) => (typeof value === "bigint" ? Number(value) : value)));
 }

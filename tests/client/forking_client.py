@@ -1,6 +1,7 @@
 """A user of the Python client that forks, for test_fork.py: forking_client.py URL CACERT SCENARIO
 
 Children end with sys.exit, so they leave their with blocks and run all finalizers."""
+
 import asyncio
 import contextlib
 import os
@@ -125,6 +126,7 @@ def event_loop():
             await lock.release()
             await waiting
             await waiter.release()
+
     asyncio.run(run())
 
 

@@ -4,8 +4,16 @@
 // A test gets `holdfast` (the package), `connect` (makes a client that is closed afterwards), `db` (such a client),
 // `endpoints`, and `control`, which has test_javascript.py act on the cluster.
 
-const show = value => JSON.stringify(value, (_, each) =>
-  typeof each === "bigint" ? `${each}n` : each instanceof Uint8Array ? `bytes ${each}` : each === undefined ? "(undefined)" : each);
+const show = value =>
+  JSON.stringify(value, (_, each) =>
+    typeof each === "bigint"
+      ? `${each}n`
+      : each instanceof Uint8Array
+        ? `bytes ${each}`
+        : each === undefined
+          ? "(undefined)"
+          : each,
+  );
 
 function equal(actual, expected) {
   if (show(actual) !== show(expected))
@@ -13,7 +21,10 @@ function equal(actual, expected) {
 }
 
 async function rejects(promise, kind, pattern = /./) {
-  const error = await promise.then(value => ({ resolved: value }), reason => reason);
+  const error = await promise.then(
+    value => ({ resolved: value }),
+    reason => reason,
+  );
   if (!(error instanceof kind) || !pattern.test(error.message))
     throw new Error(`expected ${kind.name} ${pattern}, but got ${error.stack ?? show(error)}`);
   return error;
@@ -22,11 +33,12 @@ async function rejects(promise, kind, pattern = /./) {
 const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
 const range = n => [...Array(n).keys()];
 const keysOf = items => items.map(item => item.key);
-const aborted = signal => new Promise(resolve => signal.aborted ? resolve() : signal.addEventListener("abort", resolve));
+const aborted = signal =>
+  new Promise(resolve => (signal.aborted ? resolve() : signal.addEventListener("abort", resolve)));
 
 // The time limit of test_javascript.py ends a wait that never does.
 async function until(condition) {
-  while (!await condition()) await sleep(20);
+  while (!(await condition())) await sleep(20);
 }
 
 export async function run(test, holdfast, { endpoints, controlUrl }) {
@@ -35,7 +47,8 @@ export async function run(test, holdfast, { endpoints, controlUrl }) {
     clients.push(new holdfast.Client(nodes, { timeout: "2m", ...options }));
     return clients.at(-1);
   };
-  const control = async action => (await fetch(`${controlUrl}/${action}`, { method: "POST", headers: { Connection: "close" } })).json();
+  const control = async action =>
+    (await fetch(`${controlUrl}/${action}`, { method: "POST", headers: { Connection: "close" } })).json();
   try {
     await test({ holdfast, op: holdfast.op, db: connect(), connect, control, controlUrl, endpoints });
   } finally {
@@ -47,11 +60,18 @@ export async function run(test, holdfast, { endpoints, controlUrl }) {
 
 export async function any_bytes_round_trip({ db, op }) {
   const large = Uint8Array.from({ length: 1 << 18 }, (_, i) => i);
-  for (const [key, value] of [["a/../b +?&%ü😀", new Uint8Array()], ["\ufeff.", Uint8Array.of(0xef, 0xbb, 0xbf)],
-    [Uint8Array.of(0xff, 0, 0xc3, 0xa4, 0xed, 0xa0, 0x80, 0xf0, 0x9f, 0x98, 0x80, 0xe2, 0x82), large]]) {
-    const revision = await db.put(key, value), item = await db.get(key);
+  for (const [key, value] of [
+    ["a/../b +?&%ü😀", new Uint8Array()],
+    ["\ufeff.", Uint8Array.of(0xef, 0xbb, 0xbf)],
+    [Uint8Array.of(0xff, 0, 0xc3, 0xa4, 0xed, 0xa0, 0x80, 0xf0, 0x9f, 0x98, 0x80, 0xe2, 0x82), large],
+  ]) {
+    const revision = await db.put(key, value),
+      item = await db.get(key);
     equal([item.value, item.revision], [value, revision]);
-    const { succeeded } = await db.txn({ if: [op.compare(item.key, { value: item.text })], then: [op.put(item.key, "\0")] });
+    const { succeeded } = await db.txn({
+      if: [op.compare(item.key, { value: item.text })],
+      then: [op.put(item.key, "\0")],
+    });
     equal([succeeded, (await db.get(key)).text], [true, "\0"]);
     equal([await db.delete(key), await db.delete(key), await db.get(key)], [true, false, undefined]);
   }
@@ -67,7 +87,10 @@ export async function integers_are_exact_in_64_bits({ db, op, holdfast }) {
 
 export async function large_revisions_are_not_rounded({ connect, controlUrl }) {
   const item = await connect(controlUrl).get("any"); // test_javascript.py answers with MADE_UP_ITEM
-  equal([item.revision, item.createRevision, item.version, item.text], [2n ** 64n - 1n, 2n ** 53n + 1n, 7, '\\":9007199254740993,\\']);
+  equal(
+    [item.revision, item.createRevision, item.version, item.text],
+    [2n ** 64n - 1n, 2n ** 53n + 1n, 7, '\\":9007199254740993,\\'],
+  );
 }
 
 export async function mistakes_are_refused_before_anything_is_sent({ db, op, holdfast }) {
@@ -89,14 +112,18 @@ export async function mistakes_are_refused_before_anything_is_sent({ db, op, hol
     [() => new holdfast.Client("[::1]", { token: "t\r\nA: b" }), TypeError, /visible/],
     [() => new holdfast.Client("ftp://db1"), TypeError, /invalid endpoint/],
     [() => new holdfast.Client({ token: "t" }), TypeError, /before the options/],
-  ]) await rejects(attempt(action), kind, pattern);
+  ])
+    await rejects(attempt(action), kind, pattern);
   equal(await db.count("wrong"), 0);
 }
 
 export async function errors_have_classes_and_details({ db, holdfast }) {
   const revision = await db.put("taken", "", { ifRevision: 0 });
   const failed = await rejects(db.put("taken", "", { ifRevision: 0n }), holdfast.ConditionFailedError);
-  equal([failed.name, failed.revision, failed.outcome, failed.status], ["ConditionFailedError", revision, "not_applied", 412]);
+  equal(
+    [failed.name, failed.revision, failed.outcome, failed.status],
+    ["ConditionFailedError", revision, "not_applied", 412],
+  );
   equal((await rejects(db.put("taken", new Uint8Array(1_572_865)), holdfast.HoldfastError)).code, "too_large");
   equal(await db.compact(await db.put("taken", "again")), revision + 1n);
   equal((await rejects(db.get("taken", { at: revision }), holdfast.CompactedError)).oldestRevision, revision + 1n);
@@ -118,7 +145,8 @@ export async function lists_and_watches_reassemble_pages({ db, op }) {
   const some = await db.list("many/", { limit: 1001, reverse: true });
   equal([keysOf(some.items), some.more], [keys.slice(-1001).reverse(), true]);
   equal((await db.history({ prefix: "many/" }, { limit: 1001, keysOnly: true })).length, 1001);
-  const watch = await db.watch("many/", { initial: true }), first = await watch.poll(Infinity);
+  const watch = await db.watch("many/", { initial: true }),
+    first = await watch.poll(Infinity);
   equal([keysOf(first.events), first.initial, await watch.poll(10)], [keys, true, undefined]);
   await db.deletePrefix("many/");
   equal(keysOf((await watch.next()).value.events), keys);
@@ -129,13 +157,31 @@ export async function a_watch_ends_by_break_close_or_signal({ db, connect }) {
   await db.put("ends", "1");
   await db.put("ends", "2");
   const both = await Promise.all([watch.next(), watch.next()]);
-  equal(both.map(({ value: { events: [event] } }) => [event.text, event.previous]), [["1", undefined], ["2", Uint8Array.of(49)]]);
+  equal(
+    both.map(
+      ({
+        value: {
+          events: [event],
+        },
+      }) => [event.text, event.previous],
+    ),
+    [
+      ["1", undefined],
+      ["2", Uint8Array.of(49)],
+    ],
+  );
   await db.put("ends", "3");
   for await (const _ of watch) break;
   equal((await watch.next()).done, true);
 
-  const controller = new AbortController(), other = connect(), quiet = { heartbeat: "10m" };
-  const watches = [await db.watch("quiet/", quiet), await other.watch("quiet/", quiet), await db.watch("quiet/", { ...quiet, signal: controller.signal })];
+  const controller = new AbortController(),
+    other = connect(),
+    quiet = { heartbeat: "10m" };
+  const watches = [
+    await db.watch("quiet/", quiet),
+    await other.watch("quiet/", quiet),
+    await db.watch("quiet/", { ...quiet, signal: controller.signal }),
+  ];
   const reads = watches.map(each => each.next());
   watches[0].close();
   other.close();
@@ -155,41 +201,58 @@ export async function the_leader_is_found({ connect, control }) {
 export async function a_lock_excludes_others({ db, holdfast }) {
   await db.withLock("one ü/..", { value: "me", ttl: "10m" }, async lock => {
     equal((await db.get(lock.key)).createRevision, lock.token);
-    for (const wait of [0, 10]) equal((await rejects(db.lock("one ü/..", { wait }), holdfast.LockedError)).holder, "me");
+    for (const wait of [0, 10])
+      equal((await rejects(db.lock("one ü/..", { wait }), holdfast.LockedError)).holder, "me");
   });
-  await rejects(db.withLease({}, async lease => {
-    await db.put("one ü/worker", "", { lease });
-    throw new RangeError("the work failed");
-  }), RangeError);
+  await rejects(
+    db.withLease({}, async lease => {
+      await db.put("one ü/worker", "", { lease });
+      throw new RangeError("the work failed");
+    }),
+    RangeError,
+  );
   equal(await db.count("one ü/"), 0);
   // A browser has only six connections to a node, and the holder needs one.
   await db.put("locked sum", "0");
-  await Promise.all(range(4).map(() => db.withLock("sum", { ttl: "10m" }, async () =>
-    db.put("locked sum", String(Number((await db.get("locked sum")).text) + 1)))));
+  await Promise.all(
+    range(4).map(() =>
+      db.withLock("sum", { ttl: "10m" }, async () =>
+        db.put("locked sum", String(Number((await db.get("locked sum")).text) + 1)),
+      ),
+    ),
+  );
   equal((await db.get("locked sum")).text, "4");
 }
 
 export async function a_lock_renews_itself({ db, holdfast }) {
-  for (const ttl of [1000, 4000, 16_000]) { // a busy machine may lose a short one
-    const isKept = await db.withLock("renewed", { ttl }, async lock => {
-      await sleep(1.3 * ttl);
-      return await db.get(lock.key) !== undefined;
-    }).catch(error => rejects(Promise.reject(error), holdfast.LeaseLostError).then(() => false));
+  for (const ttl of [1000, 4000, 16_000]) {
+    // a busy machine may lose a short one
+    const isKept = await db
+      .withLock("renewed", { ttl }, async lock => {
+        await sleep(1.3 * ttl);
+        return (await db.get(lock.key)) !== undefined;
+      })
+      .catch(error => rejects(Promise.reject(error), holdfast.LeaseLostError).then(() => false));
     if (isKept) return;
   }
   throw new Error("the lock was lost each time");
 }
 
 export async function a_lock_reports_the_loss_of_its_key({ db, holdfast }) {
-  await rejects(db.withLock("robbed", { ttl: "10m" }, async lock => {
-    await db.delete(lock.key);
-    await aborted(lock.signal);
-    equal(lock.held, false);
-  }), holdfast.LeaseLostError, /key of the lock/);
+  await rejects(
+    db.withLock("robbed", { ttl: "10m" }, async lock => {
+      await db.delete(lock.key);
+      await aborted(lock.signal);
+      equal(lock.held, false);
+    }),
+    holdfast.LeaseLostError,
+    /key of the lock/,
+  );
 }
 
 export async function a_lease_is_lost_at_once_after_the_machine_has_slept({ db }) {
-  const lease = await db.lease({ ttl: "1h" }), realNow = Date.now;
+  const lease = await db.lease({ ttl: "1h" }),
+    realNow = Date.now;
   Date.now = () => realNow() + 3_600_000; // as after the sleep of a laptop, which stops only the monotonic clock
   const { held } = lease;
   Date.now = realNow;
@@ -200,18 +263,22 @@ export async function a_lease_is_lost_at_once_after_the_machine_has_slept({ db }
 export async function an_aborted_waiter_leaves_the_queue({ db }) {
   const waiters = async () => (await db.request("GET", "/locks/left")).waiters.length;
   await db.withLock("left", { ttl: "10m" }, async () => {
-    const controller = new AbortController(), waiting = db.lock("left", { ttl: "10m", signal: controller.signal });
+    const controller = new AbortController(),
+      waiting = db.lock("left", { ttl: "10m", signal: controller.signal });
     await until(waiters);
     controller.abort(new RangeError("stop"));
     await rejects(waiting, RangeError, /stop/);
-    await until(async () => await waiters() === 0);
+    await until(async () => (await waiters()) === 0);
   });
 }
 
 export async function await_using_releases_a_lock_in_a_browser({ db }) {
   // Older versions of Node.js cannot parse this syntax, so it is compiled here.
   const AsyncFunction = (async () => {}).constructor;
-  equal(await new AsyncFunction("db", 'await using lock = await db.lock("using"); return await db.count("using/");')(db), 1);
+  equal(
+    await new AsyncFunction("db", 'await using lock = await db.lock("using"); return await db.count("using/");')(db),
+    1,
+  );
   equal(await db.count("using/"), 0);
 }
 
@@ -223,9 +290,16 @@ export async function many_calls_share_a_client_and_a_signal_in_node({ db }) {
 
 export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node({ db, connect, holdfast, endpoints }) {
   const sockets = () => process.getActiveResourcesInfo().filter(kind => kind === "TCPSocketWrap").length;
-  const single = connect(endpoints[0], { followLeader: false }), before = sockets();
-  let done = 0, most = 0;
-  const burst = range(2000).map(() => single.add("burst").then(() => { done++; most = Math.max(most, sockets() - before); }));
+  const single = connect(endpoints[0], { followLeader: false }),
+    before = sockets();
+  let done = 0,
+    most = 0;
+  const burst = range(2000).map(() =>
+    single.add("burst").then(() => {
+      done++;
+      most = Math.max(most, sockets() - before);
+    }),
+  );
   await rejects(single.get("burst", { timeout: 1 }), holdfast.UnavailableError, /behind other requests/);
   equal([(await single.txn({}, { wait: "1m" })).succeeded, done < 1900], [true, true]);
   await Promise.all(burst);
@@ -233,22 +307,29 @@ export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node
 }
 
 export async function an_aborted_pop_gives_its_claim_back_even_if_its_client_is_closed({ db, connect, endpoints }) {
-  for (const _ of range(10)) { // Both jobs arrive together, so the second pop is usually aborted too late.
-    const controller = new AbortController(), options = { to: "claims/", ttl: "1h", wait: "10m" };
-    const worker = connect(endpoints), pops = ["mail/", "sms/"].map(queue => worker.pop(queue, { ...options, signal: controller.signal }));
+  for (const _ of range(10)) {
+    // Both jobs arrive together, so the second pop is usually aborted too late.
+    const controller = new AbortController(),
+      options = { to: "claims/", ttl: "1h", wait: "10m" };
+    const worker = connect(endpoints),
+      pops = ["mail/", "sms/"].map(queue => worker.pop(queue, { ...options, signal: controller.signal }));
     await db.batch(["mail/", "sms/"].map(prefix => ({ type: "append", prefix, value: "" })));
     await Promise.race(pops);
     controller.abort();
     worker.close();
     for (const [i, { value }] of (await Promise.allSettled(pops)).entries())
-      await db.delete((value ?? await db.pop(["mail/", "sms/"][i], options)).key);
+      await db.delete((value ?? (await db.pop(["mail/", "sms/"][i], options))).key);
   }
 }
 
 export async function a_key_that_is_given_as_text_is_not_printed_in_node({ connect, endpoints }) {
   const pem = "-----BEGIN PRIVATE KEY-----";
   for (const key of [pem, new TextEncoder().encode(pem)])
-    await rejects((async () => connect(endpoints, { cert: "/dev/null", key }))(), TypeError, /^key must be the name of a file[^-]*$/);
+    await rejects(
+      (async () => connect(endpoints, { cert: "/dev/null", key }))(),
+      TypeError,
+      /^key must be the name of a file[^-]*$/,
+    );
 }
 
 // ---- failures
@@ -272,15 +353,22 @@ export async function writes_watches_and_locks_survive_kills_of_the_leader({ db,
     }
     equal((await db.get(lock.key)).createRevision, lock.token);
   });
-  const expected = range(sums.length).map(i => i + 1), seen = [];
-  equal(sums.sort((a, b) => a - b), expected);
-  for await (const { events: [event] } of watch)
+  const expected = range(sums.length).map(i => i + 1),
+    seen = [];
+  equal(
+    sums.sort((a, b) => a - b),
+    expected,
+  );
+  for await (const {
+    events: [event],
+  } of watch)
     if (seen.push(Number(event.text)) === sums.length) break;
   equal([seen, (await db.get("survivor")).text], [expected, String(sums.length)]);
 }
 
 export async function waiting_requests_survive_a_kill_of_the_leader({ db, op, connect, control }) {
-  const waiter = connect(await control("leader_first")), controller = new AbortController();
+  const waiter = connect(await control("leader_first")),
+    controller = new AbortController();
   const job = waiter.pop("awaited/", { to: "claims/", ttl: "10m", wait: Infinity });
   const barrier = waiter.txn({ if: [op.compare("go", { exists: true })], then: [op.add("passed")] }, { wait: "10m" });
   const abandoned = waiter.pop("never/", { wait: "10m", signal: controller.signal });
@@ -298,7 +386,12 @@ export async function a_write_whose_response_is_lost_is_applied_once({ db, conne
   equal((await db.get("once")).text, "1");
 }
 
-export async function a_write_that_failed_after_it_was_applied_is_not_repeated({ connect, controlUrl, endpoints, holdfast }) {
+export async function a_write_that_failed_after_it_was_applied_is_not_repeated({
+  connect,
+  controlUrl,
+  endpoints,
+  holdfast,
+}) {
   // test_javascript.py answers a transaction with the error "overloaded" and the outcome "applied".
   const db = connect([controlUrl, ...endpoints], { followLeader: false });
   const body = { then: [{ type: "add", key: "twice" }] };
@@ -307,10 +400,16 @@ export async function a_write_that_failed_after_it_was_applied_is_not_repeated({
 }
 
 export async function waiters_and_watches_leave_a_node_that_hangs({ connect, control, endpoints }) {
-  const follower = await control("follower"), others = endpoints.filter(url => url !== follower);
-  const db = connect(others, { followLeader: false }), moving = connect([follower, ...others], { followLeader: false });
-  const watch = await connect([follower, ...others], { followLeader: false }).watch({ key: "hang" }, { heartbeat: 100 });
-  const first = await db.lock("hang", { ttl: "10m" }), waiting = moving.lock("hang", { ttl: "10m" });
+  const follower = await control("follower"),
+    others = endpoints.filter(url => url !== follower);
+  const db = connect(others, { followLeader: false }),
+    moving = connect([follower, ...others], { followLeader: false });
+  const watch = await connect([follower, ...others], { followLeader: false }).watch(
+    { key: "hang" },
+    { heartbeat: 100 },
+  );
+  const first = await db.lock("hang", { ttl: "10m" }),
+    waiting = moving.lock("hang", { ttl: "10m" });
   await until(async () => (await db.request("GET", "/locks/hang")).waiters.length);
   await control("pause_follower");
   await first.release();

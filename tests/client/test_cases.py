@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 """The command line, libholdfast and the clients for Python and JavaScript all pass the cases in cases.txt.
 
-Each client has a *runner*: a function that makes a call with that client, and returns the result in the form of the cases."""
+Each client has a *runner*: a function that makes a call with that client, and returns the result in the form of the
+cases.
+"""
+
 import base64
 import contextlib
 import json
@@ -21,6 +24,7 @@ op = holdfast.op
 
 
 # ---- the cases
+
 
 def read_cases():
     """Yields (the case as text, call, arguments, result)."""
@@ -44,9 +48,15 @@ def fits(actual, wanted, variables):
     if isinstance(wanted, dict) and "between" in wanted:
         return isinstance(actual, (int, float)) and wanted["between"][0] <= actual <= wanted["between"][1]
     if isinstance(wanted, dict):
-        return isinstance(actual, dict) and all(fits(actual.get(name), member, variables) for name, member in wanted.items())
+        return isinstance(actual, dict) and all(
+            fits(actual.get(name), member, variables) for name, member in wanted.items()
+        )
     if isinstance(wanted, list):
-        return isinstance(actual, list) and len(actual) == len(wanted) and all(fits(*pair, variables) for pair in zip(actual, wanted))
+        return (
+            isinstance(actual, list)
+            and len(actual) == len(wanted)
+            and all(fits(*pair, variables) for pair in zip(actual, wanted))
+        )
     return type(actual) is type(wanted) and actual == wanted
 
 
@@ -64,28 +74,39 @@ def to_bytes(text):
 
 
 def in_plain_terms(runner):
-    """For the command line and libholdfast.  They report an absent key as an error, and add, append and pop only in a batch."""
+    """For the command line and libholdfast.  They report an absent key as an error, and add, append and pop only in a
+    batch."""
+
     def run(call, arguments):
         if call in ("add", "append", "pop"):
             options = {name: arguments.pop(name) for name in ("idempotency_key", "wait") if name in arguments}
             done = runner("batch", {"operations": [{"type": call, **arguments}], **options})
             if "error" in done:
                 return done
-            result, = done["results"]
-            return {"add": result.get("value"), "append": result.get("key"), "pop": result if result["ok"] else None}[call]
+            (result,) = done["results"]
+            return {"add": result.get("value"), "append": result.get("key"), "pop": result if result["ok"] else None}[
+                call
+            ]
         result = runner(call, arguments)
         is_absent = isinstance(result, dict) and result.get("error") == "key_not_found"
         return {"get": None, "touch": False, "delete": False}.get(call, result) if is_absent else result
+
     return run
 
 
 # ---- Python
 
+
 def python_item(it):
     if it is None:
         return None
     ttl = getattr(it, "ttl", None)
-    return {**vars(it), "value": to_text(it.value or b""), "expires": it.lease is not None, "ttl_ms": ttl and ttl * 1000}
+    return {
+        **vars(it),
+        "value": to_text(it.value or b""),
+        "expires": it.lease is not None,
+        "ttl_ms": ttl and ttl * 1000,
+    }
 
 
 def python_listing(items):
@@ -96,12 +117,17 @@ def python_results(done):
     def result(it):
         is_missing = it.value is None if it.type in ("get", "pop") else it.type.startswith("delete") and it.deleted == 0
         return {**python_item(it), **python_listing(it.items), "ok": not is_missing}
+
     return {**vars(done), "results": [*map(result, done.results)]}
 
 
 def python_operations(operations):
-    return [getattr(op, {"set": "put"}.get(each["type"], each["type"]))(**{name: each[name] for name in each if name != "type"})
-            for each in operations]
+    return [
+        getattr(op, {"set": "put"}.get(each["type"], each["type"]))(
+            **{name: each[name] for name in each if name != "type"}
+        )
+        for each in operations
+    ]
 
 
 def python_call(db, call, arguments):
@@ -109,15 +135,24 @@ def python_call(db, call, arguments):
     if call == "batch":
         return python_results(db.batch(python_operations(arguments.pop("operations")), **arguments))
     if call == "txn":
-        when = [op.compare(**{"key": each.get("prefix"), **each, "prefix": "prefix" in each}) for each in arguments.pop("if")]
+        when = [
+            op.compare(**{"key": each.get("prefix"), **each, "prefix": "prefix" in each})
+            for each in arguments.pop("if")
+        ]
         branches = [python_operations(arguments.pop(name, ())) for name in ("then", "else")]
         return python_results(db.txn(when, *branches, **arguments))
     result = getattr(db, call)(**arguments)
     if call in ("watch", "lock"):
         with result:
             return call == "lock" or [*map(python_item, next(result).events)]
-    convert = {"get": python_item, "pop": python_item, "add": str, "list": python_listing, "revert": vars,
-               "history": lambda changes: [*map(python_item, changes)]}
+    convert = {
+        "get": python_item,
+        "pop": python_item,
+        "add": str,
+        "list": python_listing,
+        "revert": vars,
+        "history": lambda changes: [*map(python_item, changes)],
+    }
     return convert[call](result) if call in convert else result
 
 
@@ -130,17 +165,20 @@ def python_runner(node):
             return {"error": error.code, "ttl_ms": (getattr(error, "ttl", None) or 0) * 1000}
         except ValueError:
             return {"error": "invalid"}
+
     with node.client() as db:
         yield run
 
 
 # ---- JavaScript and C, whose runners are programs that answer each line with a line
 
+
 @contextlib.contextmanager
 def program_runner(*command):
     def run(call, arguments):
         print(json.dumps([call, arguments]), file=program.stdin, flush=True)
         return json.loads(program.stdout.readline())
+
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8") as program:
         yield run
     assert program.returncode == 0, f"{command} ended with status {program.returncode}"
@@ -157,13 +195,14 @@ def percent(text):
 @contextlib.contextmanager
 def c_runner(node):
     def encode(leaf, name):
-        if name in ("ttl", "wait") and leaf != "keep": # the library takes only milliseconds
+        if name in ("ttl", "wait") and leaf != "keep":  # the library takes only milliseconds
             units = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
             return sum(float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)([a-z]+)", leaf))
         return percent(str(leaf)) if isinstance(leaf, str) or name in ("at", "to", "limit") else leaf
 
     def decode(leaf, _):
         return to_text(urllib.parse.unquote_to_bytes(leaf)) if isinstance(leaf, str) else leaf
+
     with program_runner(CASE_RUNNER, node.url) as run:
         yield in_plain_terms(lambda call, arguments: map_leaves(decode, run(call, map_leaves(encode, arguments))))
 
@@ -180,8 +219,11 @@ def word(name, value):
 def operation_words(each):
     """{"type": "add", "key": "n", "by": "1", "max": "3"} becomes: add n 1 max=3"""
     positional = ["key", "prefix", "by"] + ["value"] * (each["type"] != "pop")
-    return [each["type"].replace("_", "-"), *(word(name, each[name]) for name in positional if name in each),
-            *(f"{name}={word(name, each[name])}" for name in each if name not in ("type", *positional))]
+    return [
+        each["type"].replace("_", "-"),
+        *(word(name, each[name]) for name in positional if name in each),
+        *(f"{name}={word(name, each[name])}" for name in each if name not in ("type", *positional)),
+    ]
 
 
 def comparison_words(each):
@@ -189,7 +231,7 @@ def comparison_words(each):
     subject = ["each"] * (kind == "prefix" and aspect != "count") + [percent(key)]
     if isinstance(test, bool):
         return [*subject, aspect if test else {"exists": "absent", "leased": "unleased"}[aspect]]
-    (relation, operand), = test.items()
+    ((relation, operand),) = test.items()
     return [*subject, aspect, relation, str(operand)]
 
 
@@ -204,10 +246,25 @@ def command_words(call, arguments):
     for section, words_of in ("if", comparison_words), ("then", operation_words), ("else", operation_words):
         if section in arguments:
             words += [section, *(each for element in arguments.pop(section) for each in words_of(element))]
-    command = {"delete_prefix": ["delete"], "delete_all": ["delete", "--all"], "count": ["list", "--count"],
-               "revert": ["revert", "--yes"], "compact": ["compact", "--yes"]}.get(call, [call])
-    flags = [f"--{name.replace('_', '-')}" + ("" if value is True else f"={word(name, value)}") for name, value in arguments.items()]
-    return command + flags + ["--percent"] * (call not in ("lock", "compact")), words if call == "lock" else ["--", *words]
+    command = {
+        "delete_prefix": ["delete"],
+        "delete_all": ["delete", "--all"],
+        "count": ["list", "--count"],
+        "revert": ["revert", "--yes"],
+        "compact": ["compact", "--yes"],
+    }.get(call, [call])
+    flags = [
+        f"--{name.replace('_', '-')}" + ("" if value is True else f"={word(name, value)}")
+        for name, value in arguments.items()
+    ]
+    return command + flags + ["--percent"] * (call not in ("lock", "compact")), (
+        words
+        if call == "lock"
+        else [
+            "--",
+            *words,
+        ]
+    )
 
 
 def from_json(value):
@@ -221,16 +278,25 @@ def from_json(value):
         if name + "_b64" in value:
             plain[name] = to_text(base64.b64decode(value[name + "_b64"]))
     prefixes = [*map(to_bytes, value.get("prefixes", ())), *map(base64.b64decode, value.get("prefixes_b64", ()))]
-    return {**plain, "items": plain.get("kvs"), "prefixes": [*map(to_text, sorted(prefixes))], "expires": "lease" in value,
-            "expired": value.get("expired", False), "ok": value.get("found", value.get("deleted") != 0)}
+    return {
+        **plain,
+        "items": plain.get("kvs"),
+        "prefixes": [*map(to_text, sorted(prefixes))],
+        "expires": "lease" in value,
+        "expired": value.get("expired", False),
+        "ok": value.get("found", value.get("deleted") != 0),
+    }
 
 
 def command_call(node, call, arguments):
     is_reversed, value = arguments.get("reverse"), to_bytes(arguments.pop("value", ""))
     command, words = command_words(call, arguments)
-    with subprocess.Popen([PROGRAM, *command, f"--endpoints={node.url}", f"--timeout={HANG_S}s", "--output=json",
-                           *map(to_bytes, words)],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as program:
+    with subprocess.Popen(
+        [PROGRAM, *command, f"--endpoints={node.url}", f"--timeout={HANG_S}s", "--output=json", *map(to_bytes, words)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+    ) as program:
         if call == "watch":
             printed = program.stdout.readline()
             program.kill()
@@ -242,10 +308,17 @@ def command_call(node, call, arguments):
         return {**result["error"], "error": result["error"]["code"].replace("bad_argument", "invalid")}
     if program.returncode == 2:
         return {"error": "invalid"}
-    if is_reversed: # JSON has the prefixes in two arrays, so their order is lost
+    if is_reversed:  # JSON has the prefixes in two arrays, so their order is lost
         result["prefixes"].reverse()
-    member = {"put": "revision", "delete_prefix": "deleted", "delete_all": "deleted", "count": "count", "compact": "to",
-              "history": "changes", "watch": "events"}.get(call)
+    member = {
+        "put": "revision",
+        "delete_prefix": "deleted",
+        "delete_all": "deleted",
+        "count": "count",
+        "compact": "to",
+        "history": "changes",
+        "watch": "events",
+    }.get(call)
     return program.returncode == 0 if call in ("touch", "delete", "lock") else result[member] if member else result
 
 

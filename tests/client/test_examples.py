@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The programs in examples/python, and the code in the Python client's README, do what they say."""
+
 import contextlib
 import os
 import re
@@ -10,7 +11,7 @@ from support.cluster import HANG_S, PYTHON_CLIENT, Cluster, SharedCluster, holdf
 from support.commands import Program
 
 op = holdfast.op
-TTL = "4" # seconds, for a program that is going to die
+TTL = "4"  # seconds, for a program that is going to die
 
 
 class Examples(SharedCluster):
@@ -64,31 +65,36 @@ class Examples(SharedCluster):
         worker = self.launch("jobs.py", "work", "survivor", "600")
         wait_for("the queue is empty", lambda: self.db.count("jobs/waiting/") == 0)
         worker.end()
-        self.assertEqual([(item.key.split("/")[1], item.text) for item in self.db.list("jobs/")],
-                         [("done", "survivor"), ("failed", "not a number")])
+        self.assertEqual(
+            [(item.key.split("/")[1], item.text) for item in self.db.list("jobs/")],
+            [("done", "survivor"), ("failed", "not a number")],
+        )
 
     def test_a_job_takes_four_log_entries(self):
         jobs, workers = 100, "abc"
-        with Cluster(1) as cluster, cluster.client() as db: # without elections, or the leases of other tests
+        with Cluster(1) as cluster, cluster.client() as db:  # without elections, or the leases of other tests
             node = cluster.wait_ready()
             before = wait_for("the node answers", node.status)["applied_index"]
             for _ in range(jobs):
                 db.append("jobs/waiting/", "0")
-            programs = [Program.example(cluster.client_environment(), "jobs.py", "work", name, "600") for name in workers]
+            programs = [
+                Program.example(cluster.client_environment(), "jobs.py", "work", name, "600") for name in workers
+            ]
             for program in programs:
                 self.addCleanup(program.end)
-            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs,
-                     progress=lambda: db.count("jobs/done/"))
+            wait_for(
+                "all jobs are done", lambda: db.count("jobs/done/") == jobs, progress=lambda: db.count("jobs/done/")
+            )
             entries = wait_for("the node answers", node.status)["applied_index"] - before
         print(f"{jobs} jobs and {len(workers)} workers took {entries} log entries")
-        self.assertLess(entries, 4.5 * jobs) # each worker also has a lease, and a last pop that finds nothing
+        self.assertLess(entries, 4.5 * jobs)  # each worker also has a lease, and a last pop that finds nothing
 
     def test_the_jobs_example_works_off_a_queue_that_has_filled_the_quota(self):
         jobs, size = 20, 0
         with Cluster(1, "--quota=64KiB") as cluster, cluster.client() as db:
             cluster.wait_ready()
             db.batch([op.append("jobs/waiting/", "0")] * jobs)
-            for power in range(16, -1, -1): # fills the quota to the last byte
+            for power in range(16, -1, -1):  # fills the quota to the last byte
                 with contextlib.suppress(holdfast.Error):
                     db.put("ballast", "x" * (size + 2**power))
                     size += 2**power
@@ -104,7 +110,7 @@ class Examples(SharedCluster):
         third = self.launch("semaphore.py", "printers", "2", "0", "600")
         third.prints("waiting")
         holders[0].end()
-        self.db.request("DELETE", "/leases/" + self.db.get(slot).lease) # instead of waiting for its end
+        self.db.request("DELETE", "/leases/" + self.db.get(slot).lease)  # instead of waiting for its end
         self.assertEqual(third.wait_end(), 0)
         self.assertRegex(third.lines[-1], "^holding ")
         self.assertEqual(self.db.count("semaphores/printers/"), 1)
@@ -112,8 +118,9 @@ class Examples(SharedCluster):
     def test_the_code_in_the_readme_runs(self):
         with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as file:
             code = "".join(re.findall(r"```python\n(.*?)```", file.read(), re.S))
-        printed = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=HANG_S,
-                                          env=self.cluster.client_environment())
+        printed = subprocess.check_output(
+            [sys.executable, "-c", code], text=True, timeout=HANG_S, env=self.cluster.client_environment()
+        )
         self.assertRegex(printed, r"(?s)^red\n.*\nmine\n.* put app/paid b'30'\n.*\nblue .*\n1 3 0\n1\n$")
 
 

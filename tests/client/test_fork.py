@@ -2,6 +2,7 @@
 """Both client libraries after a fork: the child has its own connections, and the parent keeps the rest.
 
 HOLDFAST_FORKS: how often a process forks while its other threads are busy (10)."""
+
 import os
 import subprocess
 import sys
@@ -18,8 +19,13 @@ class Fork(unittest.TestCase):
         for program, *scenarios in runs:
             for scenario in scenarios:
                 with self.subTest(program=program[-1], scenario=scenario):
-                    ran = subprocess.run([*program, url, cacert, scenario], capture_output=True, text=True,
-                                         env=os.environ | {"PYTHONPATH": PYTHON_CLIENT}, timeout=HANG_S)
+                    ran = subprocess.run(
+                        [*program, url, cacert, scenario],
+                        capture_output=True,
+                        text=True,
+                        env=os.environ | {"PYTHONPATH": PYTHON_CLIENT},
+                        timeout=HANG_S,
+                    )
                     self.assertEqual((ran.returncode, ran.stdout), (0, "passed\n"), ran.stderr)
                     self.assertNotIn("AssertionError", ran.stderr)
 
@@ -34,9 +40,12 @@ class Fork(unittest.TestCase):
             subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True, capture_output=True)
         cluster.extra = f"--tls-key={files}/node.key", f"--tls-cert={files}/node.crt"
         with cluster:
-            self.run_scenarios("https://" + cluster.nodes[0].http_addr, f"{files}/ca.crt",
-                               (C, "connections", "locks", "watches", "waiters", "threads"),
-                               (PYTHON, "connections", "locks", "watches", "event_loop", "threads"))
+            self.run_scenarios(
+                "https://" + cluster.nodes[0].http_addr,
+                f"{files}/ca.crt",
+                (C, "connections", "locks", "watches", "waiters", "threads"),
+                (PYTHON, "connections", "locks", "watches", "event_loop", "threads"),
+            )
 
 
 if __name__ == "__main__":

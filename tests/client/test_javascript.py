@@ -2,6 +2,7 @@
 """The JavaScript client against real nodes, in Node.js and in Chromium; its types, its README and its npm package.
 
 The tests that both runtimes share are in javascript_tests.mjs."""
+
 import contextlib
 import functools
 import http.server
@@ -25,7 +26,13 @@ TESTS = pathlib.Path(TOP, "tests/client/javascript_tests.mjs")
 TEST_NAMES = re.findall(r"(?m)^export async function (?!run\()(\w+)", TESTS.read_text("utf-8"))
 README = (PACKAGE / "README.md").read_text("utf-8")
 # No cluster reaches such revisions.  The value has a long number too, which must stay text.
-MADE_UP_ITEM = {"key": "any", "value": '\\":9007199254740993,\\', "revision": 2**64 - 1, "create_revision": 2**53 + 1, "version": 7}
+MADE_UP_ITEM = {
+    "key": "any",
+    "value": '\\":9007199254740993,\\',
+    "revision": 2**64 - 1,
+    "create_revision": 2**53 + 1,
+    "version": 7,
+}
 JEST_TEST = """
     const holdfast = require("holdfast");
     test("the client works", async () => {
@@ -59,6 +66,7 @@ def run_script(script, **options):
 
 class Control(http.server.SimpleHTTPRequestHandler):
     """Serves the source tree to the browser, lets a test act on the cluster, and poses as a node for three requests."""
+
     extensions_map = {".js": "text/javascript", ".mjs": "text/javascript"}
 
     def reply(self, body, kind="application/json", status=200):
@@ -78,9 +86,11 @@ class Control(http.server.SimpleHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        if self.path.startswith("/batch"): # the write is applied, but its response is lost
-            self.server.cluster.wait_leader().request("POST", self.path, body, {"Idempotency-Key": self.headers["Idempotency-Key"]})
-        elif self.path.startswith("/txn"): # a node says this if it lacks the memory for the results of a write
+        if self.path.startswith("/batch"):  # the write is applied, but its response is lost
+            self.server.cluster.wait_leader().request(
+                "POST", self.path, body, {"Idempotency-Key": self.headers["Idempotency-Key"]}
+            )
+        elif self.path.startswith("/txn"):  # a node says this if it lacks the memory for the results of a write
             self.reply(json.dumps({"error": {"code": "overloaded", "outcome": "applied"}}), status=429)
         else:
             self.reply(json.dumps(getattr(self.server, self.path[1:])()))
@@ -125,6 +135,7 @@ class ControlServer(http.server.ThreadingHTTPServer):
 
 class Runtimes(SharedCluster):
     """Gets a method for each test of javascript_tests.mjs and each runtime."""
+
     ENVIRONMENT = STABLE_LEADER
     browser = None
 
@@ -151,22 +162,34 @@ class Runtimes(SharedCluster):
 
     def in_node(self, name):
         need("node")
-        run_script(f"import * as tests from {json.dumps(TESTS.as_uri())};"
-                   f"await tests.run(tests.{name}, holdfast, {json.dumps(self.settings)});")
+        run_script(
+            f"import * as tests from {json.dumps(TESTS.as_uri())};"
+            f"await tests.run(tests.{name}, holdfast, {json.dumps(self.settings)});"
+        )
 
     def in_chromium(self, name):
-        failure = self.page().run("""
+        failure = self.page().run(
+            """
             const [tests, holdfast] = await Promise.all(
                 ["/tests/client/javascript_tests.mjs", "/clients/javascript/src/browser.js"].map(path => import(path)));
-            return tests.run(tests[arguments[0]], holdfast, arguments[1]).catch(error => error.stack);""", name, self.settings)
+            return tests.run(tests[arguments[0]], holdfast, arguments[1]).catch(error => error.stack);""",
+            name,
+            self.settings,
+        )
         if failure:
             self.fail(failure)
 
     def test_the_put_of_the_readme_works_with_plain_fetch(self):
         url = self.cluster.wait_leader().url + "/kv/app/hello"
-        self.assertEqual(self.page().run("""
+        self.assertEqual(
+            self.page().run(
+                """
             await fetch(arguments[0], { method: "PUT", body: JSON.stringify({ value: "world" }) });
-            return (await (await fetch(arguments[0])).json()).value;""", url), "world")
+            return (await (await fetch(arguments[0])).json()).value;""",
+                url,
+            ),
+            "world",
+        )
 
 
 for test_name in TEST_NAMES:
@@ -186,7 +209,8 @@ class Failover(unittest.TestCase):
                 const connect = endpoints => new holdfast.Client(endpoints, {{ followLeader: false }});
                 const clients = Array.from({{ length: 16 }}, () => connect("{stopped.http_addr},{other.http_addr}"));
                 const watches = await Promise.all(clients.map(client => client.watch("w/")));
-                const changes = watches.map(async watch => {{ for await (const change of watch) return change.events[0].key; }});
+                const changes = watches.map(async watch => {{
+                    for await (const change of watch) return change.events[0].key; }});
                 process.kill({stopped.process.pid}, "SIGTERM");
                 while (await fetch("{stopped.url}/livez").then(() => true, () => false));
                 await clients[0].put("w/after", "");
@@ -205,17 +229,28 @@ class Security(unittest.TestCase):
             run(os.path.abspath(PROGRAM), "cert", *command, cwd=files)
         with open(os.open(f"{files}/root", os.O_CREAT | os.O_WRONLY, 0o600), "w", encoding="ascii") as file:
             print(root, file=file)
-        cluster.extra = ("--auth", f"--root-token-file={files}/root", f"--tls-key={files}/node.key",
-                         f"--tls-cert={files}/node.crt", f"--tls-client-ca={files}/ca.crt")
-        environment = {"HOLDFAST_ENDPOINTS": cluster.nodes[0].http_addr, "HOLDFAST_CACERT": "ca.crt", "HOLDFAST_TOKEN_FILE": "root"}
+        cluster.extra = (
+            "--auth",
+            f"--root-token-file={files}/root",
+            f"--tls-key={files}/node.key",
+            f"--tls-cert={files}/node.crt",
+            f"--tls-client-ca={files}/ca.crt",
+        )
+        environment = {
+            "HOLDFAST_ENDPOINTS": cluster.nodes[0].http_addr,
+            "HOLDFAST_CACERT": "ca.crt",
+            "HOLDFAST_TOKEN_FILE": "root",
+        }
         with cluster:
-            printed = run_script("""
+            printed = run_script(
+                """
                 const client = options => new holdfast.Client(undefined, { timeout: "2m", ...options });
                 const db = client(), watch = await db.watch();
                 await db.put("a", "1");
                 console.log((await watch.next()).value.events[0].text);
                 watch.close();
-                await db.request("POST", "/auth/tokens", { body: { name: "billing", roles: ["root"], certificate: true } });
+                await db.request("POST", "/auth/tokens",
+                    { body: { name: "billing", roles: ["root"], certificate: true } });
                 console.log((await client({ token: "", cert: "billing.crt", key: "billing.key" }).get("a")).text);
                 console.log(await client({ token: "" }).get("a").catch(error => error.code));
                 delete process.env.HOLDFAST_CACERT;
@@ -223,7 +258,10 @@ class Security(unittest.TestCase):
                 let error;
                 do error = await doubter.put("a", "2").catch(error => error);
                 while (error.code === "unreachable"); // a busy machine may not finish the handshake in time
-                console.log(error.code, error.outcome);""", cwd=files, env={**os.environ, **environment})
+                console.log(error.code, error.outcome);""",
+                cwd=files,
+                env={**os.environ, **environment},
+            )
         self.assertEqual(printed.split(), ["1", "1", "unauthenticated", "tls", "not_applied"])
 
 
@@ -240,7 +278,8 @@ class Package(unittest.TestCase):
             const { results: [got, sum] } = await db.batch([op.get("a"), op.add("n")]);
             const typed: [string | undefined, bigint] = [got.item?.text, sum.value];
             const done = await db.txn({ then: [op.add("n")], else: [op.get("n")] });
-            const branch: bigint | string | undefined = done.succeeded ? done.results[0].value : done.results[0].item?.text;
+            const branch: bigint | string | undefined =
+                done.succeeded ? done.results[0].value : done.results[0].item?.text;
             // @ts-expect-error It is not known which branch has run.
             done.results[0].value;
             // @ts-expect-error A value is not a number.
@@ -252,27 +291,67 @@ class Package(unittest.TestCase):
             shutil.copytree(PACKAGE, folder / "holdfast/clients/javascript")
             run("chmod", "-R", "u+w", folder)
             (folder / "package.json").write_text('{"type": "module"}', "utf-8")
-            offline = {**os.environ, "npm_config_offline": "true", "npm_config_audit": "false",
-                       "npm_config_update_notifier": "false", "npm_config_cache": str(folder / "cache")}
+            offline = {
+                **os.environ,
+                "npm_config_offline": "true",
+                "npm_config_audit": "false",
+                "npm_config_update_notifier": "false",
+                "npm_config_cache": str(folder / "cache"),
+            }
             (commands,) = blocks("docs/clients/javascript.md", "Install")
             self.assertIn(commands, blocks("clients/javascript/README.md", "Holdfast for JavaScript and TypeScript"))
             run("bash", "-ec", commands, cwd=folder, env={**offline, "HOME": str(folder)})
-            self.assertTrue((folder / f"holdfast-{version}.tgz").exists(), "package.json needs the version of configure.ac")
+            self.assertTrue(
+                (folder / f"holdfast-{version}.tgz").exists(), "package.json needs the version of configure.ac"
+            )
             self.assertEqual([path.name for path in folder.glob("node_modules/[!.]*")], ["holdfast"])
 
             (folder / "readme.ts").write_text(program + mistakes, "utf-8")
-            run("tsc", "--strict", "--noEmit", "--skipDefaultLibCheck", "--target", "es2022", "--module", "node16", "readme.ts", cwd=folder)
+            run(
+                "tsc",
+                "--strict",
+                "--noEmit",
+                "--skipDefaultLibCheck",
+                "--target",
+                "es2022",
+                "--module",
+                "node16",
+                "readme.ts",
+                cwd=folder,
+            )
             (folder / "readme.js").write_text(program, "utf-8")
             cluster = stack.enter_context(Cluster(1))
             cluster.wait_ready()
             printed = run("node", "readme.js", cwd=folder, env=cluster.client_environment())
-            self.assertEqual(printed.splitlines()[:7], ["red", "1n [ 'app/colour', 'app/visits' ]", "[ 'app/' ]", "1", "mine", "30n", "30n"])
+            self.assertEqual(
+                printed.splitlines()[:7],
+                ["red", "1n [ 'app/colour', 'app/visits' ]", "[ 'app/' ]", "1", "mine", "30n", "30n"],
+            )
 
-            (folder / "required.cts").write_text('import { Client } from "holdfast"; void new Client().get("a");', "utf-8")
-            run("tsc", "--strict", "--noEmit", "--skipDefaultLibCheck", "--target", "es2022", "--module", "node16", "required.cts", cwd=folder)
+            (folder / "required.cts").write_text(
+                'import { Client } from "holdfast"; void new Client().get("a");', "utf-8"
+            )
+            run(
+                "tsc",
+                "--strict",
+                "--noEmit",
+                "--skipDefaultLibCheck",
+                "--target",
+                "es2022",
+                "--module",
+                "node16",
+                "required.cts",
+                cwd=folder,
+            )
             (folder / "package.json").write_text("{}", "utf-8")
             (folder / "client.test.js").write_text(JEST_TEST, "utf-8")
-            run(npm.package("jest", "29.7.0") + "/bin/jest.js", "--no-cache", "client.test.js", cwd=folder, env=cluster.client_environment())
+            run(
+                npm.package("jest", "29.7.0") + "/bin/jest.js",
+                "--no-cache",
+                "client.test.js",
+                cwd=folder,
+                env=cluster.client_environment(),
+            )
 
 
 if __name__ == "__main__":

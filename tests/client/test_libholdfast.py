@@ -2,6 +2,7 @@
 """libholdfast reports the true outcome of each write while leaders die.
 
 HOLDFAST_ROUNDS: how many leaders are killed (3)."""
+
 import json
 import os
 import select
@@ -12,7 +13,7 @@ from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, env_int, main, wait_for
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
-NEVER = "1h" # a client that waits for even a tenth of this timeout fails the test
+NEVER = "1h"  # a client that waits for even a tenth of this timeout fails the test
 
 setUpModule = ram_disk.use_in_module
 
@@ -23,7 +24,11 @@ class Shell:
     def __init__(self, *endpoints, timeout=NEVER):
         self.process = subprocess.Popen(
             [PROGRAM, "shell", "--output=json", f"--timeout={timeout}", "--endpoints=" + ",".join(endpoints)],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            text=True,
+        )
 
     def execute(self, line):
         self.process.stdin.write(line + "\n")
@@ -69,8 +74,10 @@ class Client(unittest.TestCase):
                     elif outcome == "not_applied":
                         self.assertEqual(response.status, 404, f"{key} was reported as not applied: {response}")
         ends = list(outcomes.values())
-        print(f"{ROUNDS} leaders killed: {ends.count('applied')} applied, "
-              f"{ends.count('not_applied')} not applied, {ends.count('unknown')} unknown")
+        print(
+            f"{ROUNDS} leaders killed: {ends.count('applied')} applied, "
+            f"{ends.count('not_applied')} not applied, {ends.count('unknown')} unknown"
+        )
         # A kill, or an election on a busy machine, may hit the write in flight.
         self.assertGreaterEqual(ends.count("applied"), len(ends) * 9 // 10)
 
@@ -89,7 +96,7 @@ class Client(unittest.TestCase):
     def test_an_unavailable_endpoint_does_not_delay_commands(self):
         lonely = Cluster(3, f"--max-timeout={NEVER}")
         self.addCleanup(lonely.close)
-        lonely.nodes[0].start() # waits for the other two, and has no leader
+        lonely.nodes[0].start()  # waits for the other two, and has no leader
         with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_announced()
             wait_for("the lonely node serves", lonely.nodes[0].status)
@@ -99,10 +106,14 @@ class Client(unittest.TestCase):
                     paused.pause()
                 endpoints = f"--endpoints={first.url},{leader.url}"
                 for words in (("put", "k", "v"), ("get", "k"), ("member",)):
-                    ran = subprocess.run([PROGRAM, *words, endpoints, f"--timeout={NEVER}"],
-                                         capture_output=True, text=True, timeout=HANG_S)
+                    ran = subprocess.run(
+                        [PROGRAM, *words, endpoints, f"--timeout={NEVER}"],
+                        capture_output=True,
+                        text=True,
+                        timeout=HANG_S,
+                    )
                     self.assertEqual(ran.returncode, 0, ran.stderr)
-                self.assertIn("leader", ran.stdout) # of the members
+                self.assertIn("leader", ran.stdout)  # of the members
             paused.resume()
 
     def test_redirects_lead_to_the_leader(self):
@@ -119,9 +130,12 @@ class Client(unittest.TestCase):
         with Cluster(3) as cluster:
             cluster.wait_ready()
             for node in cluster.nodes:
-                ran = subprocess.run([PROGRAM, "put", "k", node.name, "--only-endpoints", "--timeout=60s",
-                                      f"--endpoints={node.url}"], capture_output=True, text=True,
-                                     env={**os.environ, "http_proxy": "http://127.0.0.1:1"})
+                ran = subprocess.run(
+                    [PROGRAM, "put", "k", node.name, "--only-endpoints", "--timeout=60s", f"--endpoints={node.url}"],
+                    capture_output=True,
+                    text=True,
+                    env={**os.environ, "http_proxy": "http://127.0.0.1:1"},
+                )
                 self.assertEqual(ran.returncode, 0, ran.stderr)
 
 

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The Python client, blocking and with asyncio, against real nodes."""
+
 import asyncio
+import concurrent.futures
 import contextlib
 import datetime
 import glob
@@ -14,7 +16,6 @@ import sys
 import tempfile
 import threading
 import unittest
-import concurrent.futures
 
 from support.chaos_cluster import ChaosCluster
 from support.cluster import HANG_S, PROGRAM, PYTHON_CLIENT, TOP, Cluster, SharedCluster, holdfast, main, wait_for
@@ -45,12 +46,14 @@ class Requests(SharedCluster):
         first = db.put("t/a", "x", if_revision=0, ttl=3600)
         with self.assertRaises(holdfast.ConditionFailed) as caught:
             db.put("t/a", "y", if_revision=0)
-        self.assertEqual((caught.exception.details["revision"], caught.exception.outcome),
-                         (first, "not_applied"))
-        done = db.txn([op.compare("t/", prefix=True, value={"gt": "x"})], [op.delete("t/a")],
-                      [op.add("t/n", -2**63), op.get("t/none"), op.list("t/", limit=1)])
+        self.assertEqual((caught.exception.details["revision"], caught.exception.outcome), (first, "not_applied"))
+        done = db.txn(
+            [op.compare("t/", prefix=True, value={"gt": "x"})],
+            [op.delete("t/a")],
+            [op.add("t/n", -(2**63)), op.get("t/none"), op.list("t/", limit=1)],
+        )
         self.assertFalse(done)
-        self.assertEqual([result.value for result in done.results[:2]], [b"%d" % -2**63, None])
+        self.assertEqual([result.value for result in done.results[:2]], [b"%d" % -(2**63), None])
         self.assertEqual((done.results[2].items[0].text, done.results[2].items.more), ("x", True))
         self.assertRaisesRegex(holdfast.Error, "^not_an_integer", db.add, "t/a")
         self.assertEqual(db.delete_prefix("t/"), 2)
@@ -67,8 +70,13 @@ class Requests(SharedCluster):
         *gets, listed = db.batch([op.get("e/a"), op.get("e/b"), op.list("e/")]).results
         self.assertTrue(math.isnan(listed.items[0].ttl) and listed.items[1].ttl is None, listed)
         with db.watch("e/", from_revision=first) as changes, db.watch("e/", initial=True) as initial:
-            for found in (gets, listed.items, changes.next(HANG_S).events, initial.next(HANG_S).events,
-                          db.history(prefix="e/")[::-1]):
+            for found in (
+                gets,
+                listed.items,
+                changes.next(HANG_S).events,
+                initial.next(HANG_S).events,
+                db.history(prefix="e/")[::-1],
+            ):
                 self.assertEqual([each.lease for each in found], [item.lease, None])
 
     def test_durations_are_written_as_in_go(self):
@@ -84,11 +92,12 @@ class Requests(SharedCluster):
         db, entries = self.db, lambda: self.cluster.wait_leader().status()["log_last_index"]
         db.put("read/a", "1")
 
-        def reads_add_no_entry(): # the leader adds some of its own, for example for the leases of other tests
+        def reads_add_no_entry():  # the leader adds some of its own, for example for the leases of other tests
             before = entries()
             self.assertEqual(db.batch([op.get("read/a"), op.list("read/")]).results[0].value, b"1")
             self.assertTrue(db.txn([op.compare("read/a", version=1)], [op.get("read/a")]))
             return entries() == before and before
+
         before = wait_for("the reads add no entry", reads_add_no_entry)
         db.batch([op.get("read/a")], idempotency_key="read-a")
         self.assertGreater(entries(), before)
@@ -96,7 +105,7 @@ class Requests(SharedCluster):
     def test_lists_and_watches_reassemble_pages(self):
         db, keys = self.db, [f"many/{i:04}{'k' * 480}" for i in range(3000)]
         for i in range(0, len(keys), 1000):
-            db.batch(op.put(key, "v") for key in keys[i:i + 1000])
+            db.batch(op.put(key, "v") for key in keys[i : i + 1000])
         listing = db.list("many/")
         self.assertEqual(([item.key for item in listing], db.count("many/")), (keys, 3000))
         some = db.list("many/", limit=1001, reverse=True, revision=listing.revision)
@@ -117,8 +126,7 @@ class Requests(SharedCluster):
 
     def test_the_leader_is_found(self):
         with self.cluster.client(self.cluster.followers()[:1]) as db:
-            wait_for("the leader answers",
-                     lambda: db.request("GET", "/status")["state"] == "leader")
+            wait_for("the leader answers", lambda: db.request("GET", "/status")["state"] == "leader")
 
     def test_a_lock_renews_itself(self):
         for ttl in 1, 4, 16:  # a busy machine may lose a short one
@@ -147,7 +155,7 @@ class Requests(SharedCluster):
         def interrupt():
             try:
                 wait_for("it waits", waiters)
-            finally: # otherwise a failure here would leave the main thread waiting for ever
+            finally:  # otherwise a failure here would leave the main thread waiting for ever
                 os.kill(os.getpid(), signal.SIGUSR1)
 
         async def cancel():
@@ -181,6 +189,7 @@ class Requests(SharedCluster):
                         await asyncio.wait_for(anext(watch), 0.01)
                     await asyncio.gather(*(increment(db) for _ in range(10)))
                     return [int((await anext(watch)).events[0].previous) for _ in range(10)]
+
         self.assertEqual(asyncio.run(asyncio.wait_for(run(), HANG_S)), list(range(10)))
 
     def test_one_asyncio_client_serves_many_event_loops_and_threads(self):
@@ -190,6 +199,7 @@ class Requests(SharedCluster):
         async def add_twice():
             async with db.lock("loops", ttl=600):
                 return await asyncio.gather(db.add("loops"), db.add("loops"))
+
         with concurrent.futures.ThreadPoolExecutor(4) as threads:
             sums = threads.map(lambda _: asyncio.run(add_twice()), range(12))
             self.assertEqual(sorted(each for pair in sums for each in pair), list(range(1, 25)))
@@ -198,6 +208,7 @@ class Requests(SharedCluster):
         class AsOnWindows(asyncio.SelectorEventLoop):
             def add_reader(self, *_):
                 raise NotImplementedError
+
         db = self.cluster.client(kind=holdfast.AsyncClient)
         with contextlib.closing(AsOnWindows()) as loop, contextlib.closing(db):
             self.assertIsNone(loop.run_until_complete(db.pop("none/", wait=0.1)))
@@ -208,16 +219,20 @@ class Requests(SharedCluster):
                 before = len(os.listdir("/proc/self/fd"))
                 self.assertEqual(len(set(await asyncio.gather(*(db.add("burst") for _ in range(1000))))), 1000)
                 self.assertLessEqual(len(os.listdir("/proc/self/fd")) - before, 32)
+
         asyncio.run(burst())
 
     def test_a_cancelled_pop_gives_its_claim_back_even_if_its_loop_and_its_client_end(self):
         async def cancel_too_late():
             pop = asyncio.create_task(db.pop("late/", to="late claims/", ttl=3600, wait=600))
-            while not await asyncio.to_thread(lambda: self.cluster.wait_leader().request("GET", "/stats").json()["state"]["waiting_requests"]):
+            while not await asyncio.to_thread(
+                lambda: self.cluster.wait_leader().request("GET", "/stats").json()["state"]["waiting_requests"]
+            ):
                 pass
-            self.db.append("late/", "job") # these calls block the loop, so the pop cannot read its answer
+            self.db.append("late/", "job")  # these calls block the loop, so the pop cannot read its answer
             wait_for("the job is claimed", lambda: self.db.count("late claims/"))
             pop.cancel()
+
         db = self.cluster.client([self.cluster.wait_leader()], holdfast.AsyncClient)
         asyncio.run(cancel_too_late())
         db.close()
@@ -244,8 +259,17 @@ class Faults(unittest.TestCase):
                     await asyncio.wait([task])
             asyncio.run(main())
             print("cancelled", flush=True)"""
-        with Cluster(1) as cluster, cluster.client() as db, db.lock("left", ttl=600), subprocess.Popen(
-                [sys.executable, "-c", program], env=cluster.client_environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as waiter:
+        with (
+            Cluster(1) as cluster,
+            cluster.client() as db,
+            db.lock("left", ttl=600),
+            subprocess.Popen(
+                [sys.executable, "-c", program],
+                env=cluster.client_environment(),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+            ) as waiter,
+        ):
             self.addCleanup(waiter.kill)
             wait_for("it waits", lambda: db.count("left/") == 2)
             cluster.nodes[0].pause()
@@ -260,9 +284,14 @@ class Faults(unittest.TestCase):
             node = cluster.wait_ready()
             db.append("jobs/", "job")
             node.pause()
-            self.assertRaisesRegex(holdfast.Unavailable, "may have been applied", hasty.pop, "jobs/", to="claims/", ttl=3600)
+            self.assertRaisesRegex(
+                holdfast.Unavailable, "may have been applied", hasty.pop, "jobs/", to="claims/", ttl=3600
+            )
             node.resume()
-            wait_for("the client has cleaned up", lambda: not any(thread.name == "holdfast" for thread in threading.enumerate()))
+            wait_for(
+                "the client has cleaned up",
+                lambda: not any(thread.name == "holdfast" for thread in threading.enumerate()),
+            )
             self.assertEqual(db.count("claims/"), 0)
 
     def test_requests_time_out_in_a_full_pool_but_renewals_and_waits_pass(self):
@@ -272,9 +301,11 @@ class Faults(unittest.TestCase):
             def do_POST(self):
                 arrived.append(self.path)
                 if not self.path.startswith("/leases"):
-                    return self.rfile.read() # until the client hangs up
-                self.wfile.write(b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: application/json\r\n'
-                                 b'Content-Length: 13\r\n\r\n{"lease":"1"}')
+                    return self.rfile.read()  # until the client hangs up
+                self.wfile.write(
+                    b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: application/json\r\n"
+                    b'Content-Length: 13\r\n\r\n{"lease":"1"}'
+                )
 
         async def run():
             async with holdfast.AsyncClient(f"127.0.0.1:{node.server_port}", timeout=HANG_S) as db:
@@ -283,16 +314,26 @@ class Faults(unittest.TestCase):
                 hung.append(asyncio.create_task(db.pop("jobs/", wait=600)))
                 with self.assertRaisesRegex(holdfast.Unavailable, "behind other requests"):
                     await asyncio.create_task(db.list(timeout=0.1))
-                await asyncio.to_thread(wait_for, "they arrive", lambda: arrived.count("/hung") >= 32 and
-                                        "/leases/1/keepalive" in arrived and any("wait=" in path for path in arrived))
+                await asyncio.to_thread(
+                    wait_for,
+                    "they arrive",
+                    lambda: (
+                        arrived.count("/hung") >= 32
+                        and "/leases/1/keepalive" in arrived
+                        and any("wait=" in path for path in arrived)
+                    ),
+                )
                 self.assertEqual(arrived.count("/hung"), 32)
             # Places become free before the list's deadline, but too late for a whole attempt.
             async with holdfast.AsyncClient(f"127.0.0.1:{node.server_port}", timeout=4) as db:
-                *_, late = await asyncio.gather(*(db.add("hung") for _ in range(32)), db.list(timeout=4.5), return_exceptions=True)
+                *_, late = await asyncio.gather(
+                    *(db.add("hung") for _ in range(32)), db.list(timeout=4.5), return_exceptions=True
+                )
                 self.assertIn("behind other requests", str(late))
 
         class Server(http.server.ThreadingHTTPServer):
             request_queue_size = 64
+
         node = self.enterContext(Server(("127.0.0.1", 0), HungForAllButLeases))
         threading.Thread(target=node.serve_forever, args=[0.05], daemon=True).start()
         self.addCleanup(node.shutdown)
@@ -301,26 +342,32 @@ class Faults(unittest.TestCase):
     def test_watches_and_writes_move_to_other_nodes(self):
         with ChaosCluster(3, "--redirect") as cluster:
             node = cluster.nodes[0]
-            for inject, heal in ((node.kill, node.start), (node.pause, node.resume),
-                               (lambda: cluster.isolate(node), cluster.heal_all)):
+            for inject, heal in (
+                (node.kill, node.start),
+                (node.pause, node.resume),
+                (lambda: cluster.isolate(node), cluster.heal_all),
+            ):
                 cluster.wait_ready()
-                with cluster.client(follow_leader=False) as db, \
-                        cluster.client(follow_leader=False) as reader, \
-                        reader.watch("n", heartbeat=0.1) as watch, \
-                        concurrent.futures.ThreadPoolExecutor() as pool:
+                with (
+                    cluster.client(follow_leader=False) as db,
+                    cluster.client(follow_leader=False) as reader,
+                    reader.watch("n", heartbeat=0.1) as watch,
+                    concurrent.futures.ThreadPoolExecutor() as pool,
+                ):
                     first = db.add("n")
                     inject()
                     seen = pool.submit(lambda: [watch.next(HANG_S).events[0] for _ in range(3)])
                     self.assertEqual([db.add("n"), db.add("n")], [first + 1, first + 2])
-                    self.assertEqual([int(event.value) - first for event in seen.result()],
-                                     [0, 1, 2])
+                    self.assertEqual([int(event.value) - first for event in seen.result()], [0, 1, 2])
                 heal()
 
     def test_a_waiter_leaves_a_node_that_hangs(self):
         with Cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
             cluster.wait_ready()
-            with cluster.client(cluster.nodes[1:], follow_leader=False) as db, \
-                    cluster.client(follow_leader=False, timeout=5) as other:
+            with (
+                cluster.client(cluster.nodes[1:], follow_leader=False) as db,
+                cluster.client(follow_leader=False, timeout=5) as other,
+            ):
                 waiter = other.lock("x", ttl=600)
                 with db.lock("x", ttl=600) as first:
                     waiting = pool.submit(waiter.acquire)
@@ -341,7 +388,7 @@ class Faults(unittest.TestCase):
                     short_timeout.put("a", "1")
                 self.assertEqual(caught.exception.outcome, outcome)
                 node.kill()
-            with self.assertRaises(holdfast.Unavailable): # although the wait has no limit
+            with self.assertRaises(holdfast.Unavailable):  # although the wait has no limit
                 short_timeout.lock("a").acquire()
 
     def test_a_write_that_failed_after_it_was_applied_is_not_repeated(self):
@@ -351,8 +398,10 @@ class Faults(unittest.TestCase):
             def do_POST(self):
                 requests.append(self.path)
                 body = b'{"error": {"code": "overloaded", "outcome": "applied"}}'
-                self.wfile.write(b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\nContent-Type: application/json\r\n"
-                                 b"Content-Length: %d\r\n\r\n%s" % (len(body), body))
+                self.wfile.write(
+                    b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\nContent-Type: application/json\r\n"
+                    b"Content-Length: %d\r\n\r\n%s" % (len(body), body)
+                )
 
         node = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), NodeWithoutMemoryForResults))
         threading.Thread(target=node.serve_forever, args=[0.05], daemon=True).start()
@@ -367,17 +416,22 @@ class Security(unittest.TestCase):
         cluster, root = Cluster(1), "r00t" * 8
         files, url = cluster.directory, "https://" + cluster.nodes[0].http_addr
         for command in ["init"], ["issue", "node", "127.0.0.1"], ["issue", "billing"]:
-            subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True,
-                           capture_output=True)
+            subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True, capture_output=True)
         with open(os.open(f"{files}/root", os.O_CREAT | os.O_WRONLY, 0o600), "wb") as file:
             file.write(root.encode())
-        cluster.extra = ("--auth", f"--root-token-file={files}/root", f"--tls-key={files}/node.key",
-                         f"--tls-cert={files}/node.crt", f"--tls-client-ca={files}/ca.crt")
+        cluster.extra = (
+            "--auth",
+            f"--root-token-file={files}/root",
+            f"--tls-key={files}/node.key",
+            f"--tls-cert={files}/node.crt",
+            f"--tls-client-ca={files}/ca.crt",
+        )
         trust = {"cacert": f"{files}/ca.crt", "timeout": HANG_S}
 
         async def read():
-            async with holdfast.AsyncClient(url, cert=f"{files}/billing.crt",
-                                            key=f"{files}/billing.key", **trust) as db:
+            async with holdfast.AsyncClient(
+                url, cert=f"{files}/billing.crt", key=f"{files}/billing.key", **trust
+            ) as db:
                 return (await db.get("a")).text
 
         def refusal(**options):
@@ -387,8 +441,7 @@ class Security(unittest.TestCase):
 
         with cluster, holdfast.Client(url, token=root, **trust) as db, db.watch() as watch:
             self.assertEqual(db.put("a", "1"), watch.next(HANG_S).revision)
-            db.request("POST", "/auth/tokens",
-                       {"name": "billing", "roles": ["root"], "certificate": True})
+            db.request("POST", "/auth/tokens", {"name": "billing", "roles": ["root"], "certificate": True})
             self.assertEqual(asyncio.run(read()), "1")
             self.assertIsNone(watch.next(0.01))
             db.put("large", bytes(1 << 20))
@@ -400,14 +453,21 @@ class Security(unittest.TestCase):
         self.assertRaisesRegex(ValueError, "unencrypted", holdfast.Client, "8001,db2", token="t")
         self.assertRaisesRegex(ValueError, "visible", holdfast.Client, "[::1]", token="t\r\nA: b")
         self.assertRaisesRegex(ValueError, "invalid endpoint", holdfast.Client, "ftp://db1")
-        self.assertRaisesRegex(ValueError, "^key must be the name of a file[^-]*$", holdfast.Client,
-                               cert="/dev/null", key="-----BEGIN PRIVATE KEY-----")
+        self.assertRaisesRegex(
+            ValueError,
+            "^key must be the name of a file[^-]*$",
+            holdfast.Client,
+            cert="/dev/null",
+            key="-----BEGIN PRIVATE KEY-----",
+        )
         self.assertRaisesRegex(ValueError, r"'http://\.\.\.@db1'", holdfast.Client, "http://ann:secret@db1")
 
 
 class Package(unittest.TestCase):
-    @unittest.skipUnless(glob.glob(f"{WHEELS}/wheel-*") and glob.glob(f"{WHEELS}/pip-*"),
-                         "python3-venv or python3-wheel-whl is not installed")
+    @unittest.skipUnless(
+        glob.glob(f"{WHEELS}/wheel-*") and glob.glob(f"{WHEELS}/pip-*"),
+        "python3-venv or python3-wheel-whl is not installed",
+    )
     def test_the_documented_command_installs_the_package(self):
         (command,) = blocks("docs/clients/python.md", "Install")
         self.assertIn(command, blocks("clients/python/README.md", "Holdfast for Python"))
@@ -417,17 +477,19 @@ class Package(unittest.TestCase):
             shutil.copytree(PYTHON_CLIENT, f"{folder}/holdfast/clients/python")
             subprocess.run(["chmod", "-R", "u+w", folder], check=True)
             subprocess.run(["bash", "-ec", command], cwd=folder, env={**clean, "HOME": folder}, check=True)
-            subprocess.run([".venv/bin/python", "-Ic", "import holdfast; holdfast.Client()"],
-                           cwd=folder, check=True)
-            site, = glob.glob(f"{folder}/.venv/lib/*/site-packages")
+            subprocess.run([".venv/bin/python", "-Ic", "import holdfast; holdfast.Client()"], cwd=folder, check=True)
+            (site,) = glob.glob(f"{folder}/.venv/lib/*/site-packages")
             self.assertTrue(os.path.exists(f"{site}/holdfast/py.typed"))
             version = subprocess.check_output([PROGRAM, "--version"], text=True).split()[1]
             self.assertIn(f"holdfast-{version}.dist-info", os.listdir(site))
 
     @unittest.skipUnless(shutil.which("mypy"), "mypy is not installed")
     def test_type_annotations_pass_mypy(self):
-        subprocess.run(["mypy", "--strict", f"--cache-dir={os.devnull}", "clients/python/holdfast",
-                        "examples/python"], cwd=TOP, check=True)
+        subprocess.run(
+            ["mypy", "--strict", f"--cache-dir={os.devnull}", "clients/python/holdfast", "examples/python"],
+            cwd=TOP,
+            check=True,
+        )
 
 
 if __name__ == "__main__":

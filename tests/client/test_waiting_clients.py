@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """How the command line, Python and JavaScript wait for a lock.  The command line stands for libholdfast."""
+
 import pathlib
 import shutil
 import signal
@@ -16,9 +17,19 @@ def waiter(client, name, ttl):
     """The command of a program that waits for the lock, prints "held", and releases it."""
     return {
         "shell": [PROGRAM, "lock", f"--ttl={ttl}", "--timeout=60s", name, "--", "echo", "held"],
-        "python": [sys.executable, "-c", f"import holdfast\nwith holdfast.Client(timeout=60).lock('{name}', ttl='{ttl}'): print('held')"],
-        "javascript": ["node", "--input-type=module", "-e", f"""import {{ Client }} from "{ENTRY}";
-            await new Client(undefined, {{ timeout: "60s" }}).withLock("{name}", {{ ttl: "{ttl}" }}, () => console.log("held"));"""],
+        "python": [
+            sys.executable,
+            "-c",
+            f"import holdfast\nwith holdfast.Client(timeout=60).lock('{name}', ttl='{ttl}'): print('held')",
+        ],
+        "javascript": [
+            "node",
+            "--input-type=module",
+            "-e",
+            f"""import {{ Client }} from "{ENTRY}";
+            await new Client(undefined, {{ timeout: "60s" }}).withLock("{name}", {{ ttl: "{ttl}" }},
+                () => console.log("held"));""",
+        ],
     }[client]
 
 
@@ -51,8 +62,12 @@ class Waiters(SharedCluster):
 
     def test_waiters_keep_their_places_from_poll_to_poll(self):
         def polls():
-            return sum(float(line.split()[-1]) for line in self.cluster.nodes[0].request("GET", "/metrics").body.decode().splitlines()
-                       if line.startswith("holdfast_http_responses_total") and '"202"' in line)
+            return sum(
+                float(line.split()[-1])
+                for line in self.cluster.nodes[0].request("GET", "/metrics").body.decode().splitlines()
+                if line.startswith("holdfast_http_responses_total") and '"202"' in line
+            )
+
         db, holder, programs = self.queue_behind_a_holder("polled", "10m")
         before, revision = polls(), db.list("polled/").revision
         wait_for("each has polled again", lambda: polls() >= before + 2 * len(programs))

@@ -6,6 +6,7 @@ The archive VERSION.tar.xz has the data directory of a node that was killed, a b
 backup, and expected.json.  That file
 records what was written, not what the node returned.
 """
+
 import contextlib
 import copy
 import json
@@ -31,19 +32,36 @@ class Writer:
 
     def __init__(self, node):
         self.node, self.keys = node, {}
-        self.expected = {"raft_addr": RAFT_ADDR, "compacted": 0, "history": [], "leases": {}, "roles": {}, "tokens": {},
-                         "users": {}, "stored_results": []}
+        self.expected = {
+            "raft_addr": RAFT_ADDR,
+            "compacted": 0,
+            "history": [],
+            "leases": {},
+            "roles": {},
+            "tokens": {},
+            "users": {},
+            "stored_results": [],
+        }
 
     def write(self, changes, lease=None):
         """One revision.  The value None deletes a key."""
         with self.node.client() as db:
-            revision = db.batch([holdfast.op.delete(key) if value is None else holdfast.op.put(key, value, lease=lease)
-                                 for key, value in changes.items()]).revision
+            revision = db.batch(
+                [
+                    holdfast.op.delete(key) if value is None else holdfast.op.put(key, value, lease=lease)
+                    for key, value in changes.items()
+                ]
+            ).revision
         for key, value in changes.items():
             old = self.keys.pop(key, {"create_revision": revision, "version": 0})
             if value is not None:
-                self.keys[key] = {"value": value, "revision": revision, "create_revision": old["create_revision"],
-                                  "version": old["version"] + 1, "lease": lease}
+                self.keys[key] = {
+                    "value": value,
+                    "revision": revision,
+                    "create_revision": old["create_revision"],
+                    "version": old["version"] + 1,
+                    "lease": lease,
+                }
         self.expected["history"].append({"revision": revision, "keys": dict(self.keys)})
 
     def compact(self):
@@ -55,16 +73,28 @@ class Writer:
     def store_result(self, status, method, path, body):
         """Sends a request with an idempotency key, and records the response that a retry must get."""
         separator = "&" if "?" in path else "?"
-        request = [method, f"{path}{separator}idempotency_window=1h", body, f"request-{len(self.expected['stored_results'])}"]
+        request = [
+            method,
+            f"{path}{separator}idempotency_window=1h",
+            body,
+            f"request-{len(self.expected['stored_results'])}",
+        ]
         response = ask(self.node, *request)
-        self.expected["stored_results"].append({"request": request, "status": status, "body": expect_status(response, status)})
+        self.expected["stored_results"].append(
+            {"request": request, "status": status, "body": expect_status(response, status)}
+        )
         return response.json()
 
     def store_results_of_keys(self):
         """One stored result has each kind of step, and one is a failure.  The keys end up as they were."""
-        steps = [{"type": "set", "key": "tmp/a", "value": "1"}, {"type": "add", "key": "tmp/n", "by": 5, "max": 9},
-                 {"type": "append", "prefix": "tmp/jobs/", "value": "job"}, {"type": "pop", "prefix": "tmp/jobs/"},
-                 {"type": "get", "key": "app/config"}, {"type": "delete_prefix", "prefix": "tmp/"}]
+        steps = [
+            {"type": "set", "key": "tmp/a", "value": "1"},
+            {"type": "add", "key": "tmp/n", "by": 5, "max": 9},
+            {"type": "append", "prefix": "tmp/jobs/", "value": "job"},
+            {"type": "pop", "prefix": "tmp/jobs/"},
+            {"type": "get", "key": "app/config"},
+            {"type": "delete_prefix", "prefix": "tmp/"},
+        ]
         result = self.store_result(200, "POST", "/txn", {"if": [{"key": "app/config", "exists": True}], "then": steps})
         self.expected["history"].append({"revision": result["revision"], "keys": dict(self.keys)})
         self.store_result(412, "PUT", "/kv/app/config?if_revision=0", {"value": "refused"})
@@ -121,8 +151,13 @@ def following(cluster):
 def fill(cluster):
     """Leaves `data`, `backup` and `folder` in the cluster's directory; returns what each contains."""
     node, cluster.token = cluster.nodes[0], ROOT
-    cluster.extra = (f"--raft-addr={RAFT_ADDR}", f"--raft-listen={node.raft_addr}", "--flush-interval=60s",
-                     "--auth", f"--root-token-file={root_file(cluster)}")
+    cluster.extra = (
+        f"--raft-addr={RAFT_ADDR}",
+        f"--raft-listen={node.raft_addr}",
+        "--flush-interval=60s",
+        "--auth",
+        f"--root-token-file={root_file(cluster)}",
+    )
     writer = Writer(cluster.start().wait_leader())
     with following(cluster):
         write_flushed(writer)

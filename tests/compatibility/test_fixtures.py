@@ -1,9 +1,10 @@
-"""This build opens the data directory, the backup and the backup folder of every release, and finds exactly what was written to them.
-It writes their files and backups in the versions that it has found.
+"""This build opens the data directory, the backup and the backup folder of every release, and finds exactly what was
+written to them.  It writes their files and backups in the versions that it has found.
 
 make_fixture.py writes the archives.  docs/contributing/release.md says when.  before-0.2.0.tar.xz was written in the
 same way by the program of commit 7306d79.  Only its backup must stay usable, so that archive has no data directory.
 before-0.2.0-ttl.backup is a backup by the same program, whose keys have a time to live."""
+
 import base64
 import contextlib
 import json
@@ -38,8 +39,10 @@ def unpacked(archive):
 def versions_in(node, backup_file):
     """Of the log, the state, the cluster and the backup."""
     meta = output_of("inspect", "meta", f"--data-dir={node.data}")
-    return ([re.search(name + r"\W+(\d+)", meta)[1] for name in ("holdfast-log", "holdfast-state", "cluster_version")],
-            pathlib.Path(backup_file).read_bytes()[:16])
+    return (
+        [re.search(name + r"\W+(\d+)", meta)[1] for name in ("holdfast-log", "holdfast-state", "cluster_version")],
+        pathlib.Path(backup_file).read_bytes()[:16],
+    )
 
 
 def text_of(item, name):
@@ -47,13 +50,19 @@ def text_of(item, name):
 
 
 def keys_of(node, query=""):
-    return {text_of(kv, "key"): {"value": text_of(kv, "value"),
-                                 **{name: kv.get(name) for name in ("revision", "create_revision", "version", "lease")}}
-            for kv in ask(node, "GET", "/kv" + query).json()["kvs"]}
+    return {
+        text_of(kv, "key"): {
+            "value": text_of(kv, "value"),
+            **{name: kv.get(name) for name in ("revision", "create_revision", "version", "lease")},
+        }
+        for kv in ask(node, "GET", "/kv" + query).json()["kvs"]
+    }
 
 
-@unittest.skipUnless(sys.byteorder == "little" and sys.maxsize > 1 << 32,
-                     "LMDB's files depend on byte order and word size; these are for 64 bits, little-endian")
+@unittest.skipUnless(
+    sys.byteorder == "little" and sys.maxsize > 1 << 32,
+    "LMDB's files depend on byte order and word size; these are for 64 bits, little-endian",
+)
 class Fixtures(unittest.TestCase):
     maxDiff = None
 
@@ -61,10 +70,14 @@ class Fixtures(unittest.TestCase):
         self.assertTrue(RELEASES, "there is no fixture")
 
     def check_identities(self, node, expected):
-        self.assertEqual({role["role"]: role["permissions"] for role in ask(node, "GET", "/auth/roles").json()["roles"]},
-                         expected["roles"])
-        self.assertCountEqual([token["name"] for token in ask(node, "GET", "/auth/tokens").json()["tokens"]],
-                              [*expected["tokens"], *expected["users"]])
+        self.assertEqual(
+            {role["role"]: role["permissions"] for role in ask(node, "GET", "/auth/roles").json()["roles"]},
+            expected["roles"],
+        )
+        self.assertCountEqual(
+            [token["name"] for token in ask(node, "GET", "/auth/tokens").json()["tokens"]],
+            [*expected["tokens"], *expected["users"]],
+        )
         for name, token in expected["tokens"].items():
             found = ask(node, "GET", "/auth/whoami", headers={"Authorization": f"Bearer {token['token']}"}).json()
             self.assertEqual((found["identity"], found["roles"]), (name, token["roles"]))
@@ -85,8 +98,10 @@ class Fixtures(unittest.TestCase):
         self.assertEqual(ask(node, "GET", f"/kv?revision={expected['compacted'] - 1}").code(), "compacted")
 
     def check_and_end_leases(self, node, expected):
-        self.assertEqual({lease["lease"]: lease["ttl_ms"] for lease in ask(node, "GET", "/leases").json()["leases"]},
-                         expected["leases"])
+        self.assertEqual(
+            {lease["lease"]: lease["ttl_ms"] for lease in ask(node, "GET", "/leases").json()["leases"]},
+            expected["leases"],
+        )
         keys = expected["history"][-1]["keys"]
         for lease in expected["leases"]:
             self.assertEqual(ask(node, "DELETE", f"/leases/{lease}").status, 200)
@@ -112,7 +127,9 @@ class Fixtures(unittest.TestCase):
                 taken = backup(node, f"{cluster.directory}/new", f"--token-file={root_file(cluster)}", "--timeout=60s")
                 self.assertEqual(taken.returncode, 0, taken.stderr)
                 self.check_present(node, expected)
-                self.assertEqual(versions_in(node, f"{cluster.directory}/new"), released, "that release must still read them")
+                self.assertEqual(
+                    versions_in(node, f"{cluster.directory}/new"), released, "that release must still read them"
+                )
 
     def test_the_backup_is_restored_and_is_exported_at_earlier_revisions(self):
         for archive in ARCHIVES:
@@ -124,8 +141,10 @@ class Fixtures(unittest.TestCase):
                 restore(cluster, file, "--min-revision=1")
                 self.check_present(cluster.start().wait_leader(), expected)
                 for moment in expected["history"][0], expected["history"][2]:
-                    self.assertEqual(exported(file, f"--at={moment['revision']}"),
-                                     {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()})
+                    self.assertEqual(
+                        exported(file, f"--at={moment['revision']}"),
+                        {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()},
+                    )
 
     def test_the_backup_folder_is_restored_and_is_exported_at_each_revision(self):
         for archive in RELEASES:
@@ -136,11 +155,13 @@ class Fixtures(unittest.TestCase):
                 restore(cluster, folder, "--min-revision=1")
                 self.check_present(cluster.start().wait_leader(), expected)
                 for moment in expected["history"]:
-                    self.assertEqual(exported(folder, f"--at={moment['revision']}"),
-                                     {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()})
+                    self.assertEqual(
+                        exported(folder, f"--at={moment['revision']}"),
+                        {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()},
+                    )
 
     def test_keys_of_an_early_backup_keep_their_time_to_live(self):
-        with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster: # not started before the restore
+        with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster:  # not started before the restore
             restore(cluster, f"{TOP}/tests/compatibility/before-0.2.0-ttl.backup", "--min-revision=1")
             node = cluster.start().wait_leader()
             with node.client() as db:
@@ -155,8 +176,13 @@ class Fixtures(unittest.TestCase):
         read = runpy.run_path(f"{TOP}/examples/python/read_backup.py")["contents"]
         for archive in ARCHIVES:
             with unpacked(archive) as (cluster, contents), open(f"{cluster.directory}/backup", "rb") as file:
-                self.assertEqual(read(file), {key.encode(): kv["value"].encode()
-                                              for key, kv in contents["backup"]["history"][-1]["keys"].items()})
+                self.assertEqual(
+                    read(file),
+                    {
+                        key.encode(): kv["value"].encode()
+                        for key, kv in contents["backup"]["history"][-1]["keys"].items()
+                    },
+                )
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """What this program does with the files, frames and requests of a later release (formats.h).  It tolerates additions,
 and refuses new versions with advice and without changing anything."""
+
 import contextlib
 import json
 import pathlib
@@ -21,12 +22,21 @@ def set_row(environment, name, text):
     def xxh3(data, seed):
         return xxhash.XXH3_64bits_withSeed(data.encode(), len(data), seed)
 
-    subprocess.run(["mdb_load", "-T", "-s", "meta", environment], text=True, check=True, capture_output=True,
-                   input=f"{name}\n{text} #{xxh3(text, xxh3(name, 0)):016x}\n")
+    subprocess.run(
+        ["mdb_load", "-T", "-s", "meta", environment],
+        text=True,
+        check=True,
+        capture_output=True,
+        input=f"{name}\n{text} #{xxh3(text, xxh3(name, 0)):016x}\n",
+    )
 
 
 def contents(folder):
-    return {path: path.read_bytes() for path in pathlib.Path(folder).rglob("*") if path.is_file() and path.name != "lock.mdb"}
+    return {
+        path: path.read_bytes()
+        for path in pathlib.Path(folder).rglob("*")
+        if path.is_file() and path.name != "lock.mdb"
+    }
 
 
 def stopped_with_backup(cluster):
@@ -41,8 +51,9 @@ def stopped_with_backup(cluster):
 class Files(unittest.TestCase):
     def refused_untouched(self, folder, advice, *words):
         before = contents(folder)
-        done = subprocess.run([PROGRAM, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=HANG_S, check=False)
+        done = subprocess.run(
+            [PROGRAM, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=HANG_S, check=False
+        )
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertRegex(done.stdout, advice)
         self.assertTrue(contents(folder) == before, f"{words[0]} changed files")
@@ -53,32 +64,58 @@ class Files(unittest.TestCase):
             node, file = stopped_with_backup(cluster)
             for name in "log", "state":
                 oldest, newest = map(int, re.search(name + r" (\d+)-(\d+)", reads).groups())
-                for version, advice in (newest + 1, "the program that wrote it, or a later one"), (oldest - 1, "restore a backup"):
+                for version, advice in (
+                    (newest + 1, "the program that wrote it, or a later one"),
+                    (oldest - 1, "restore a backup"),
+                ):
                     set_row(f"{node.data}/{name}", "format", f"holdfast-{name} {version}")
-                    for words in (["server", *node.flags()], ["recover", "--yes", *node.flags()],
-                                  ["doctor", f"--data-dir={node.data}"]):
+                    for words in (
+                        ["server", *node.flags()],
+                        ["recover", "--yes", *node.flags()],
+                        ["doctor", f"--data-dir={node.data}"],
+                    ):
                         self.refused_untouched(node.data, f'"holdfast-{name} {version}".*{advice}', *words)
                 set_row(f"{node.data}/{name}", "format", f"holdfast-{name} {oldest}")
 
             newest = int(re.search(r"backups \d+-(\d+)", reads)[1])
             header = b"HOLDFAST" + struct.pack("<QQ", newest + 1, 0)
             pathlib.Path(file + ".later").write_bytes(header + checksum(header) + bytes(480))
-            self.refused_untouched(cluster.directory, f"backup format {newest + 1}.*or a later one",
-                                   "restore", file + ".later", f"--data-dir={cluster.directory}/other")
+            self.refused_untouched(
+                cluster.directory,
+                f"backup format {newest + 1}.*or a later one",
+                "restore",
+                file + ".later",
+                f"--data-dir={cluster.directory}/other",
+            )
 
     def test_doctor_does_not_judge_a_later_version_by_the_rules_of_this_one(self):
         with Cluster(1, environment=PATIENT) as cluster:
             node, _ = stopped_with_backup(cluster)
-            for i, (name, row, text) in enumerate([("log", "format", "holdfast-log 999"), ("state", "format", "holdfast-state 999"),
-                                                   ("state", "cluster_version", "999"), ("state", "cluster_version", "1")]):
+            for i, (name, row, text) in enumerate(
+                [
+                    ("log", "format", "holdfast-log 999"),
+                    ("state", "format", "holdfast-state 999"),
+                    ("state", "cluster_version", "999"),
+                    ("state", "cluster_version", "1"),
+                ]
+            ):
                 copy = shutil.copytree(node.data, f"{cluster.directory}/copy{i}")
                 set_row(f"{copy}/{name}", row, text)
                 for environment, table in ("log", "log"), ("state", "leases"), ("state", "meta"):
-                    subprocess.run(["mdb_load", "-T", "-s", table, f"{copy}/{environment}"], text=True, check=True,
-                                   capture_output=True, input="a new kind\nof row\n")
+                    subprocess.run(
+                        ["mdb_load", "-T", "-s", table, f"{copy}/{environment}"],
+                        text=True,
+                        check=True,
+                        capture_output=True,
+                        input="a new kind\nof row\n",
+                    )
                 done = run("doctor", f"--data-dir={copy}")
                 self.assertEqual(done.returncode, 1)
-                self.assertRegex(done.stdout, rf"^problem +version: .* {text.split()[-1]}\b.*the program that wrote it.*\n1 problem, 0 warnings\n$")
+                self.assertRegex(
+                    done.stdout,
+                    rf"^problem +version: .* {text.split()[-1]}\b.*the program that wrote it.*\n1 problem, 0"
+                    r" warnings\n$",
+                )
 
     def test_unknown_rows_of_meta_are_ignored(self):
         with Cluster(1, environment=PATIENT) as cluster:
@@ -112,15 +149,27 @@ class Peers(unittest.TestCase):
         with Cluster(2, environment=PATIENT) as cluster:
             cluster.wait_ready()
             sender, receiver = cluster.nodes
-            incarnation = re.search(r"incarnation\W+([0-9a-f]{32})", output_of("inspect", "meta", f"--data-dir={sender.data}"))[1]
-            cluster_id, sender_id, receiver_id = (int(node.status()[name], 16) for node, name in
-                                                  ((sender, "cluster_id"), (sender, "id"), (receiver, "id")))
+            incarnation = re.search(
+                r"incarnation\W+([0-9a-f]{32})", output_of("inspect", "meta", f"--data-dir={sender.data}")
+            )[1]
+            cluster_id, sender_id, receiver_id = (
+                int(node.status()[name], 16)
+                for node, name in ((sender, "cluster_id"), (sender, "id"), (receiver, "id"))
+            )
             body = Body(envelope(cluster_id, sender_id, receiver_id, bytes.fromhex(incarnation)))
 
             def send(oldest, newest, *frames):
-                response = post(receiver, "/raft/control", body.signed(format=oldest | (newest - oldest) << 8, supports=0xffff,
-                                                                       n_frames=len(frames), frames=b"".join(frames)),
-                                "application/octet-stream")
+                response = post(
+                    receiver,
+                    "/raft/control",
+                    body.signed(
+                        format=oldest | (newest - oldest) << 8,
+                        supports=0xFFFF,
+                        n_frames=len(frames),
+                        frames=b"".join(frames),
+                    ),
+                    "application/octet-stream",
+                )
                 return "accepted" if response.status == 200 else response.body.decode()
 
             ours, later = FORMAT_VERSION, frame(200, b"anything")
@@ -137,13 +186,21 @@ class Peers(unittest.TestCase):
             node = cluster.wait_ready()
             request = {"raft_addr": f"127.0.0.1:{cluster.ports.take()}", "learner": True, "from_a_later_release": [1]}
             frames, features = {"format_version": FORMAT_VERSION}, {"cluster_version": CLUSTER_VERSION}
-            for stated in ({}, frames, features, frames | {"cluster_version": CLUSTER_VERSION - 1},
-                           features | {"format_version": 200}, features | {"format_version": FORMAT_VERSION - 1}):
+            for stated in (
+                {},
+                frames,
+                features,
+                frames | {"cluster_version": CLUSTER_VERSION - 1},
+                features | {"format_version": 200},
+                features | {"format_version": FORMAT_VERSION - 1},
+            ):
                 response = post(node, "/cluster/members", json.dumps(request | stated), "application/json")
                 self.assertEqual(response.status, 400, stated)
                 self.assertIn(b"install the version that the other nodes run", response.body)
             request |= frames | features
-            self.assertIn(b"unknown member", ask(node, "POST", "/cluster/members", request).body, "an operator's mistake")
+            self.assertIn(
+                b"unknown member", ask(node, "POST", "/cluster/members", request).body, "an operator's mistake"
+            )
             response = post(node, "/cluster/members", json.dumps(request), "application/json")
             self.assertNotEqual(response.status, 400, response.body)
 

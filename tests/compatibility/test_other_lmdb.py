@@ -1,4 +1,5 @@
 """Another version of LMDB, and its files, are refused with advice.  Nothing is called damaged, and nothing changes."""
+
 import mmap
 import os
 import pathlib
@@ -27,7 +28,7 @@ def as_development_build(page):
 class OtherLmdb(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cluster = Cluster(2, environment=STABLE_LEADER).start() # a node with a peer would repair a damaged state
+        cluster = Cluster(2, environment=STABLE_LEADER).start()  # a node with a peer would repair a damaged state
         cls.addClassCleanup(cluster.close_and_check_logs)
         cls.node, cls.folder = cluster.wait_ready(), cluster.directory
         backup(cls.node, f"{cls.folder}/backup").check_returncode()
@@ -48,17 +49,29 @@ class OtherLmdb(unittest.TestCase):
 
     def directory_commands(self):
         where = (f"--data-dir={self.folder}/data", f"--id={self.node.name}")
-        return [("server", *self.node.flags()), ("doctor", *where), ("inspect", "log", *where), ("inspect", "meta", *where),
-                ("recover", "--yes", *where), ("restore", f"{self.folder}/backup", *where)]
+        return [
+            ("server", *self.node.flags()),
+            ("doctor", *where),
+            ("inspect", "log", *where),
+            ("inspect", "meta", *where),
+            ("recover", "--yes", *where),
+            ("restore", f"{self.folder}/backup", *where),
+        ]
 
     def file_commands(self):
         file = f"{self.node.data}/state/data.mdb"
-        return [("restore", file, f"--data-dir={self.folder}/data", "--id=new"), ("doctor", f"--backup={file}"),
-                ("export", f"--backup={file}")]
+        return [
+            ("restore", file, f"--data-dir={self.folder}/data", "--id=new"),
+            ("doctor", f"--backup={file}"),
+            ("export", f"--backup={file}"),
+        ]
 
     def check_refused(self, commands, advice, **environment):
         def files():
-            return {path: path.is_file() and hash(path.read_bytes()) for path in pathlib.Path(self.folder, "data").rglob("*")}
+            return {
+                path: path.is_file() and hash(path.read_bytes())
+                for path in pathlib.Path(self.folder, "data").rglob("*")
+            }
 
         before = files()
         for command in commands:
@@ -74,8 +87,10 @@ class OtherLmdb(unittest.TestCase):
             self.setUp()
             for name in names:
                 self.convert(name, change)
-            self.check_refused(self.directory_commands() + (self.file_commands() if "state" in names else []),
-                               r"another version of LMDB.*--join --replace.*holdfast backup.*holdfast-server\(8\)")
+            self.check_refused(
+                self.directory_commands() + (self.file_commands() if "state" in names else []),
+                r"another version of LMDB.*--join --replace.*holdfast backup.*holdfast-server\(8\)",
+            )
 
     def test_another_version_in_only_one_meta_page_is_damage(self):
         self.convert("log", as_development_build, pages=1)
@@ -84,12 +99,21 @@ class OtherLmdb(unittest.TestCase):
     def test_an_unknown_library_is_refused(self):
         library = f"{self.folder}/version.so"
         for major, minor, patch in (1, 0, 0), (0, 9, 90):
-            source = f'char *mdb_version(int *a, int *b, int *c) {{ *a = {major}, *b = {minor}, *c = {patch}; return ""; }}'
-            subprocess.run([*shlex.split(os.environ.get("CC", "cc")), "-shared", "-fPIC", "-xc", "-o", library, "-"],
-                           input=source, text=True, check=True)
-            self.check_refused([*self.directory_commands(), *self.file_commands(), ("server", *self.node.flags(), "--id=new")],
-                               f"does not know the layout of LMDB {major}.{minor}.{patch}", LD_PRELOAD=library,
-                               ASAN_OPTIONS="verify_asan_link_order=0")
+            source = (
+                f'char *mdb_version(int *a, int *b, int *c) {{ *a = {major}, *b = {minor}, *c = {patch}; return ""; }}'
+            )
+            subprocess.run(
+                [*shlex.split(os.environ.get("CC", "cc")), "-shared", "-fPIC", "-xc", "-o", library, "-"],
+                input=source,
+                text=True,
+                check=True,
+            )
+            self.check_refused(
+                [*self.directory_commands(), *self.file_commands(), ("server", *self.node.flags(), "--id=new")],
+                f"does not know the layout of LMDB {major}.{minor}.{patch}",
+                LD_PRELOAD=library,
+                ASAN_OPTIONS="verify_asan_link_order=0",
+            )
 
 
 if __name__ == "__main__":

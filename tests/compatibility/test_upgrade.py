@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""The cluster version rises only when an operator finalizes an upgrade; test_upgrade_and_back.py does that under load."""
+"""The cluster version rises only when an operator finalizes an upgrade; test_upgrade_and_back.py does that under
+load."""
+
 import base64
 import glob
 import os
@@ -38,8 +40,11 @@ class ClusterVersion(Versions):
         """A member that has just started may still count as down."""
         outputs = []
         try:
-            wait_for(f"holdfast {words} prints {pattern}", lambda: outputs.append(run(*words.split(), endpoints(cluster))[1]) or
-                     re.search(pattern, outputs[-1]), every=0.2)
+            wait_for(
+                f"holdfast {words} prints {pattern}",
+                lambda: outputs.append(run(*words.split(), endpoints(cluster))[1]) or re.search(pattern, outputs[-1]),
+                every=0.2,
+            )
         except AssertionError as problem:
             self.fail(f"{problem}; it prints:\n{outputs[-1]}")
 
@@ -65,7 +70,11 @@ class ClusterVersion(Versions):
             for leader in first, second:
                 lead(cluster, leader)
                 self.new_write_is_refused(first)
-            self.says(cluster, "upgrade status", rf"(?s)node1 +\w+ +\w+ +\d\S+ +{NEWEST + 1}\n.*waits for node\d, ?node\d.  Every node can")
+            self.says(
+                cluster,
+                "upgrade status",
+                rf"(?s)node1 +\w+ +\w+ +\d\S+ +{NEWEST + 1}\n.*waits for node\d, ?node\d.  Every node can",
+            )
             self.says(cluster, "doctor", f"cluster version {NEWEST + 1} is not finalized.*it waits for node")
             start(second, NEXT)
             cluster.wait_ready()
@@ -120,7 +129,10 @@ class ClusterVersion(Versions):
 
     def restore_and_recover(self, founder, version):
         with Cluster(0, environment=PATIENT) as cluster:
-            node, file = Node(cluster, "one", cluster.ports.take(), cluster.ports.take()), cluster.directory + "/old.backup"
+            node, file = (
+                Node(cluster, "one", cluster.ports.take(), cluster.ports.take()),
+                cluster.directory + "/old.backup",
+            )
             cluster.nodes.append(start(node, founder))
             cluster.wait_ready()
             self.assertEqual(run("backup", file, endpoints(cluster), "--timeout=60s", program=founder)[0], 0)
@@ -145,9 +157,12 @@ class ClusterVersion(Versions):
             subprocess.run([NEXT, "backup", file, f"--endpoints={node.url}", "--timeout=60s"], check=True)
             self.assertEqual(node.stop(), 0)
             advice = f"has cluster version {NEWEST + 1}, and this program supports only {NEWEST}; use the version"
-            for words in (["server", *node.flags()], ["recover", "--yes", *node.flags()],
-                          ["doctor", f"--data-dir={node.data}"],
-                          ["restore", file, *node.flags(), f"--data-dir={cluster.directory}/empty"]):
+            for words in (
+                ["server", *node.flags()],
+                ["recover", "--yes", *node.flags()],
+                ["doctor", f"--data-dir={node.data}"],
+                ["restore", file, *node.flags(), f"--data-dir={cluster.directory}/empty"],
+            ):
                 self.refused_untouched(node.data + "/state", advice, *words)
 
 

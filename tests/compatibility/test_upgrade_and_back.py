@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """A cluster under load goes old -> mixed -> new -> mixed -> old -> new -> finalized.
 
-No write fails for a client that retries, the history is linearizable, and the digests agree in each phase.  The mixed phases
-also have a snapshot transfer, a kill and a backup; with HOLDFAST_EVERY_PHASE=1, all phases have.
+No write fails for a client that retries, the history is linearizable, and the digests agree in each phase.  The mixed
+phases also have a snapshot transfer, a kill and a backup; with HOLDFAST_EVERY_PHASE=1, all phases have.
 
-The old program is this one, and the new one is holdfast-newer.  HOLDFAST_OLD names another old program, such as the last
-release, which scripts/upgrade-from builds.  If that lacks the newest cluster version, the new program is this one."""
+The old program is this one, and the new one is holdfast-newer.  HOLDFAST_OLD names another old program, such as the
+last release, which scripts/upgrade-from builds.  If that lacks the newest cluster version, the new program is this
+one."""
+
 import contextlib
 import json
 import os
@@ -33,6 +35,7 @@ setUpModule = ram_disk.use_in_module
 
 class LoadedCluster(Cluster):
     """With what the clients of the chaos test need."""
+
     client_headers = {}
 
     def __init__(self, n, witness):
@@ -68,7 +71,7 @@ class Load(ClientPool):
                     db.add("counter")
                     self.counted += 1
                     db.put(f"expires/{self.counted % 7}", "x", ttl=2)
-                except Exception as error:  # pylint: disable=broad-except
+                except Exception as error:
                     self.shared.problems.append(f"a write failed for the client that retries: {error!r}")
 
     def wait_more(self):
@@ -103,8 +106,10 @@ class UpgradeAndBack(unittest.TestCase):
                 self.phase("mixed", OLD, [first], leader=first)
                 self.phase("old", OLD, others)
                 self.phase("new", new, cluster.nodes)
-                wait_for("the upgrade is finalized",
-                         lambda: run("upgrade", "finalize", "--yes", endpoints(cluster), program=new)[0] == 0)
+                wait_for(
+                    "the upgrade is finalized",
+                    lambda: run("upgrade", "finalize", "--yes", endpoints(cluster), program=new)[0] == 0,
+                )
                 self.version = self.new_version
                 self.phase("finalized")
             self.assertEqual(self.load.shared.problems, [])
@@ -130,7 +135,9 @@ class UpgradeAndBack(unittest.TestCase):
             self.assertEqual(len(cluster.digests()), 1, f"{name}: the digests differ")
 
     def try_new_writes(self):
-        writes = [write for version in range(self.old_version + 1, self.new_version + 1) for write in NEW_WRITES[version]]
+        writes = [
+            write for version in range(self.old_version + 1, self.new_version + 1) for write in NEW_WRITES[version]
+        ]
         for node in self.cluster.data_nodes():
             for write in writes if node.program != OLD else ():
                 response = ask(node, *write)
@@ -146,11 +153,19 @@ class UpgradeAndBack(unittest.TestCase):
             wait_stored(cluster)
             self.assertEqual(node.stop(), 0)
         missed = cluster.wait_ready().status()["log_last_index"] + 1
-        wait_for("the others have dropped entries that it lacks", lambda: all(
-            (other.status() or {}).get("log_first_index", 0) > missed for other in cluster.data_nodes() if other is not node))
+        wait_for(
+            "the others have dropped entries that it lacks",
+            lambda: all(
+                (other.status() or {}).get("log_first_index", 0) > missed
+                for other in cluster.data_nodes()
+                if other is not node
+            ),
+        )
         start(node, node.program)
-        wait_for(f"{node.name} has installed a snapshot",
-                 lambda: node.status() and node.request("GET", "/stats").json()["snapshots"]["installed"] > 0)
+        wait_for(
+            f"{node.name} has installed a snapshot",
+            lambda: node.status() and node.request("GET", "/stats").json()["snapshots"]["installed"] > 0,
+        )
         cluster.wait_ready()
 
     def kill(self, node):
@@ -163,8 +178,15 @@ class UpgradeAndBack(unittest.TestCase):
         """From each node, with its own program.  The old program restores it, until the upgrade is finalized."""
         file, folder = (os.path.join(self.cluster.directory, name) for name in ("phase.backup", "restored"))
         for node in self.cluster.data_nodes():
-            wait_for(f"{node.name} is backed up", lambda: run("backup", file, "--force", f"--endpoints={node.url}",
-                                                              "--only-endpoints", program=node.program)[0] == 0)
+            wait_for(
+                f"{node.name} is backed up",
+                lambda: (
+                    run("backup", file, "--force", f"--endpoints={node.url}", "--only-endpoints", program=node.program)[
+                        0
+                    ]
+                    == 0
+                ),
+            )
             status, output = run("restore", file, "--id=copy", f"--data-dir={folder}", program=OLD)
             self.assertEqual(status == 0, self.version == self.old_version, output)
             shutil.rmtree(folder, ignore_errors=True)

@@ -3,6 +3,7 @@ and three Holdfast nodes for it.  The test must run in its own network namespace
 
 HOLDFAST_PODS: pods of 7 kB (10,000).  HOLDFAST_SECRETS_MB: megabytes of Secrets (100).
 """
+
 import base64
 import concurrent.futures
 import contextlib
@@ -20,10 +21,11 @@ import time
 
 from go_suite import folder_for, go_compile
 from programs import HERE, run
+
 from support.cluster import PROGRAM, Cluster, Node, Response, env_int, wait_for
 from support.etcd_programs import need
 
-HOST = "192.0.2.1" # of the control plane, and of etcd
+HOST = "192.0.2.1"  # of the control plane, and of etcd
 PODS, SECRETS_MB = env_int("HOLDFAST_PODS", 10_000), env_int("HOLDFAST_SECRETS_MB", 100)
 BULK = "/api/v1/namespaces/bulk"
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -42,9 +44,15 @@ class StoreNode(Node):
 
     def start(self, *extra):
         return super().start(
-            f"--tls-cert={self.pki}/server.crt", f"--tls-key={self.pki}/server.key",
-            f"--tls-client-ca={self.pki}/ca.crt", "--tls-client-required",
-            f"--peer-cert={self.pki}/peer.crt", f"--peer-key={self.pki}/peer.key", f"--peer-ca={self.pki}/ca.crt", *extra)
+            f"--tls-cert={self.pki}/server.crt",
+            f"--tls-key={self.pki}/server.key",
+            f"--tls-client-ca={self.pki}/ca.crt",
+            "--tls-client-required",
+            f"--peer-cert={self.pki}/peer.crt",
+            f"--peer-key={self.pki}/peer.key",
+            f"--peer-ca={self.pki}/ca.crt",
+            *extra,
+        )
 
 
 class ControlPlane(Cluster):
@@ -68,26 +76,45 @@ class ControlPlane(Cluster):
         (self.root / "admin.pem").write_bytes(b"".join(map(base64.b64decode, pems)))
         self.admin_tls = ssl.create_default_context(cafile=self.pki / "ca.crt")
         self.admin_tls.load_cert_chain(self.root / "admin.pem")
-        self.connections = {} # by thread
+        self.connections = {}  # by thread
 
     # ---- kubeadm
 
     def configuration(self, name="control-plane", host=HOST, on_holdfast=False, pki="/etc/kubernetes/pki"):
-        local = {"imageTag": run("etcd", "--version").split()[2]} # etcd's flags depend on its version
-        external = {"endpoints": [node.url for node in self.data_nodes()], "caFile": f"{pki}/etcd/ca.crt",
-                    "certFile": f"{pki}/apiserver-etcd-client.crt", "keyFile": f"{pki}/apiserver-etcd-client.key"}
+        local = {"imageTag": run("etcd", "--version").split()[2]}  # etcd's flags depend on its version
+        external = {
+            "endpoints": [node.url for node in self.data_nodes()],
+            "caFile": f"{pki}/etcd/ca.crt",
+            "certFile": f"{pki}/apiserver-etcd-client.crt",
+            "keyFile": f"{pki}/apiserver-etcd-client.key",
+        }
         documents = [
-            {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": host},
-             "nodeRegistration": {"name": name, "criSocket": "unix:///nowhere"}},
-            {"kind": "ClusterConfiguration", "kubernetesVersion": self.version,
-             "etcd": {"external": external} if on_holdfast else {"local": local}}]
+            {
+                "kind": "InitConfiguration",
+                "localAPIEndpoint": {"advertiseAddress": host},
+                "nodeRegistration": {"name": name, "criSocket": "unix:///nowhere"},
+            },
+            {
+                "kind": "ClusterConfiguration",
+                "kubernetesVersion": self.version,
+                "etcd": {"external": external} if on_holdfast else {"local": local},
+            },
+        ]
         path = self.root / "kubeadm.yaml"
-        path.write_text("\n---\n".join(json.dumps({"apiVersion": "kubeadm.k8s.io/v1beta4", **each}) for each in documents))
+        path.write_text(
+            "\n---\n".join(json.dumps({"apiVersion": "kubeadm.k8s.io/v1beta4", **each}) for each in documents)
+        )
         return path
 
     def kubeadm(self, phase, **options):
-        run("kubeadm", f"--rootfs={self.root}", "init", "phase", *phase.split(),
-            f"--config=/{self.configuration(**options).name}")
+        run(
+            "kubeadm",
+            f"--rootfs={self.root}",
+            "init",
+            "phase",
+            *phase.split(),
+            f"--config=/{self.configuration(**options).name}",
+        )
 
     def make_certificates(self):
         self.kubeadm("certs etcd-ca")
@@ -149,19 +176,31 @@ class ControlPlane(Cluster):
 
     def command(self, name, *words):
         """A command of holdfast's, with the API server's certificate."""
-        return [PROGRAM, name, f"--endpoints={','.join(node.url for node in self.data_nodes())}",
-                f"--cacert={self.pki}/etcd/ca.crt", f"--cert={self.pki}/apiserver-etcd-client.crt",
-                f"--key={self.pki}/apiserver-etcd-client.key", "--timeout=60s", *words]
+        return [
+            PROGRAM,
+            name,
+            f"--endpoints={','.join(node.url for node in self.data_nodes())}",
+            f"--cacert={self.pki}/etcd/ca.crt",
+            f"--cert={self.pki}/apiserver-etcd-client.crt",
+            f"--key={self.pki}/apiserver-etcd-client.key",
+            "--timeout=60s",
+            *words,
+        ]
 
     # ---- Kubernetes' API
 
     def request(self, method, path, body=None):
         """The response, or None if the connection failed.  Each thread keeps a connection."""
         connection = self.connections.setdefault(
-            threading.get_ident(), http.client.HTTPSConnection(HOST, 6443, timeout=120, context=self.admin_tls))
+            threading.get_ident(), http.client.HTTPSConnection(HOST, 6443, timeout=120, context=self.admin_tls)
+        )
         try:
-            connection.request(method, path, body and json.dumps(body), {
-                "Content-Type": "application/merge-patch+json" if method == "PATCH" else "application/json"})
+            connection.request(
+                method,
+                path,
+                body and json.dumps(body),
+                {"Content-Type": "application/merge-patch+json" if method == "PATCH" else "application/json"},
+            )
             return Response(connection.getresponse())
         except (OSError, http.client.HTTPException):
             connection.close()
@@ -180,6 +219,7 @@ class ControlPlane(Cluster):
             response = self.request("POST", path, {"metadata": {"name": name}, **fields})
             assert not response or response.status not in (400, 422), response
             return response and response.status in (201, 409)
+
         wait_for(f"{path}/{name} is created", exists, seconds=300, every=0.2)
 
     def count(self, path):
@@ -187,13 +227,19 @@ class ControlPlane(Cluster):
         return len(page["items"]) + page["metadata"].get("remainingItemCount", 0)
 
     def create_pod(self, number):
-        self.create(f"{BULK}/pods", f"pod-{number}", spec={
-            "schedulingGates": [{"name": "example.com/test"}],
-            "containers": [{"name": "c", "image": "none", "args": [random.randbytes(3000).hex()]}]})
+        self.create(
+            f"{BULK}/pods",
+            f"pod-{number}",
+            spec={
+                "schedulingGates": [{"name": "example.com/test"}],
+                "containers": [{"name": "c", "image": "none", "args": [random.randbytes(3000).hex()]}],
+            },
+        )
 
     def create_secret(self, number):
-        self.create(f"{BULK}/secrets", f"secret-{number}",
-                          data={"value": base64.b64encode(random.randbytes(500_000)).decode()})
+        self.create(
+            f"{BULK}/secrets", f"secret-{number}", data={"value": base64.b64encode(random.randbytes(500_000)).decode()}
+        )
 
     def fill(self):
         self.create("/api/v1/namespaces", "bulk")
@@ -209,15 +255,24 @@ class ControlPlane(Cluster):
     def deploy(self, name):
         """Waits until the controllers have made a deployment's pods, and the scheduler has placed them."""
         self.create("/api/v1/nodes", "worker", status={"capacity": {"pods": "100", "cpu": "1", "memory": "1Gi"}})
-        self.create("/apis/apps/v1/namespaces/kube-public/deployments", name, spec={
-            "replicas": 3, "selector": {"matchLabels": {"app": name}},
-            "template": {"metadata": {"labels": {"app": name}}, "spec": {
-                "tolerations": [{"operator": "Exists"}], "containers": [{"name": "c", "image": "none"}]}}})
+        self.create(
+            "/apis/apps/v1/namespaces/kube-public/deployments",
+            name,
+            spec={
+                "replicas": 3,
+                "selector": {"matchLabels": {"app": name}},
+                "template": {
+                    "metadata": {"labels": {"app": name}},
+                    "spec": {"tolerations": [{"operator": "Exists"}], "containers": [{"name": "c", "image": "none"}]},
+                },
+            },
+        )
 
         def placed():
             self.revive_controllers()
             pods = self.get(f"/api/v1/namespaces/kube-public/pods?labelSelector=app={name}").json()["items"]
             return [pod["spec"].get("nodeName") for pod in pods] == ["worker"] * 3
+
         wait_for(f"the pods of {name} are scheduled", placed, seconds=300, every=0.5)
 
 
@@ -245,9 +300,18 @@ class Informer:
         return found
 
     def wait_current(self, plane):
-        wait_for("the informer has what the API server lists", lambda: self.contents() == {
-            item["metadata"]["name"]: item["metadata"]["resourceVersion"] for item in plane.get(MAPS).json()["items"]
-        }, seconds=300, every=0.5)
+        wait_for(
+            "the informer has what the API server lists",
+            lambda: (
+                self.contents()
+                == {
+                    item["metadata"]["name"]: item["metadata"]["resourceVersion"]
+                    for item in plane.get(MAPS).json()["items"]
+                }
+            ),
+            seconds=300,
+            every=0.5,
+        )
 
 
 class Writers(contextlib.AbstractContextManager):

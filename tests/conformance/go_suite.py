@@ -3,6 +3,7 @@
 HOLDFAST_ONLY: a regular expression that selects tests.
 HOLDFAST_JOBS: tests at a time (4).
 """
+
 import concurrent.futures
 import dataclasses
 import hashlib
@@ -14,6 +15,7 @@ import subprocess
 import tempfile
 
 from programs import HERE, run, unpacked
+
 from support.cluster import BUG, PROGRAM, env_int
 from support.etcd_programs import isolated, need
 
@@ -33,9 +35,19 @@ class GoTest:
             log = pathlib.Path(scratch, "nodes.log")
             ran = subprocess.run(
                 isolated(self.program, f"-test.run=^{self.name}$", "-test.v", "-test.timeout=4m"),
-                cwd=self.folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace",
-                env={**os.environ, **environment, "HOLDFAST": os.path.abspath(PROGRAM),
-                     "TMPDIR": scratch, "NODE_LOG": log}, check=False)
+                cwd=self.folder,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                errors="replace",
+                env={
+                    **os.environ,
+                    **environment,
+                    "HOLDFAST": os.path.abspath(PROGRAM),
+                    "TMPDIR": scratch,
+                    "NODE_LOG": log,
+                },
+                check=False,
+            )
             self.started_node = log.exists()
             logged = log.read_text(errors="replace") if self.started_node else ""
         self.passed = ran.returncode == 0 and f"--- PASS: {self.name} " in ran.stdout and not BUG.search(logged)
@@ -58,9 +70,23 @@ def go_compile(program, folder, command, *files):
     """Once, and without optimization, which takes longer than it saves."""
     need("go")
     if not program.exists():
-        run("go", *command, "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s", "-o", program, *files, cwd=folder,
-            env={**os.environ, "GO111MODULE": "off", "GOPATH": unpacked("usr/share/gocode"), "CGO_ENABLED": "0",
-                 "GOCACHE": unpacked("usr").parents[1] / "go-cache"})
+        run(
+            "go",
+            *command,
+            "-gcflags=all=-N -l -dwarf=false",
+            "-ldflags=-s",
+            "-o",
+            program,
+            *files,
+            cwd=folder,
+            env={
+                **os.environ,
+                "GO111MODULE": "off",
+                "GOPATH": unpacked("usr/share/gocode"),
+                "CGO_ENABLED": "0",
+                "GOCACHE": unpacked("usr").parents[1] / "go-cache",
+            },
+        )
     return program
 
 
@@ -73,7 +99,9 @@ def compile_tests(packages, replaced):
     tests = []
     for package in packages:
         folder = source / package
-        program = go_compile(programs / folder.name, folder, ["test", "-c", "-vet=off", f"-overlay={programs}/overlay.json"])
+        program = go_compile(
+            programs / folder.name, folder, ["test", "-c", "-vet=off", f"-overlay={programs}/overlay.json"]
+        )
         names = run(program, "-test.list=^(Test|Example)", cwd=folder).split("\n")
         tests += [GoTest(program, folder, name) for name in names if re.fullmatch(r"(Test|Example)\w*", name)]
     return tests
@@ -84,8 +112,11 @@ def run_tests(tests, **environment):
     that fails is repeated once, alone."""
     tests = [test for test in tests if re.search(os.environ.get("HOLDFAST_ONLY", ""), test.name)]
     with concurrent.futures.ThreadPoolExecutor(env_int("HOLDFAST_JOBS", 4)) as pool:
-        tests = [test for test in pool.map(lambda test: test.run(environment), tests)
-                 if test.started_node and not test.skipped]
+        tests = [
+            test
+            for test in pool.map(lambda test: test.run(environment), tests)
+            if test.started_node and not test.skipped
+        ]
     for test in tests:
         if not test.passed:
             print("repeating", test.name)

@@ -1,4 +1,5 @@
 """The programs that scripts/conformance.sh provides."""
+
 import os
 import pathlib
 import subprocess

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """The integration tests of etcd's Go client, unchanged, on Holdfast.  See go_suite.py.
 clientv3_exceptions.txt lists those that do not apply; HOLDFAST_ONLY runs them, too."""
+
 import os
 import tempfile
 import unittest
 
 from go_suite import compile_tests, run_tests
 from programs import HERE, report, unpacked
+
 from support import disk_faults
 from support.cluster import main
 
@@ -16,20 +18,30 @@ PACKAGES = ["", "concurrency", "connectivity", "examples", "experimental/recipes
 
 class Clientv3(unittest.TestCase):
     def test_all_pass_but_the_listed_exceptions(self):
-        tests = compile_tests([f"{INTEGRATION}/clientv3/{package}" for package in PACKAGES],
-                              {f"{INTEGRATION}/cluster.go": "etcd_cluster.go", f"{INTEGRATION}/cluster_direct.go": None})
-        exceptions = {line for line in (HERE / "clientv3_exceptions.txt").read_text("utf-8").splitlines()
-                      if line.startswith(("Test", "Example"))}
+        tests = compile_tests(
+            [f"{INTEGRATION}/clientv3/{package}" for package in PACKAGES],
+            {f"{INTEGRATION}/cluster.go": "etcd_cluster.go", f"{INTEGRATION}/cluster_direct.go": None},
+        )
+        exceptions = {
+            line
+            for line in (HERE / "clientv3_exceptions.txt").read_text("utf-8").splitlines()
+            if line.startswith(("Test", "Example"))
+        }
         self.assertEqual(exceptions - {test.name for test in tests}, set(), "these exceptions name no test")
         unpacked("usr/share/gocode/src/go.etcd.io/etcd/tests/fixtures/server.key.insecure").chmod(0o600)
         # The library only routes the nodes' connections through the proxy: its faults stay off.
         faults = self.enterContext(tempfile.NamedTemporaryFile())
         faults.truncate(4096)
-        tests = run_tests([test for test in tests if test.name not in exceptions or "HOLDFAST_ONLY" in os.environ],
-                          PROXY=os.path.abspath(disk_faults.PROXY), HOLDFAST_FAULTS=faults.name,
-                          LD_LIBRARY_PATH=os.path.dirname(os.path.abspath(disk_faults.FAULTS)))
-        report(f"etcd's clientv3 integration tests: {sum(test.passed for test in tests)} of {len(tests)}; "
-               f"{len(exceptions)} more are listed in clientv3_exceptions.txt")
+        tests = run_tests(
+            [test for test in tests if test.name not in exceptions or "HOLDFAST_ONLY" in os.environ],
+            PROXY=os.path.abspath(disk_faults.PROXY),
+            HOLDFAST_FAULTS=faults.name,
+            LD_LIBRARY_PATH=os.path.dirname(os.path.abspath(disk_faults.FAULTS)),
+        )
+        report(
+            f"etcd's clientv3 integration tests: {sum(test.passed for test in tests)} of {len(tests)}; "
+            f"{len(exceptions)} more are listed in clientv3_exceptions.txt"
+        )
         self.assertEqual([test.name for test in tests if not test.passed], [])
         self.assertGreater(len(tests), 0 if "HOLDFAST_ONLY" in os.environ else 150)
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The examples for Traefik and Kubernetes, judged by the real programs."""
+
 import os
 import pathlib
 import shutil
@@ -20,7 +21,9 @@ class Deployments(unittest.TestCase):
 
     def test_traefik_passes_all_protocols_with_tls(self):
         self.need("traefik")
-        serve_with_tls(self, "traefik-routes.yml", ["traefik", "--global.checknewversion=false", "--providers.file.filename"])
+        serve_with_tls(
+            self, "traefik-routes.yml", ["traefik", "--global.checknewversion=false", "--providers.file.filename"]
+        )
 
     def test_the_manifest_meets_the_restricted_pod_security_level(self):
         self.need("kube-apiserver", "kubectl")
@@ -30,23 +33,65 @@ class Deployments(unittest.TestCase):
         (folder / "tokens").write_text("secret,admin,1,system:masters\n")
         subprocess.run(["openssl", "genrsa", "-out", folder / "key"], check=True, capture_output=True)
         log = self.enterContext(open(folder / "kube-apiserver.txt", "wb"))
-        server = self.enterContext(subprocess.Popen(
-            ["kube-apiserver", f"--etcd-servers={node.url}", f"--secure-port={port}", "--bind-address=127.0.0.1",
-             "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none", "--cert-dir=.", "--token-auth-file=tokens",
-             "--service-account-key-file=key", "--service-account-signing-key-file=key", "--service-account-issuer=test"],
-            cwd=folder, stdout=log, stderr=log))
+        server = self.enterContext(
+            subprocess.Popen(
+                [
+                    "kube-apiserver",
+                    f"--etcd-servers={node.url}",
+                    f"--secure-port={port}",
+                    "--bind-address=127.0.0.1",
+                    "--advertise-address=192.0.2.1",
+                    "--endpoint-reconciler-type=none",
+                    "--cert-dir=.",
+                    "--token-auth-file=tokens",
+                    "--service-account-key-file=key",
+                    "--service-account-signing-key-file=key",
+                    "--service-account-issuer=test",
+                ],
+                cwd=folder,
+                stdout=log,
+                stderr=log,
+            )
+        )
         self.addCleanup(server.kill)
 
         def kubectl(*words, text=None):
-            return subprocess.run(["kubectl", f"--server=https://127.0.0.1:{port}", "--insecure-skip-tls-verify", "--token=secret",
-                                   f"--cache-dir={folder}/cache", *words], input=text, capture_output=True, text=True, check=False)
-        wait_for("the namespace is labelled", lambda: kubectl(
-            "label", "--overwrite", "namespace", "default",
-            "pod-security.kubernetes.io/warn=restricted").returncode == 0, every=1)
+            return subprocess.run(
+                [
+                    "kubectl",
+                    f"--server=https://127.0.0.1:{port}",
+                    "--insecure-skip-tls-verify",
+                    "--token=secret",
+                    f"--cache-dir={folder}/cache",
+                    *words,
+                ],
+                input=text,
+                capture_output=True,
+                text=True,
+                check=False,
+            )
+
+        wait_for(
+            "the namespace is labelled",
+            lambda: (
+                kubectl(
+                    "label", "--overwrite", "namespace", "default", "pod-security.kubernetes.io/warn=restricted"
+                ).returncode
+                == 0
+            ),
+            every=1,
+        )
         manifest = pathlib.Path(MANIFEST).read_text("utf-8")
-        wait_for("a weaker manifest gets a warning", lambda: "would violate PodSecurity" in kubectl(
-            "apply", "--dry-run=server", "-f", "-", text=manifest.replace("RuntimeDefault", "Unconfined")).stderr,
-                 every=1)
+        wait_for(
+            "a weaker manifest gets a warning",
+            lambda: (
+                "would violate PodSecurity"
+                in kubectl(
+                    "apply", "--dry-run=server", "-f", "-", text=manifest.replace("RuntimeDefault", "Unconfined")
+                ).stderr
+            ),
+            every=1,
+        )
         applied = kubectl("apply", "--warnings-as-errors", "-f", MANIFEST)
         self.assertEqual(applied.returncode, 0, applied.stderr)
 

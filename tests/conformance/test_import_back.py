@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """The way back of docs/etcd/migrate.md, with an etcd whose revision etcdutl has raised."""
+
 import re
 import unittest
 
-from support.etcd_programs import Etcdctl, need, real_etcd, single_node
 from support.cluster import main
+from support.etcd_programs import Etcdctl, need, real_etcd, single_node
 from support.guides import blocks
 from support.manual import ManualCluster
 
@@ -17,7 +18,10 @@ class WayBack(unittest.TestCase):
         save, restore, copy_back = blocks("docs/etcd/migrate.md", "Go back later")
 
         def paste(script, url):
-            return shell.paste(script.replace("http://etcd1:2379", url).replace("localhost:8001", f"{node.url} --timeout=60s"))
+            return shell.paste(
+                script.replace("http://etcd1:2379", url).replace("localhost:8001", f"{node.url} --timeout=60s")
+            )
+
         with real_etcd() as url:
             Etcdctl(url).wait_ready()
             paste(save, url)

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """holdfast etcd-import copies a million keys in less than 64 MiB."""
+
 import contextlib
 import random
 import subprocess
 import time
 import unittest
 
-from support.etcd_programs import Etcdctl, real_etcd, single_node
 from support.cluster import PROGRAM, main
+from support.etcd_programs import Etcdctl, real_etcd, single_node
 from support.grpc_client import TXN, Channel, delimited, prefixed
 
 KEYS, PER_TXN = 1_000_000, 5000
@@ -19,8 +20,10 @@ def fill(url):
     value = delimited(2, b"v" * 100)
     with contextlib.closing(Channel(("127.0.0.1", int(url.split(":")[2])), 120, flow_control=True)) as channel:
         for first in range(0, KEYS, PER_TXN):
-            puts = (delimited(2, delimited(2, delimited(1, b"/registry/things/%07d" % n) + value))
-                    for n in numbers[first:first + PER_TXN])
+            puts = (
+                delimited(2, delimited(2, delimited(1, b"/registry/things/%07d" % n) + value))
+                for n in numbers[first : first + PER_TXN]
+            )
             stream = channel.open(TXN).send_bytes(prefixed(b"".join(puts))).end()
             while stream.status is None:
                 channel.read_frame()
@@ -42,8 +45,11 @@ class Million(unittest.TestCase):
         with real_etcd(f"--max-txn-ops={PER_TXN}") as url, single_node() as node:
             fill(Etcdctl(url).wait_ready().url)
             began = time.monotonic()
-            with subprocess.Popen([PROGRAM, "etcd-import", url, f"--endpoints={node.url}", "--timeout=60s"],
-                                  stdout=subprocess.PIPE, text=True) as process:
+            with subprocess.Popen(
+                [PROGRAM, "etcd-import", url, f"--endpoints={node.url}", "--timeout=60s"],
+                stdout=subprocess.PIPE,
+                text=True,
+            ) as process:
                 peak = peak_bytes(process)
                 self.assertIn(f"imported {KEYS} keys", process.stdout.read())
             print(f"{KEYS} keys: {peak / 2**20:.1f} MiB, {time.monotonic() - began:.0f} s")

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The commands of docs/etcd/kubernetes.md make a cluster that kubeadm accepts as its external etcd.  Each machine is an
 address on the loopback interface, and a directory that stands for its root directory."""
+
 import json
 import pathlib
 import re
@@ -8,6 +9,7 @@ import shutil
 import unittest
 
 from programs import main_isolated
+
 from support import namespaces
 from support.cluster import Node
 from support.etcd_programs import need
@@ -19,16 +21,24 @@ API_VERSION = "kubeadm.k8s.io/v1beta4"
 
 
 class Machines(ManualCluster):
-    root = None # of the machine on which the commands run
+    root = None  # of the machine on which the commands run
 
     def log_in(self, number):
         """kubeadm would take a machine's name and address from the system.  Here it gets them from a file."""
         self.root = pathlib.Path(self.directory, f"machine{number}")
         self.root.mkdir(exist_ok=True)
-        (self.root / "kubeadm.yaml").write_text(json.dumps({
-            "apiVersion": API_VERSION, "kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": f"192.0.2.1{number}"},
-            "nodeRegistration": {"name": f"node{number}", "criSocket": "unix:///nowhere"}})
-            + f"\n---\napiVersion: {API_VERSION}\nkind: ClusterConfiguration\nkubernetesVersion: {self.paste('kubeadm version -o short')}")
+        (self.root / "kubeadm.yaml").write_text(
+            json.dumps(
+                {
+                    "apiVersion": API_VERSION,
+                    "kind": "InitConfiguration",
+                    "localAPIEndpoint": {"advertiseAddress": f"192.0.2.1{number}"},
+                    "nodeRegistration": {"name": f"node{number}", "criSocket": "unix:///nowhere"},
+                }
+            )
+            + f"\n---\napiVersion: {API_VERSION}\nkind: ClusterConfiguration\nkubernetesVersion:"
+            f" {self.paste('kubeadm version -o short')}"
+        )
 
     def localize(self, text):
         text = re.sub("(?=/etc/kubernetes|/var/lib)", str(self.root), text)
@@ -50,7 +60,9 @@ class Guide(unittest.TestCase):
             machines.log_in(number)
             machines.paste(certificates)
             # The page has the command of the first machine.  Exchange that machine's address with this one's.
-            command = re.sub(rf"192\.0\.2\.1([1{number}])", lambda found, n=number: f"192.0.2.1{1 + n - int(found[1])}", start)
+            command = re.sub(
+                rf"192\.0\.2\.1([1{number}])", lambda found, n=number: f"192.0.2.1{1 + n - int(found[1])}", start
+            )
             command = command.replace("node1", f"node{number}").replace("holdfast server", "exec holdfast server")
             machines.nodes.append(Node(machines, f"node{number}", 2379, 2380))
             machines.nodes[-1].launch(["bash", "-c", machines.localize(command)])

@@ -3,6 +3,7 @@
 
 HOLDFAST_PODS, HOLDFAST_SECRETS_MB: see control_plane.py.
 """
+
 import re
 import shutil
 import subprocess
@@ -11,6 +12,7 @@ import unittest
 
 from control_plane import MAPS, PODS, SECRETS_MB, ControlPlane, Informer, Writers
 from programs import main_isolated, report, run
+
 from support.cluster import PROGRAM, SharedCluster, series, wait_for
 from support.witness import wait_fewer_copies, wait_redundant
 
@@ -33,8 +35,13 @@ class Kubernetes(SharedCluster):
 
     def test_1_kubeadms_preflight_accepts_the_store(self):
         configuration = self.plane.configuration(on_holdfast=True, pki=self.plane.pki)
-        output = subprocess.run(["kubeadm", "init", "phase", "preflight", f"--config={configuration}", "-v=1"],
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
+        output = subprocess.run(
+            ["kubeadm", "init", "phase", "preflight", f"--config={configuration}", "-v=1"],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        ).stdout
         # Its other checks fail here: there is no kubelet, and the API server's port is taken.
         self.assertIn("validating the external etcd version", output)
         self.assertEqual(re.findall(r"\[(?:ERROR|WARNING) ExternalEtcd.*", output), [])
@@ -43,8 +50,12 @@ class Kubernetes(SharedCluster):
     def test_2_lists_are_streamed_and_consistent_reads_come_from_the_cache(self):
         def from_cache():
             self.plane.get(MAPS)
-            return any(value > 0 for name, value in series(self.plane.get("/metrics").body.decode()).items()
-                       if re.match(r'apiserver_watch_cache_consistent_read_total.*"false".*"configmaps".*success="true"', name))
+            return any(
+                value > 0
+                for name, value in series(self.plane.get("/metrics").body.decode()).items()
+                if re.match(r'apiserver_watch_cache_consistent_read_total.*"false".*"configmaps".*success="true"', name)
+            )
+
         wait_for("a consistent list is served from the cache", from_cache, every=1)
         self.assertEqual(self.informer.lines("list"), [("streaming",)])
 
@@ -69,8 +80,10 @@ class Kubernetes(SharedCluster):
         self.assertEqual(set(writers.written) - set(self.informer.lines("set")), set())
         self.assertEqual(self.informer.lines("list"), lists)
         self.plane.deploy("after-faults")
-        report(f"an informer saw all {len(writers.written)} writes without listing again; {failed_by_kills} writes "
-               f"failed in 5 leader kills, {writers.failed - failed_by_kills} in a rolling restart")
+        report(
+            f"an informer saw all {len(writers.written)} writes without listing again; {failed_by_kills} writes "
+            f"failed in 5 leader kills, {writers.failed - failed_by_kills} in a rolling restart"
+        )
 
     def test_4_an_informer_lists_again_after_a_restore(self):
         backup = self.plane.root / "backup.mdb"
@@ -86,8 +99,15 @@ class Kubernetes(SharedCluster):
             run(PROGRAM, "restore", backup, *node.flags())
         self.plane.start().wait_ready()
         self.plane.create(MAPS, "after-restore")
-        wait_for("the informer has the restored state", lambda: self.informer.contents().keys() & {
-            "before-backup", "after-backup", "after-restore"} == {"before-backup", "after-restore"}, seconds=300, every=0.5)
+        wait_for(
+            "the informer has the restored state",
+            lambda: (
+                self.informer.contents().keys() & {"before-backup", "after-backup", "after-restore"}
+                == {"before-backup", "after-restore"}
+            ),
+            seconds=300,
+            every=0.5,
+        )
         self.informer.wait_current(self.plane)
         self.assertGreater(len(self.informer.lines("list")), lists)
         self.plane.deploy("after-restore")
@@ -104,7 +124,10 @@ class Kubernetes(SharedCluster):
         seconds = time.monotonic() - began
         self.assertEqual(counts, (PODS, 2 * SECRETS_MB))
         self.plane.deploy("after-restart")
-        report(f"with {PODS} pods of {pod_size} bytes and {SECRETS_MB} MB of Secrets, the API server restarted in {seconds:.0f} s")
+        report(
+            f"with {PODS} pods of {pod_size} bytes and {SECRETS_MB} MB of Secrets, the API server restarted in"
+            f" {seconds:.0f} s"
+        )
 
 
 class TwoNodesAndAWitness(unittest.TestCase):
@@ -127,8 +150,10 @@ class TwoNodesAndAWitness(unittest.TestCase):
             informer.wait_current(plane)
             self.assertEqual(set(writers.written) - set(informer.lines("set")), set())
             self.assertEqual(informer.lines("list"), lists)
-        report(f"on two nodes and a witness, pods were scheduled without each member; an informer saw all "
-               f"{len(writers.written)} writes without listing again; {writers.failed} writes failed")
+        report(
+            "on two nodes and a witness, pods were scheduled without each member; an informer saw all "
+            f"{len(writers.written)} writes without listing again; {writers.failed} writes failed"
+        )
 
 
 if __name__ == "__main__":

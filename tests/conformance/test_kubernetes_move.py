@@ -3,11 +3,13 @@
 
 HOLDFAST_PODS, HOLDFAST_SECRETS_MB: see control_plane.py.
 """
+
 import time
 import unittest
 
 from control_plane import CONTROLLERS, HOST, PODS, SECRETS_MB, ControlPlane, Informer, Writers
 from programs import main_isolated, report, run
+
 from support.cluster import wait_for
 
 # With the default of ten seconds they would exit while the API server starts on a busy machine,
@@ -28,8 +30,12 @@ class Move(unittest.TestCase):
             informer = Informer(plane)
             clients = {name: plane.processes[name] for name in (*CONTROLLERS, "informer")}
             etcd_import = plane.command(
-                "etcd-import", f"--etcd-cacert={plane.pki}/etcd/ca.crt", f"--etcd-cert={plane.pki}/apiserver-etcd-client.crt",
-                f"--etcd-key={plane.pki}/apiserver-etcd-client.key", f"https://{HOST}:2379")
+                "etcd-import",
+                f"--etcd-cacert={plane.pki}/etcd/ca.crt",
+                f"--etcd-cert={plane.pki}/apiserver-etcd-client.crt",
+                f"--etcd-key={plane.pki}/apiserver-etcd-client.key",
+                f"https://{HOST}:2379",
+            )
 
             with Writers(plane, "moving") as writers:
                 writers.wait_progress()
@@ -38,6 +44,7 @@ class Move(unittest.TestCase):
                 def following():
                     self.assertIsNone(follower.poll(), "etcd-import --follow has ended")
                     return "following" in (plane.root / "follower.out").read_text()
+
                 wait_for("the first copy is complete", following, seconds=600, every=0.2)
                 writers.wait_progress()
 
@@ -59,8 +66,10 @@ class Move(unittest.TestCase):
             self.assertEqual(plane.filled(), (PODS, 2 * SECRETS_MB))
             plane.deploy("on-holdfast")
             self.assertEqual([name for name, process in clients.items() if process.poll() is not None], [])
-        report(f"a control plane with {PODS} pods and {SECRETS_MB} MB of Secrets moved from etcd under load; "
-               f"the store's part of the cut-over took {seconds:.1f} s")
+        report(
+            f"a control plane with {PODS} pods and {SECRETS_MB} MB of Secrets moved from etcd under load; "
+            f"the store's part of the cut-over took {seconds:.1f} s"
+        )
 
 
 if __name__ == "__main__":

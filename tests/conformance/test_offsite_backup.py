@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""The rclone commands of docs/operations/offsite-backup.md copy a growing backup to a real S3 server, SeaweedFS, in encrypted
-form.  After the cluster and the backup's folder are lost, the guide's commands restore the cluster from there.
-No accident in the backup's folder makes those commands destroy the last good copy."""
+"""The rclone commands of docs/operations/offsite-backup.md copy a growing backup to a real S3 server, SeaweedFS, in
+encrypted form.  After the cluster and the backup's folder are lost, the guide's commands restore the cluster from
+there.  No accident in the backup's folder makes those commands destroy the last good copy."""
+
 import json
 import os
 import pathlib
@@ -28,8 +29,15 @@ def run_script(top, script, environment):
     """Runs the guide's script as cron would, for the folder `backup` in `top`.  Returns whether it succeeded."""
     (top / "script").write_text(script.replace(" /backup", " ./backup"))
     path = os.path.dirname(os.path.abspath(PROGRAM)) + os.pathsep + os.environ["PATH"]
-    return subprocess.call(["sh", "script"], cwd=top, timeout=HANG_S,
-                           env={**os.environ, "PATH": path, "RCLONE_CONFIG": "rclone.conf", **environment}) == 0
+    return (
+        subprocess.call(
+            ["sh", "script"],
+            cwd=top,
+            timeout=HANG_S,
+            env={**os.environ, "PATH": path, "RCLONE_CONFIG": "rclone.conf", **environment},
+        )
+        == 0
+    )
 
 
 def contents(folder):
@@ -42,19 +50,57 @@ class OffsiteBackup(unittest.TestCase):
         """Returns the server's URL."""
         folder = pathlib.Path(cluster.directory, "s3")
         folder.mkdir()
-        (folder / "users.json").write_text(json.dumps({"identities": [
-            {"name": "test", "credentials": [{"accessKey": "key", "secretKey": "secret"}], "actions": ["Admin", "Read", "Write", "List"]}]}))
-        ports = {f"{part}.port{kind}": cluster.ports.take()
-                 for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
+        (folder / "users.json").write_text(
+            json.dumps(
+                {
+                    "identities": [
+                        {
+                            "name": "test",
+                            "credentials": [{"accessKey": "key", "secretKey": "secret"}],
+                            "actions": ["Admin", "Read", "Write", "List"],
+                        }
+                    ]
+                }
+            )
+        )
+        ports = {
+            f"{part}.port{kind}": cluster.ports.take()
+            for part in ("master", "volume", "filer", "s3")
+            for kind in ("", ".grpc")
+        }
         with open(folder / "log", "w", encoding="utf-8") as log:
-            server = self.enterContext(subprocess.Popen(
-                ["weed", "server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={folder}", f"-s3.config={folder}/users.json",
-                 "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=16", "-volume.max=32", "-volume.minFreeSpace=0", "-master.telemetry=false",
-                 *(f"-{name}={port}" for name, port in ports.items())], cwd=folder, stdout=log, stderr=log))
+            server = self.enterContext(
+                subprocess.Popen(
+                    [
+                        "weed",
+                        "server",
+                        "-s3",
+                        "-ip=127.0.0.1",
+                        "-ip.bind=127.0.0.1",
+                        f"-dir={folder}",
+                        f"-s3.config={folder}/users.json",
+                        "-s3.port.iceberg=0",
+                        "-master.volumeSizeLimitMB=16",
+                        "-volume.max=32",
+                        "-volume.minFreeSpace=0",
+                        "-master.telemetry=false",
+                        *(f"-{name}={port}" for name, port in ports.items()),
+                    ],
+                    cwd=folder,
+                    stdout=log,
+                    stderr=log,
+                )
+            )
         self.addCleanup(server.kill)
         url = f"http://127.0.0.1:{ports['s3.port']}"
-        wait_for("the S3 server answers", lambda: server.poll() is not None
-                 or subprocess.run(["curl", "-s", url], capture_output=True, check=False).returncode == 0, every=0.5)
+        wait_for(
+            "the S3 server answers",
+            lambda: (
+                server.poll() is not None
+                or subprocess.run(["curl", "-s", url], capture_output=True, check=False).returncode == 0
+            ),
+            every=0.5,
+        )
         self.assertIsNone(server.poll(), (folder / "log").read_text()[-2000:])
         return url
 
@@ -65,6 +111,7 @@ class OffsiteBackup(unittest.TestCase):
 
         def follow(script):
             self.assertTrue(run_script(top, script, settings), script)
+
         db = self.enterContext(cluster.client())
         db.put("secret", SECRET)
         follow(SET_UP)
@@ -72,6 +119,7 @@ class OffsiteBackup(unittest.TestCase):
         def write():
             while not has_copied.wait(0.01):
                 db.add("count")
+
         has_copied, writer = threading.Event(), threading.Thread(target=write)
         with Follower(folder, cluster.nodes) as follower:
             follower.wait_saved(db.put("first", ""))
@@ -87,9 +135,10 @@ class OffsiteBackup(unittest.TestCase):
             count = db.get("count").value
             follower.wait_saved(db.put("last", SECRET))
             follow(COPY)
-        follow(PRUNE) # no file is old enough
-        raw = cluster.paste("rclone --config=rclone.conf copy bucket:holdfast raw\n"
-                            "ls -R raw; cat $(find raw -type f) | tr -cd 'a-z '")
+        follow(PRUNE)  # no file is old enough
+        raw = cluster.paste(
+            "rclone --config=rclone.conf copy bucket:holdfast raw\nls -R raw; cat $(find raw -type f) | tr -cd 'a-z '"
+        )
         self.assertNotIn(SECRET, raw)
         self.assertNotIn(".backup", raw)
 
@@ -98,8 +147,13 @@ class OffsiteBackup(unittest.TestCase):
         for lost in folder, os.path.join(cluster.directory, "data"):
             shutil.rmtree(lost)
         follow(FETCH)
-        cluster.follow("docs/operations/restore.md", "Restore from a continuous backup", "Restore from a backup file",
-                       "Start the new cluster", replace={"/backup": "fetched", "monday": "newest"})
+        cluster.follow(
+            "docs/operations/restore.md",
+            "Restore from a continuous backup",
+            "Restore from a backup file",
+            "Start the new cluster",
+            replace={"/backup": "fetched", "monday": "newest"},
+        )
         cluster.wait_ready()
         self.assertEqual((db.get("count").value, db.get("last").value), (count, SECRET.encode()))
         print(f"RESULT: restored {int(count) + 3} writes from an encrypted copy on S3")
@@ -167,8 +221,14 @@ class Accidents(unittest.TestCase):
     def test_old_files_go_only_after_a_fresh_and_complete_copy(self):
         old = [file.relative_to(self.folder) for file in self.folder.glob("run-*/*")]
         with Follower(self.folder, [self.node], "--keep=1s", "--checkpoint-every=1s") as follower:
-            wait_for("the old files expire", lambda: ask(self.node, "PUT", "/kv/busy", {"value": ""})
-                     and not any((self.folder / name).exists() for name in old), every=0.2)
+            wait_for(
+                "the old files expire",
+                lambda: (
+                    ask(self.node, "PUT", "/kv/busy", {"value": ""})
+                    and not any((self.folder / name).exists() for name in old)
+                ),
+                every=0.2,
+            )
             follower.stop()
         self.save("last")
         self.assertFalse(self.passes(PRUNE), "nothing new was copied")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Patroni runs a PostgreSQL primary and a replica, with its state in three nodes that require a password."""
+
 import contextlib
 import json
 import os
@@ -9,6 +10,7 @@ import subprocess
 import unittest
 
 from programs import main_isolated, report, run, unpacked
+
 from support.cluster import Cluster, Connection, wait_for
 from support.etcd_programs import Etcdctl, need
 
@@ -24,14 +26,33 @@ class Database:
         self.data = pathlib.Path(cluster.directory, f"postgres{number}")
         api, address = f"127.0.0.1:{self.api_port}", f"127.0.0.1:{self.port}"
         self.configuration = self.data.with_suffix(".yml")
-        self.configuration.write_text(json.dumps({
-            "scope": "test", "name": self.data.name, "restapi": {"listen": api, "connect_address": api},
-            "etcd3": {"hosts": [node.http_addr for node in cluster.nodes], "username": "patroni", "password": "secret"},
-            "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 9}, "initdb": ["no-sync"]},
-            "postgresql": {"listen": address, "connect_address": address, "data_dir": str(self.data),
-                           "pgpass": str(self.data.with_suffix(".pgpass")), "parameters": {"unix_socket_directories": ""},
-                           "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}}},
-            "log": {"level": "WARNING"}}))
+        self.configuration.write_text(
+            json.dumps(
+                {
+                    "scope": "test",
+                    "name": self.data.name,
+                    "restapi": {"listen": api, "connect_address": api},
+                    "etcd3": {
+                        "hosts": [node.http_addr for node in cluster.nodes],
+                        "username": "patroni",
+                        "password": "secret",
+                    },
+                    "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 9}, "initdb": ["no-sync"]},
+                    "postgresql": {
+                        "listen": address,
+                        "connect_address": address,
+                        "data_dir": str(self.data),
+                        "pgpass": str(self.data.with_suffix(".pgpass")),
+                        "parameters": {"unix_socket_directories": ""},
+                        "authentication": {
+                            "superuser": {"username": "postgres"},
+                            "replication": {"username": "replicator"},
+                        },
+                    },
+                    "log": {"level": "WARNING"},
+                }
+            )
+        )
         self.process = None
 
     def start(self):
@@ -52,8 +73,12 @@ class Database:
         wait_for(f"{self.data.name} is a {role}", lambda: self.has_role(role), seconds=180, every=0.5)
 
     def sql(self, statement):
-        return subprocess.run(["psql", "-Atq", "-h127.0.0.1", f"-p{self.port}", "-Upostgres", "-c", statement],
-                              capture_output=True, text=True, check=False).stdout.strip()
+        return subprocess.run(
+            ["psql", "-Atq", "-h127.0.0.1", f"-p{self.port}", "-Upostgres", "-c", statement],
+            capture_output=True,
+            text=True,
+            check=False,
+        ).stdout.strip()
 
     def wait_result(self, statement, wanted):
         wait_for(f"{statement} returns {wanted}", lambda: self.sql(statement) == wanted, seconds=180, every=0.5)
@@ -65,12 +90,21 @@ class Patroni(unittest.TestCase):
         os.environ["PYTHONPATH"] = str(unpacked("usr/lib/python3/dist-packages"))
         with Cluster(3, "--open-discovery") as cluster:
             etcdctl = Etcdctl(cluster.wait_ready().url)
-            for command in ("user add root:root", "user grant-role root root", "user add patroni:secret", "role add patroni",
-                            "role grant-permission patroni readwrite /service/ --prefix", "user grant-role patroni patroni",
-                            "auth enable"):
+            for command in (
+                "user add root:root",
+                "user grant-role root root",
+                "user add patroni:secret",
+                "role add patroni",
+                "role grant-permission patroni readwrite /service/ --prefix",
+                "user grant-role patroni patroni",
+                "auth enable",
+            ):
                 etcdctl(*command.split())
-            cluster.token = cluster.nodes[0].request(
-                "POST", "/v3/auth/authenticate", '{"name":"root","password":"root"}').json()["token"]
+            cluster.token = (
+                cluster.nodes[0]
+                .request("POST", "/v3/auth/authenticate", '{"name":"root","password":"root"}')
+                .json()["token"]
+            )
             first, second = Database(cluster, 0), Database(cluster, 1)
             first.start()
             first.wait_role("primary")
@@ -81,12 +115,16 @@ class Patroni(unittest.TestCase):
 
             cluster.wait_leader().kill()
             renewed = set()
+
             def heartbeats():
                 with contextlib.closing(Connection(first.api_port)) as connection:
                     renewed.add(connection.request("GET", "/patroni").json()["dcs_last_seen"])
                 return max(renewed) - min(renewed) > 20
+
             wait_for("the primary has renewed its lease for longer than the TTL", heartbeats, seconds=180, every=0.5)
-            self.assertEqual((first.has_role("primary"), first.sql("select timeline_id from pg_control_checkpoint()")), (True, "1"))
+            self.assertEqual(
+                (first.has_role("primary"), first.sql("select timeline_id from pg_control_checkpoint()")), (True, "1")
+            )
 
             first.crash()
             second.wait_role("primary")
@@ -96,7 +134,10 @@ class Patroni(unittest.TestCase):
             first.wait_result("select sum(n) from t", "3")
             for database in first, second:
                 database.crash()
-        report(f"{run('patroni', '--version').strip()}, {run('postgres', '--version').strip()}: a failover, with authentication")
+        report(
+            f"{run('patroni', '--version').strip()}, {run('postgres', '--version').strip()}: a failover, with"
+            " authentication"
+        )
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Two Vault servers keep their secrets and their leader lock in three nodes."""
+
 import contextlib
 import json
 import pathlib
@@ -8,6 +9,7 @@ import subprocess
 import unittest
 
 from programs import main_isolated, report, run
+
 from support.cluster import Cluster, Connection, wait_for
 from support.etcd_programs import need, running
 
@@ -21,7 +23,9 @@ class Vault(unittest.TestCase):
     def call(self, port, method, path, body=None):
         """The result, or None unless it is a success."""
         with contextlib.closing(Connection(port, 120)) as connection, contextlib.suppress(OSError):
-            response = connection.request(method, f"/v1/{path}", body and json.dumps(body), {"X-Vault-Token": self.token})
+            response = connection.request(
+                method, f"/v1/{path}", body and json.dumps(body), {"X-Vault-Token": self.token}
+            )
             if response.status < 300:
                 return response.json() if response.body else {"empty": True}
         return None
@@ -31,10 +35,19 @@ class Vault(unittest.TestCase):
 
     def start_vault(self, cluster, port):
         configuration = pathlib.Path(cluster.directory, f"vault-{port}.json")
-        configuration.write_text(json.dumps({
-            "storage": {"etcd": {"address": ",".join(node.url for node in cluster.nodes), "ha_enabled": "true"}},
-            "listener": {"tcp": {"address": f"127.0.0.1:{port}", "tls_disable": True}},
-            "api_addr": f"http://127.0.0.1:{port}", "disable_mlock": True, "log_level": "warn"}))
+        configuration.write_text(
+            json.dumps(
+                {
+                    "storage": {
+                        "etcd": {"address": ",".join(node.url for node in cluster.nodes), "ha_enabled": "true"}
+                    },
+                    "listener": {"tcp": {"address": f"127.0.0.1:{port}", "tls_disable": True}},
+                    "api_addr": f"http://127.0.0.1:{port}",
+                    "disable_mlock": True,
+                    "log_level": "warn",
+                }
+            )
+        )
         process = self.enterContext(running(["vault", "server", f"-config={configuration}"], stdout=subprocess.DEVNULL))
         self.must(port, "GET", "sys/seal-status")
         return process
@@ -59,13 +72,19 @@ class Vault(unittest.TestCase):
 
             cluster.wait_leader().kill()
             active.kill()
-            wait_for("the standby takes over", lambda: (self.call(8300, "GET", "sys/leader") or {}).get("is_self"), every=0.2)
+            wait_for(
+                "the standby takes over", lambda: (self.call(8300, "GET", "sys/leader") or {}).get("is_self"), every=0.2
+            )
             for path, secret in secrets.items():
                 self.assertEqual(self.must(8300, "GET", f"kv/data/{path}")["data"]["data"], secret)
-                self.assertIn("secret", self.must(8300, "LIST", f"kv/metadata/{path.removesuffix('secret')}")["data"]["keys"])
+                self.assertIn(
+                    "secret", self.must(8300, "LIST", f"kv/metadata/{path.removesuffix('secret')}")["data"]["keys"]
+                )
                 self.must(8300, "POST", f"kv/data/{path}", {"data": {"password": "new"}})
-        report(f"{run('vault', 'version').split(',')[0]}: paths of up to {len(PATHS[-1])} characters "
-               f"(keys of {longest} bytes), and a failover")
+        report(
+            f"{run('vault', 'version').split(',')[0]}: paths of up to {len(PATHS[-1])} characters "
+            f"(keys of {longest} bytes), and a failover"
+        )
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Names resolve as for other programs, and all their addresses are tried. Each node has a hosts file of its own, in a
 mount namespace. Needs root."""
+
 import contextlib
 import os
 import socket
@@ -9,10 +10,9 @@ import unittest
 
 from support import namespaces
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
-from support.commands import failed_start
-from support.commands import doctor_problems
-from support.members import calls_back
+from support.commands import doctor_problems, failed_start
 from support.dns import Dns
+from support.members import calls_back
 from support.otlp_collector import Collector
 
 
@@ -67,8 +67,12 @@ class Names(unittest.TestCase):
                 leader = cluster.wait_ready()
                 # The lookup takes longer than the client's timeout, toward which it must not count.
                 inside = with_files(os.path.join(cluster.directory, "client"), "", resolv_conf + "options timeout:7\n")
-                ran = subprocess.run([*inside, PROGRAM, "get", "ready", f"--endpoints=store.test:{leader.http_port}",
-                                      "--timeout=6s"], capture_output=True, text=True, check=False)
+                ran = subprocess.run(
+                    [*inside, PROGRAM, "get", "ready", f"--endpoints=store.test:{leader.http_port}", "--timeout=6s"],
+                    capture_output=True,
+                    text=True,
+                    check=False,
+                )
                 self.assertEqual(ran.returncode, 0, ran.stderr)
 
     def test_the_largest_cluster_forms_and_restarts_with_the_longest_names(self):
@@ -88,23 +92,38 @@ class Names(unittest.TestCase):
     def test_a_lookup_that_hangs_does_not_keep_a_command_running_without_its_lock(self):
         with Dns(("127.0.9.1", 53)) as dns, Cluster(1, "--allow-host=store.test") as cluster:
             node, dns.addresses = cluster.wait_ready(), {"store.test": ["127.0.0.1"]}
-            inside = with_files(os.path.join(cluster.directory, "client"), "", "nameserver 127.0.9.1\noptions timeout:30 attempts:5\n")
-            holder = subprocess.Popen([*inside, PROGRAM, "lock", f"--endpoints=store.test:{node.http_port}",
-                                       "--ttl=12s", "job", "--", "sh", "-c", "echo held; exec sleep 300"],
-                                      stdout=subprocess.PIPE)
+            inside = with_files(
+                os.path.join(cluster.directory, "client"), "", "nameserver 127.0.9.1\noptions timeout:30 attempts:5\n"
+            )
+            holder = subprocess.Popen(
+                [
+                    *inside,
+                    PROGRAM,
+                    "lock",
+                    f"--endpoints=store.test:{node.http_port}",
+                    "--ttl=12s",
+                    "job",
+                    "--",
+                    "sh",
+                    "-c",
+                    "echo held; exec sleep 300",
+                ],
+                stdout=subprocess.PIPE,
+            )
             self.addCleanup(holder.kill)
             with holder.stdout:
                 self.assertEqual(holder.stdout.readline(), b"held\n")
             dns.silent = True
             node.kill()
-            self.assertEqual(holder.wait(HANG_S), 3) # the lookup takes 150 s
+            self.assertEqual(holder.wait(HANG_S), 3)  # the lookup takes 150 s
 
     def test_spans_are_exported_past_a_dead_first_name_server(self):
         with Dns(("127.0.9.1", 53)) as dead, Dns(("127.0.9.2", 53)) as dns, Collector() as collector:
             dead.silent = True
             dns.addresses = {"collector.test": ["127.0.0.1"]}
-            cluster = Cluster(1, "--trace-collector=" + collector.url.replace("127.0.0.1", "collector.test"),
-                              "--trace-rate=1000000")
+            cluster = Cluster(
+                1, "--trace-collector=" + collector.url.replace("127.0.0.1", "collector.test"), "--trace-rate=1000000"
+            )
             node = cluster.nodes[0]
             node.inside = with_files(node.log_path, "", "nameserver 127.0.9.1\nnameserver 127.0.9.2\n")
             with cluster:
@@ -126,8 +145,9 @@ class Names(unittest.TestCase):
             mover.start()
             wait_for("the log names the step", lambda: all("step=resolve" in node.log() for node in others))
             wait_for("it calls back", lambda: all(calls_back(node) == {mover.raft_addr: "resolve"} for node in others))
-            self.assertIn(f"cannot dial it at {mover.raft_addr} (cannot resolve the name",
-                          doctor_problems(others[0], "warning"))
+            self.assertIn(
+                f"cannot dial it at {mover.raft_addr} (cannot resolve the name", doctor_problems(others[0], "warning")
+            )
 
             for node in others:
                 write(node.log_path + ".hosts", "".join(lines(*addresses)))
@@ -138,10 +158,19 @@ class Names(unittest.TestCase):
         with Cluster(1, "--allow-host=store.test") as cluster:
             node = cluster.wait_ready()
             prefix = os.path.join(cluster.directory, "client")
-            with subprocess.Popen([*with_files(prefix, "127.0.0.1 store.test\n", ""), PROGRAM, "shell", "--only-endpoints",
-                                   f"--endpoints=store.test:{node.http_port}",
-                                   "--timeout=50s"], # libcurl would keep the old address for a minute
-                                  stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as shell:
+            with subprocess.Popen(
+                [
+                    *with_files(prefix, "127.0.0.1 store.test\n", ""),
+                    PROGRAM,
+                    "shell",
+                    "--only-endpoints",
+                    f"--endpoints=store.test:{node.http_port}",
+                    "--timeout=50s",
+                ],  # libcurl would keep the old address for a minute
+                stdin=subprocess.PIPE,
+                stdout=subprocess.DEVNULL,
+                text=True,
+            ) as shell:
                 print("put before 1", file=shell.stdin, flush=True)
                 wait_for("the first write", lambda: node.get("before").status == 200)
                 node.stop()
@@ -158,8 +187,11 @@ class Names(unittest.TestCase):
         cluster = named_cluster(3, lines("::1", "::1", "::1") + lines("127.0.8.1", "127.0.8.2", "127.0.8.3"))
         # At ::1, the first node's port refuses connections, the second's drops them, the third's closes them.
         _, dropping, closing = (("::1", node.raft_port) for node in cluster.nodes)
-        with socket.create_server(dropping, family=socket.AF_INET6, backlog=0), socket.create_connection(dropping), \
-                socket.create_server(closing, family=socket.AF_INET6) as listener:
+        with (
+            socket.create_server(dropping, family=socket.AF_INET6, backlog=0),
+            socket.create_connection(dropping),
+            socket.create_server(closing, family=socket.AF_INET6) as listener,
+        ):
             threading.Thread(target=close_connections, args=(listener,), daemon=True).start()
             with cluster:
                 cluster.wait_ready()
@@ -168,7 +200,10 @@ class Names(unittest.TestCase):
     def test_clients_are_served_on_each_listed_address(self):
         cluster = Cluster(1)
         node, port = cluster.nodes[0], cluster.ports.take()
-        cluster.extra = (f"--http-listen={node.http_addr},127.0.0.2:{node.http_port},127.0.0.3:{port}", "--http-threads=2")
+        cluster.extra = (
+            f"--http-listen={node.http_addr},127.0.0.2:{node.http_port},127.0.0.3:{port}",
+            "--http-threads=2",
+        )
         with cluster:
             cluster.wait_ready()
             for host, number in ("127.0.0.2", node.http_port), ("127.0.0.3", port):
@@ -178,9 +213,11 @@ class Names(unittest.TestCase):
             self.assertIn(" http_threads=2", node.log())
             node.stop()
             cluster.extra = ()
-            for addresses, expected in ((f"localhost:{node.http_port},0.0.0.0:{port}", "in plain text"),
-                                        (f"{node.http_addr},localhost:{node.http_port}", f"{node.http_port} overlaps an earlier"),
-                                        (",".join(f"127.0.0.{i}:{port}" for i in range(1, 10)), "more than 8")):
+            for addresses, expected in (
+                (f"localhost:{node.http_port},0.0.0.0:{port}", "in plain text"),
+                (f"{node.http_addr},localhost:{node.http_port}", f"{node.http_port} overlaps an earlier"),
+                (",".join(f"127.0.0.{i}:{port}" for i in range(1, 10)), "more than 8"),
+            ):
                 self.assertIn(expected, failed_start(*node.flags(), "--auth", f"--http-listen={addresses}")[1])
 
     def test_a_wildcard_overlaps_in_either_order_and_nothing_is_created(self):
@@ -189,7 +226,9 @@ class Names(unittest.TestCase):
         node = cluster.nodes[0]
         for hosts in [("127.0.0.2", "0.0.0.0"), ("[::]", "127.0.0.2")] + [("[::1]", "[::]")] * has_ipv6():
             first, second = (f"{host}:{node.http_port}" for host in hosts)
-            self.assertIn(f"{second} overlaps", failed_start(*node.flags(), "--insecure", f"--http-listen={first},{second}")[1])
+            self.assertIn(
+                f"{second} overlaps", failed_start(*node.flags(), "--insecure", f"--http-listen={first},{second}")[1]
+            )
             self.assertFalse(os.path.exists(os.path.join(cluster.directory, "data")))
 
     def test_the_hosts_file_may_repeat_a_line(self):
@@ -254,7 +293,12 @@ class Names(unittest.TestCase):
 
 if __name__ == "__main__":
     namespaces.enter_or_skip()
-    if subprocess.run(["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"], check=False).returncode != 0:
+    if (
+        subprocess.run(
+            ["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"], check=False
+        ).returncode
+        != 0
+    ):
         print("SKIPPED: cannot mount in a namespace: needs root")
         raise SystemExit(77)
     main()

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The servers of docs/clients/applications.md run with TLS through a kill of the leader and a graceful shutdown."""
+
 import concurrent.futures
 import http.client
 import os
@@ -24,8 +25,13 @@ VISITORS = 8
 class Applications(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cluster = SecureCluster(3, lambda node: [f"--tls-{kind}={node.cluster.path(name)}" for kind, name in
-                                                 (("cert", "node.crt"), ("key", "node.key"), ("client-ca", "ca.crt"))])
+        cluster = SecureCluster(
+            3,
+            lambda node: [
+                f"--tls-{kind}={node.cluster.path(name)}"
+                for kind, name in (("cert", "node.crt"), ("key", "node.key"), ("client-ca", "ca.crt"))
+            ],
+        )
         cluster.make("cert", "init", ".")
         cluster.make("cert", "issue", "node", "127.0.0.1")
         cluster.make("cert", "issue", "shop")
@@ -36,8 +42,12 @@ class Applications(unittest.TestCase):
         (cls.folder / "node_modules/holdfast").symlink_to(f"{TOP}/clients/javascript")
         endpoints = ",".join(f"https://{node.http_addr}" for node in cluster.nodes)
         files = {"cacert": cluster.path("ca.crt"), "cert": cluster.path("shop.crt"), "key": cluster.path("shop.key")}
-        cls.environment = {**cluster.client_environment(), "PATH": PATH, "HOLDFAST_ENDPOINTS": endpoints,
-                           **{f"HOLDFAST_{name.upper()}": path for name, path in files.items()}}
+        cls.environment = {
+            **cluster.client_environment(),
+            "PATH": PATH,
+            "HOLDFAST_ENDPOINTS": endpoints,
+            **{f"HOLDFAST_{name.upper()}": path for name, path in files.items()},
+        }
         cls.db = cls.enterClassContext(holdfast.Client(endpoints, timeout=HANG_S, **files))
 
     def setUp(self):
@@ -64,7 +74,10 @@ class Applications(unittest.TestCase):
 
         def listens():
             assert server.poll() is None, server.lines
-            return any(f":{port:04X} 00000000:0000 0A" in line for line in pathlib.Path("/proc/net/tcp").read_text().splitlines())
+            return any(
+                f":{port:04X} 00000000:0000 0A" in line
+                for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()
+            )
 
         def serves_more():
             goal = len(responses) + 5 * VISITORS
@@ -97,7 +110,7 @@ class Applications(unittest.TestCase):
         self.check_server("WSGI: Flask, Django")
 
     def test_uvicorn(self):
-        self.check_server("ASGI: FastAPI, Starlette", (0, -signal.SIGTERM)) # later releases raise the signal again
+        self.check_server("ASGI: FastAPI, Starlette", (0, -signal.SIGTERM))  # later releases raise the signal again
 
     def test_node(self):
         self.check_server("Node.js")
@@ -120,6 +133,7 @@ class Applications(unittest.TestCase):
                 return Connection(port).request("GET", "/", headers={"Connection": "close"}).body
             except OSError:
                 return None
+
         if shutil.which("gunicorn") is None:
             self.skipTest("gunicorn is not installed")
         (recipe,), port = Page("docs/recipes/cache.md").commands("Python"), self.cluster.ports.take()
@@ -128,7 +142,13 @@ def app(environ, start_response):
     start_response("200 OK", [])
     return [prices.get("prices/apple")]"""
         self.db.put("prices/apple", "3")
-        self.start(recipe.partition("for line in sys.stdin")[0] + application, "gunicorn", "--preload", f"--bind=127.0.0.1:{port}", "cache:app")
+        self.start(
+            recipe.partition("for line in sys.stdin")[0] + application,
+            "gunicorn",
+            "--preload",
+            f"--bind=127.0.0.1:{port}",
+            "cache:app",
+        )
         wait_for("the worker has the first price", lambda: price() == b"3")
         self.db.put("prices/apple", "4")
         wait_for("the worker has the new price", lambda: price() == b"4")

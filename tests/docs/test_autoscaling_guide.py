@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The commands of docs/operations/autoscaling.md do what that page says."""
+
 import shutil
 import unittest
 
@@ -16,7 +17,7 @@ setUpModule = ram_disk.use_in_module
 class Autoscaling(unittest.TestCase):
     def test_a_terminated_node_is_removed_and_is_refused_when_it_returns(self):
         founders, newcomer, list_members = PAGE.commands("Try it")
-        doctor, = PAGE.commands("Choose the duration")
+        (doctor,) = PAGE.commands("Choose the duration")
         self.assertFalse(PAGE.unused(), "each block of the page is run")
         cluster = self.enterContext(ReadmeCluster(founders))
         old = cluster.nodes[2]
@@ -24,9 +25,15 @@ class Autoscaling(unittest.TestCase):
         old.stop()
         wait_for("node3 is removed", lambda: "node3" not in cluster.paste(list_members), every=0.5)
         self.assertRegex(cluster.paste(list_members), r"(?s)(node[124]\b.*){3}")
-        wait_for("doctor succeeds", lambda: cluster.paste(f"if {doctor.strip()}; then echo PASSED; fi").endswith("PASSED\n"), every=0.5)
+        wait_for(
+            "doctor succeeds",
+            lambda: cluster.paste(f"if {doctor.strip()}; then echo PASSED; fi").endswith("PASSED\n"),
+            every=0.5,
+        )
         self.assertIn("removing a dead member", "".join(node.log() for node in cluster.running()))
-        self.assertGreater(sum(series(metrics(node))["holdfast_dead_members_removed_total"] for node in cluster.running()), 0)
+        self.assertGreater(
+            sum(series(metrics(node))["holdfast_dead_members_removed_total"] for node in cluster.running()), 0
+        )
 
         returned = cluster.start_node(founders.splitlines()[2])
         wait_for("node3 exits", lambda: not returned.running())
@@ -37,7 +44,9 @@ class Autoscaling(unittest.TestCase):
             leader, _, lost = settle(cluster)
             lost.kill()
             shutil.rmtree(lost.data)
-            wait_for("it is dead", lambda: any("a dead voter stays" in node.log() for node in cluster.running()), every=0.2)
+            wait_for(
+                "it is dead", lambda: any("a dead voter stays" in node.log() for node in cluster.running()), every=0.2
+            )
             flags = [flag for flag in lost.flags() if not flag.startswith("--peers=")]
             lost.launch([PROGRAM, "server", *flags, f"--join={leader.raft_addr}"])
             wait_for("the new node votes", lost.votes, every=0.2)

@@ -2,6 +2,7 @@
 """The commands and programs of docs/clients print what the pages show, and the example of libholdfast(3) works.
 
 tests/client/test_python.py and test_javascript.py run the two sections named "Install"."""
+
 import glob
 import os
 import re
@@ -57,7 +58,12 @@ class ClientPages(unittest.TestCase):
     def test_each_page_with_blocks_has_a_test(self):
         for path in glob.glob(f"{TOP}/docs/clients/*.md"):
             name = os.path.basename(path).removesuffix(".md").replace("-", "_")
-            self.assertTrue(hasattr(self, f"test_{name}") or os.path.exists(f"{TOP}/tests/docs/test_{name}.py") or not Page(path).blocks, path)
+            self.assertTrue(
+                hasattr(self, f"test_{name}")
+                or os.path.exists(f"{TOP}/tests/docs/test_{name}.py")
+                or not Page(path).blocks,
+                path,
+            )
 
     def test_command_line(self):
         page = self.open_page("command-line")
@@ -65,7 +71,9 @@ class ClientPages(unittest.TestCase):
         home = f"{self.cluster.directory}/home"
         os.makedirs(f"{home}/holdfast")
         os.symlink(os.path.dirname(os.path.abspath(PROGRAM)), f"{home}/holdfast/build")
-        self.assertEqual(self.cluster.paste(f"HOME={home}\n{set_path}type -p holdfast"), f"{home}/holdfast/build/holdfast\n")
+        self.assertEqual(
+            self.cluster.paste(f"HOME={home}\n{set_path}type -p holdfast"), f"{home}/holdfast/build/holdfast\n"
+        )
         self.check_section(page, "Write and read keys")
 
         batch, pop, txn = page.commands("Do several things at once")
@@ -98,7 +106,8 @@ class ClientPages(unittest.TestCase):
         self.check_section(page, "Write and read keys")
 
     def test_c(self):
-        """Uses the library in the build folder.  tests/platforms tests the installed library and its file for pkg-config."""
+        """Uses the library in the build folder.  tests/platforms tests the installed library and its file for
+        pkg-config."""
         with open(f"{BUILD}/Makefile", encoding="utf-8") as file:
             makefile = file.read()
         compiler = re.search(r"(?m)^CC = (.*)", makefile)[1]
@@ -113,8 +122,11 @@ class ClientPages(unittest.TestCase):
 
         statements = examples_section("man/libholdfast.3").replace("db1,db2,db3", "localhost:8001")
         program = f"#include <err.h>\n#include <holdfast/client.h>\nint main(void)\n{{\n{statements}}}\n"
-        self.assertEqual(self.cluster.paste(f"""{preamble}cat > manual.c <<'END'\n{program}END
-            cc -o manual manual.c $(pkg-config) && ./manual && holdfast get hello"""), "world\n")
+        self.assertEqual(
+            self.cluster.paste(f"""{preamble}cat > manual.c <<'END'\n{program}END
+            cc -o manual manual.c $(pkg-config) && ./manual && holdfast get hello"""),
+            "world\n",
+        )
 
     def test_errors(self):
         page = self.open_page("errors")
@@ -127,22 +139,35 @@ class ClientPages(unittest.TestCase):
         cluster.wrapper = ["env", "-C", cluster.directory]
         link_javascript_library(cluster.directory)
         address = cluster.nodes[0].http_addr
-        administrator = f"export HOLDFAST_ENDPOINTS=https://{address} HOLDFAST_CACERT=ca.crt HOLDFAST_TOKEN_FILE=root.token\n"
+        administrator = (
+            f"export HOLDFAST_ENDPOINTS=https://{address} HOLDFAST_CACERT=ca.crt HOLDFAST_TOKEN_FILE=root.token\n"
+        )
 
         def run(commands, check=True):
             commands = re.sub(r"db1,db2,db3|db1:8001", address, commands)
-            done = subprocess.run(["bash", "-ec", commands], cwd=cluster.directory, env={**os.environ, "PATH": PATH},
-                                  capture_output=True, text=True, timeout=HANG_S, check=False)
+            done = subprocess.run(
+                ["bash", "-ec", commands],
+                cwd=cluster.directory,
+                env={**os.environ, "PATH": PATH},
+                capture_output=True,
+                text=True,
+                timeout=HANG_S,
+                check=False,
+            )
             self.assertTrue(done.returncode == 0 or not check, done.stderr)
             return done
 
         run("umask 077; holdfast cert init; holdfast cert issue node 127.0.0.1; holdfast keygen > root.token")
         with cluster:
-            wait_for("the node serves", lambda: run(administrator + "holdfast put ready yes", check=False).returncode == 0)
+            wait_for(
+                "the node serves", lambda: run(administrator + "holdfast put ready yes", check=False).returncode == 0
+            )
             run(administrator + "".join(page.commands("Create a token")))
             (connect,) = page.commands("Connect with environment variables")
             self.assertIn("shop-backend", run(connect + "holdfast whoami").stdout)
-            self.assertRegex(run(connect + "holdfast put other/key x", check=False).stderr, 'needs write on key "other/key"')
+            self.assertRegex(
+                run(connect + "holdfast put other/key x", check=False).stderr, 'needs write on key "other/key"'
+            )
             for block in page.commands("Pass the credentials yourself"):
                 self.assertEqual(run(as_commands(block)).stdout.strip(), "hello")
 

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""The commands of docs/etcd, the README's etcdctl, and the etcdctl commands in the sentences of all of docs/ do what these
-pages say.  tests/conformance has the commands that need kubeadm or etcdutl."""
+"""The commands of docs/etcd, the README's etcdctl, and the etcdctl commands in the sentences of all of docs/ do what
+these pages say.  tests/conformance has the commands that need kubeadm or etcdutl."""
+
 import re
 import unittest
 
-from support.etcd_programs import Etcdctl, need, real_etcd
 from support import ram_disk
 from support.cluster import ask, main, wait_for
+from support.etcd_programs import Etcdctl, need, real_etcd
 from support.examples import inline_command, inline_commands
 from support.guides import Page, blocks
 from support.manual import ManualCluster, PracticeCluster, missing_lines
@@ -53,7 +54,7 @@ class Guide(unittest.TestCase):
         self.follow(MIGRATE, "Go back before clients have written")
         self.assertEqual(ask(self.node, "GET", "/kv/greeting").status, 404)
 
-        etcd("put", "greeting", "hello") # the abort has used a revision of the cluster
+        etcd("put", "greeting", "hello")  # the abort has used a revision of the cluster
         copy = self.start_copy(etcd.url)
         self.follow(MIGRATE, "Step 3: Cut over", replace=addresses)
         self.assertEqual(copy.wait(), 0)
@@ -65,8 +66,10 @@ class Sentences(unittest.TestCase):
         need("etcdctl")
         self.cluster = self.enterContext(ManualCluster())
         self.cluster.paste("umask 077; holdfast keygen > root.token")
-        self.node = self.cluster.start_node("holdfast server --id=node1 --raft-addr=localhost:9001 --http-addr=localhost:8001 "
-                                            "--root-token-file=root.token")
+        self.node = self.cluster.start_node(
+            "holdfast server --id=node1 --raft-addr=localhost:9001 --http-addr=localhost:8001 "
+            "--root-token-file=root.token"
+        )
         self.cluster.wait_ready()
         self.unused = inline_commands("etcdctl ")
 
@@ -79,12 +82,14 @@ class Sentences(unittest.TestCase):
         return self.cluster.paste(ENDPOINT + script)
 
     def only_names_a_command(self, command):
-        """A sentence may leave out the required arguments, as in `etcdctl member add`.  The command's help then shows the
-        same words, followed by an argument in angle brackets."""
+        """A sentence may leave out the required arguments, as in `etcdctl member add`.  The command's help then shows
+        the same words, followed by an argument in angle brackets."""
         return re.search(rf"(?m)^\s*{re.escape(command)} <", self.paste(f"{command} --help"))
 
     def check_lost_password(self):
-        self.paste(f"etcdctl user add root:lost; etcdctl user grant-role root root; {self.take(USERS, 'etcdctl auth enable')}")
+        self.paste(
+            f"etcdctl user add root:lost; etcdctl user grant-role root root; {self.take(USERS, 'etcdctl auth enable')}"
+        )
         self.assertEqual(self.node.get("key").status, 401)
         # Without a terminal, etcdctl reads the password only with this flag.
         self.paste(f"echo new | {self.take(USERS, 'etcdctl --user')} --interactive=false")
@@ -93,8 +98,14 @@ class Sentences(unittest.TestCase):
 
     def check_locks_share_one_queue(self):
         """Each of the two commands holds the lock, or waits for it, until it is stopped."""
+
         def wait_queue(length):
-            wait_for(f"the lock has {length} keys", lambda: self.paste("holdfast list --count jobs/") == f"{length}\n", every=0.1)
+            wait_for(
+                f"the lock has {length} keys",
+                lambda: self.paste("holdfast list --count jobs/") == f"{length}\n",
+                every=0.1,
+            )
+
         processes = []
         for start in "etcdctl lock ", "holdfast lock ":
             processes.append(self.enterContext(self.cluster.shell(f"{ENDPOINT}exec {self.take(DIFFERENCES, start)}")))

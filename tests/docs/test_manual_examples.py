@@ -2,7 +2,10 @@
 """Holdfast accepts each command in the manual pages, and in the sentences and tables of the README and docs/.
 
 These examples do not form a story, so a key or a member that one of them names may not exist.  The tests therefore only
-require that a command is understood: it has no unknown subcommand, flag, route, parameter or member, and no invalid value."""
+require that a command is understood: it has no unknown subcommand, flag, route, parameter or member, and no invalid
+value.
+"""
+
 import argparse
 import fnmatch
 import importlib
@@ -31,18 +34,20 @@ ONE_NODE = "holdfast server --id=node1 --raft-addr=localhost:9001 --http-addr=lo
 REPLACEMENTS = [
     (r"\bWHEN\b", "now"),
     (r" \.\.\.$", ""),
-    (r"(?<=[ =])/(?=\w)", "./"), # all files are in the test's directory
+    (r"(?<=[ =])/(?=\w)", "./"),  # all files are in the test's directory
     (r"\bdb1,db2,db3\b|(?<=--endpoints=)db1\b|\b(db1|new1):8001|localhost:800[23]", "localhost:8001"),
     (r"\bdb(\d):9001", r"localhost:900\1"),
     (r"\bwait=\w+", "wait=100ms"),
     (r"^holdfast bench", "holdfast bench --requests=10 --keys=10"),
-    (r"^curl (?!.*localhost)(.*)", r"curl \1 localhost:8001/version"), # a sentence that only shows an option
+    (r"^curl (?!.*localhost)(.*)", r"curl \1 localhost:8001/version"),  # a sentence that only shows an option
     # A stream has no end, so let curl fail to write the first line.
     (r"^curl -N", "curl -N -o /dev/full"),
-    # These commands run until they are stopped, or need etcd.  With --help, they end as soon as they have read their other flags.
+    # These commands run until they are stopped, or need etcd.  With --help, they end as soon as they have read their
+    # other flags.
     (r"^(holdfast (?:server|demo|watch|etcd-import|lock(?!.* -- )|backup.* --follow)\b[^|#]*)", r"\1 --help "),
 ]
-# The first two functions record each status and each response, also from inside a pipeline.  The others stand in for programs.
+# The first two functions record each status and each response, also from inside a pipeline.  The others stand in for
+# programs.
 PREAMBLE = """set +eu
 : >statuses >responses
 trap 'cat statuses responses; exit 0' EXIT
@@ -54,21 +59,30 @@ uuidgen() { echo 1; }
 # For each program, the statuses that always mean that the command was understood.
 UNDERSTOOD = {"holdfast": r"0|1", "curl": r"2..|409|410|412"}
 # With another status, the output must show that only something outside the command is missing or in the way.
-CIRCUMSTANCES = re.compile("|".join([
-    r'"code":"(key_not_found|no_such_\w+)"',
-    r"there is no (node in|certificate) |contains no node data|--first and --last (in that range|select nothing)",
-    r"already (exists|holds a node)",
-    r"authentication is not enabled|does not speak TLS",
-    r"skipped, because it has not joined",
-    r"standard input is empty|there is no terminal to ask on",
-]))
+CIRCUMSTANCES = re.compile(
+    "|".join(
+        [
+            r'"code":"(key_not_found|no_such_\w+)"',
+            (
+                r"there is no (node in|certificate) |contains no node data|--first and --last (in that range|select"
+                r" nothing)"
+            ),
+            r"already (exists|holds a node)",
+            r"authentication is not enabled|does not speak TLS",
+            r"skipped, because it has not joined",
+            r"standard input is empty|there is no terminal to ask on",
+        ]
+    )
+)
 
 
 class ProgramAndCurl(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(ReadmeCluster(ONE_NODE))
-        cls.cluster.paste("mkdir -p etc var/lib var/backups/holdfast; touch etc/hosts photo.jpg report; chmod +x report")
+        cls.cluster.paste(
+            "mkdir -p etc var/lib var/backups/holdfast; touch etc/hosts photo.jpg report; chmod +x report"
+        )
         cls.cluster.paste("holdfast keygen cluster.key")
         cls.token = cls.cluster.paste("holdfast token create test --role=root 2>/dev/null")
 
@@ -96,13 +110,17 @@ class ProgramAndCurl(unittest.TestCase):
 
     @staticmethod
     def only_names_a_command(command):
-        """A sentence may leave out the arguments, as in `holdfast member remove` or `holdfast backup --keep`.  Each of the
-        remaining words must then be in the command's help."""
+        """A sentence may leave out the arguments, as in `holdfast member remove` or `holdfast backup --keep`.  Each of
+        the remaining words must then be in the command's help."""
         if not re.fullmatch(r"holdfast( [a-z-]+(=\S+)?)+", command):
             return False
         _, name, *words = command.split()
-        helped = run(name, *(word for word in words if "=" in word), "--help-all") # this checks the flags that have values
-        known = re.findall(r"[a-z-]+", helped.stdout.partition("\n")[0]) + re.findall(r"(?m)^  (--[a-z-]+)", helped.stdout)
+        helped = run(
+            name, *(word for word in words if "=" in word), "--help-all"
+        )  # this checks the flags that have values
+        known = re.findall(r"[a-z-]+", helped.stdout.partition("\n")[0]) + re.findall(
+            r"(?m)^  (--[a-z-]+)", helped.stdout
+        )
         return helped.returncode == 0 and all("=" in word or word in known for word in words)
 
     def test_each_example_is_understood(self):
@@ -114,9 +132,18 @@ class ProgramAndCurl(unittest.TestCase):
                 self.assertTrue(complaint is None, str(complaint)[:2000])
 
     def test_wrong_examples_are_noticed(self):
-        for command in ("holdfast stat", "holdfast member expel", "holdfast backup --kept", "holdfast compact --to=soon",
-                        "holdfast list --names | cat", "holdfast server --quota=much", "holdfast watch a --since=1",
-                        "curl localhost:8001/keys", "curl -X PUT localhost:8001/status", "curl -N 'localhost:8001/watch?prefx=a'"):
+        for command in (
+            "holdfast stat",
+            "holdfast member expel",
+            "holdfast backup --kept",
+            "holdfast compact --to=soon",
+            "holdfast list --names | cat",
+            "holdfast server --quota=much",
+            "holdfast watch a --since=1",
+            "curl localhost:8001/keys",
+            "curl -X PUT localhost:8001/status",
+            "curl -N 'localhost:8001/watch?prefx=a'",
+        ):
             self.assertIsNotNone(self.complaint(Example("", command, is_inline=True)), command)
         self.assertIsNotNone(self.complaint(Example("", "holdfast member remove", is_inline=False)))
 
@@ -130,14 +157,18 @@ class Servers(unittest.TestCase):
         cluster = self.enterContext(ManualCluster())
         text = re.sub(r"db(\d)\.example\.org:(\d00)1", r"localhost:\g<2>\1", examples_section("man/holdfast.conf.5"))
         text = re.sub(r"= /\w.*/", "= ./", text)
-        cluster.paste(f"holdfast keygen cluster.key\ncat > example.conf <<'END'\n{text.replace('./holdfast', './data')}END")
+        cluster.paste(
+            f"holdfast keygen cluster.key\ncat > example.conf <<'END'\n{text.replace('./holdfast', './data')}END"
+        )
         cluster.nodes.append(Node(cluster, "node2", cluster.free_ports["8002"], cluster.free_ports["9002"]))
         node = cluster.nodes[0].launch(["holdfast", "server", "--config=example.conf"])
         self.assertEqual(wait_for("the node answers", node.status)["name"], "node2")
 
 
-# Appended to a copy of scripts/lib.sh.  A script reads its arguments before it calls `provide`, so most scripts end there.
-# scripts/demo and scripts/bench pass their arguments to another program, so they skip their builds and print its command line.
+# Appended to a copy of scripts/lib.sh.  A script reads its arguments before it calls `provide`, so most scripts end
+# there.
+# scripts/demo and scripts/bench pass their arguments to another program, so they skip their builds and print its
+# command line.
 WITHOUT_BUILDING = """
 install=no
 provide() {
@@ -187,12 +218,18 @@ class Scripts(unittest.TestCase):
         def parse_and_stop(parser):
             parser.error = self.fail
             raise ArgumentsRead(parse_args(parser, arguments))
+
         module = importlib.import_module(pathlib.Path(program).stem)
-        with mock.patch.object(argparse.ArgumentParser, "parse_args", parse_and_stop), self.assertRaises(ArgumentsRead) as read:
+        with (
+            mock.patch.object(argparse.ArgumentParser, "parse_args", parse_and_stop),
+            self.assertRaises(ArgumentsRead) as read,
+        ):
             module.main()
         if any(argument.startswith("--rows") for argument in arguments):
             for pattern in read.exception.args[0].rows.split(","):
-                self.assertTrue(fnmatch.filter([row.name for row in module.ROWS], pattern), f"no row is called {pattern}")
+                self.assertTrue(
+                    fnmatch.filter([row.name for row in module.ROWS], pattern), f"no row is called {pattern}"
+                )
 
     def test_each_script_accepts_its_arguments(self):
         pasted = blocks("README.md", "Try it") + [block.text for block in Page("docs/about/performance.md").blocks]
@@ -202,8 +239,14 @@ class Scripts(unittest.TestCase):
                 self.check(command)
 
     def test_wrong_arguments_are_noticed(self):
-        for command in ("scripts/gone", "scripts/check --fast", "scripts/bench speed", "scripts/bench etcd --laps=3",
-                        "scripts/bench etcd --rows=put-1,gone", "scripts/demo --nodes=many"):
+        for command in (
+            "scripts/gone",
+            "scripts/check --fast",
+            "scripts/bench speed",
+            "scripts/bench etcd --laps=3",
+            "scripts/bench etcd --rows=put-1,gone",
+            "scripts/demo --nodes=many",
+        ):
             with self.assertRaises(AssertionError, msg=command):
                 self.check(command)
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The commands of docs/operations do and print what the pages say.  This file has the pages that need neither root nor
 another program; test_security_guide.py and test_operations_tools.py have most of the others."""
+
 import datetime
 import os
 import re
@@ -13,7 +14,11 @@ from support.dns import Dns
 from support.guides import Page, blocks
 from support.manual import ManualCluster, PracticeCluster, missing_lines
 
-BACKUP, CONTINUOUS, RESTORE = "docs/operations/backup.md", "docs/operations/continuous-backup.md", "docs/operations/restore.md"
+BACKUP, CONTINUOUS, RESTORE = (
+    "docs/operations/backup.md",
+    "docs/operations/continuous-backup.md",
+    "docs/operations/restore.md",
+)
 CONFIGURE, DRILL, UNDO = "docs/operations/configure.md", "docs/operations/test-backup.md", "docs/operations/undo.md"
 ADD, REPLACE, MOVE = "docs/operations/add-node.md", "docs/operations/replace-node.md", "docs/operations/move-node.md"
 RECOVER, TROUBLESHOOTING = "docs/operations/lost-majority.md", "docs/operations/troubleshooting.md"
@@ -39,7 +44,7 @@ class EverydayTasks(SharedCluster):
     def setUpClass(cls):
         cls.cluster = PracticeCluster().start()
         cls.follow, cls.paste = cls.cluster.follow, cls.cluster.paste
-        cls.paste("holdfast put other key") # the pages show "keys" in the plural
+        cls.paste("holdfast put other key")  # the pages show "keys" in the plural
 
     def test_install_and_plan(self):
         self.follow("docs/operations/install.md", "Check the installation")
@@ -50,11 +55,19 @@ class EverydayTasks(SharedCluster):
         self.assertEqual(self.follow("docs/operations/monitor.md", "Check the cluster from cron"), "")
 
     def test_upgrade(self):
-        self.follow("docs/operations/upgrade.md", "Restart the nodes", "Upgrade to a new release", "Finalize the upgrade")
+        self.follow(
+            "docs/operations/upgrade.md", "Restart the nodes", "Upgrade to a new release", "Finalize the upgrade"
+        )
 
     def test_space(self):
-        self.follow("docs/operations/space.md", "See how much space is used", "Find what fills the store",
-                    "Make space when writes fail", "Shrink the files", replace={"100%": "..."})
+        self.follow(
+            "docs/operations/space.md",
+            "See how much space is used",
+            "Find what fills the store",
+            "Make space when writes fail",
+            "Shrink the files",
+            replace={"100%": "..."},
+        )
 
     def test_erase_a_value(self):
         self.follow("docs/operations/erase-value.md", "Erase the value", "Check the result")
@@ -65,8 +78,13 @@ class EverydayTasks(SharedCluster):
 
     def test_undo(self):
         mistake = re.search(r"(?m)^deleted 2, revision (\d+)", self.follow(UNDO, "Make a mistake for practice"))
-        self.follow(UNDO, "Find the mistake in the history", "Revert the keys", "Copy the keys from a backup",
-                    replace={"=3": f"={int(mistake[1]) - 1}", "revision 1 to": "... to"})
+        self.follow(
+            UNDO,
+            "Find the mistake in the history",
+            "Revert the keys",
+            "Copy the keys from a backup",
+            replace={"=3": f"={int(mistake[1]) - 1}", "revision 1 to": "... to"},
+        )
 
     def test_configure(self):
         self.follow(CONFIGURE, "Keep the options in a file")
@@ -96,11 +114,17 @@ class Changes(unittest.TestCase):
     def members(self):
         """The raft port of each voter, by name."""
         members = self.node("node1").request("GET", "/cluster/members").json()["members"]
-        return {member["name"]: int(member["raft_addr"].split(":")[1]) for member in members if member["role"] != "learner"}
+        return {
+            member["name"]: int(member["raft_addr"].split(":")[1]) for member in members if member["role"] != "learner"
+        }
 
     def wait_members(self, *names):
-        wait_for(f"the voters are {names}", lambda: self.members() == {name: self.node(name).raft_port for name in names}
-                 and self.node(names[-1]).votes())
+        wait_for(
+            f"the voters are {names}",
+            lambda: (
+                self.members() == {name: self.node(name).raft_port for name in names} and self.node(names[-1]).votes()
+            ),
+        )
 
     def wait_exit(self, node):
         wait_for(f"{node.name} exits", lambda: not node.running())
@@ -150,8 +174,13 @@ class Changes(unittest.TestCase):
         self.follow(RECOVER, "Check the result")
         self.assertEqual(self.cluster.wait_ready().get("key").body, b"saved")
 
-        self.follow(BACKUP, "Make a backup", "Check a backup", "Back up every day",
-                    replace={**IN_TEST_DIRECTORY, "revision 1 to": "... to"})
+        self.follow(
+            BACKUP,
+            "Make a backup",
+            "Check a backup",
+            "Back up every day",
+            replace={**IN_TEST_DIRECTORY, "revision 1 to": "... to"},
+        )
         self.lose_all_nodes()
         self.follow(RESTORE, "Restore from a backup file")
         self.assertEqual(self.start_restored_cluster(), b"saved")
@@ -167,7 +196,11 @@ class Changes(unittest.TestCase):
                 before_mistake = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
                 self.follow(CONTINUOUS, "Check the backup", replace=IN_TEST_DIRECTORY)
                 self.assertEqual(self.node("node1").put("key", b"mistake").status, 200)
-                wait_for("the backup has the write", lambda: "mistake" in self.cluster.paste("holdfast export --backup=backup"), every=0.2)
+                wait_for(
+                    "the backup has the write",
+                    lambda: "mistake" in self.cluster.paste("holdfast export --backup=backup"),
+                    every=0.2,
+                )
             finally:
                 follower.send_signal(signal.SIGTERM)
                 follower.communicate()
@@ -176,7 +209,9 @@ class Changes(unittest.TestCase):
         self.follow(RESTORE, "Restore from a backup file", replace={"monday": "newest"})
         self.assertEqual(self.start_restored_cluster(), b"mistake")
         self.lose_all_nodes()
-        self.follow(RESTORE, "Restore an earlier moment", replace={**IN_TEST_DIRECTORY, "2026-12-25T09:30:00Z": before_mistake})
+        self.follow(
+            RESTORE, "Restore an earlier moment", replace={**IN_TEST_DIRECTORY, "2026-12-25T09:30:00Z": before_mistake}
+        )
         self.follow(RESTORE, "Restore from a backup file", replace={"monday": "earlier"})
         self.assertEqual(self.start_restored_cluster(), b"good")
 

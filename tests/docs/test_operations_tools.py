@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The commands of docs/operations that need HAProxy or Prometheus do what the pages say."""
+
 import pathlib
 import re
 import shutil
@@ -16,8 +17,9 @@ setUpModule = ram_disk.use_in_module
 
 
 def copy_deploy_folder(cluster, folder):
-    return pathlib.Path(shutil.copytree(f"{TOP}/deploy/{folder}", f"{cluster.directory}/deploy/{folder}",
-                                        copy_function=shutil.copyfile))
+    return pathlib.Path(
+        shutil.copytree(f"{TOP}/deploy/{folder}", f"{cluster.directory}/deploy/{folder}", copy_function=shutil.copyfile)
+    )
 
 
 class Tools(unittest.TestCase):
@@ -29,8 +31,13 @@ class Tools(unittest.TestCase):
         example.write_text(text.replace("bind :8000", cluster.localize("bind localhost:8000")))
         cluster.follow(BALANCER, "Start HAProxy")
         self.addCleanup(cluster.paste, 'kill "$(cat haproxy.pid)" || true')
-        wait_for("HAProxy has found the leader", lambda: cluster.paste("curl -X PUT localhost:8000/kv/a -d '{\"value\":\"\"}' && echo ok || true")
-                 .endswith("ok\n"), every=0.2)
+        wait_for(
+            "HAProxy has found the leader",
+            lambda: cluster.paste('curl -X PUT localhost:8000/kv/a -d \'{"value":""}\' && echo ok || true').endswith(
+                "ok\n"
+            ),
+            every=0.2,
+        )
         cluster.follow(BALANCER, "Check the result")
 
     def test_promtool_accepts_the_example(self):

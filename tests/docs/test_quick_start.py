@@ -1,4 +1,5 @@
 """Three nodes started with single-dash flags: the basic requests work at each of them."""
+
 from support import ram_disk
 from support.cluster import PROGRAM, SharedCluster, main, wait_for
 
@@ -26,13 +27,15 @@ class QuickStart(SharedCluster):
         def states():
             statuses = [node.status() for node in self.cluster.nodes]
             return all(statuses) and sorted(s["state"] for s in statuses) == ["follower", "follower", "leader"]
+
         wait_for("one node says leader, two say follower", states)
 
     def test_put_get_and_delete_work(self):
         for node in self.each():
             key = f"hello-{node.name}"
-            response = node.request("PUT", f"/kv/{key}", b'{"value":"world"}',
-                                  {"Content-Type": "application/x-www-form-urlencoded"})
+            response = node.request(
+                "PUT", f"/kv/{key}", b'{"value":"world"}', {"Content-Type": "application/x-www-form-urlencoded"}
+            )
             self.assertEqual(response.status, 200, response)
             put = response.json()
             self.assertEqual((put["key"], put["version"], put["created"]), (key, 1, True))
@@ -51,10 +54,11 @@ class QuickStart(SharedCluster):
 
     def test_a_batch_works_at_each_node(self):
         for node in self.each():
-            body = ('{"operations":[{"type":"set","key":"a","value":"1"},'
-                    '{"type":"get","key":"a"},{"type":"delete","key":"b"}]}')
-            response = node.request("POST", "/batch", body,
-                                  {"Content-Type": "application/x-www-form-urlencoded"})
+            body = (
+                '{"operations":[{"type":"set","key":"a","value":"1"},'
+                '{"type":"get","key":"a"},{"type":"delete","key":"b"}]}'
+            )
+            response = node.request("POST", "/batch", body, {"Content-Type": "application/x-www-form-urlencoded"})
             self.assertEqual(response.status, 200, response)
             results = response.json()["results"]
             self.assertEqual([r["type"] for r in results], ["set", "get", "delete"])
@@ -70,7 +74,7 @@ class QuickStart(SharedCluster):
             self.assertEqual((rest["count"], rest["more"]), (1, False))
 
     def test_status_routes_return_json_objects(self):
-        self.cluster.wait_applied() # /health waits only briefly for that
+        self.cluster.wait_applied()  # /health waits only briefly for that
         for node in self.each():
             for path in ("/cluster/info", "/status", "/stats", "/health", "/version"):
                 response = node.request("GET", path)
@@ -87,6 +91,7 @@ class QuickStart(SharedCluster):
                 if sorted(str(m["name"]) for m in members) != ["node1", "node2", "node3"]:
                     return False
             return True
+
         wait_for("each node knows the name of each", known)
 
     def test_redirects_to_the_leader_are_sent_on_request(self):

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""The README's tour and the example in docs/index.md do what these pages say.  test_etcd_guide.py runs the tour's etcdctl."""
+"""The README's tour and the example in docs/index.md do what these pages say.  test_etcd_guide.py runs the tour's
+etcdctl."""
+
 import json
 import unittest
 
@@ -25,7 +27,9 @@ class Readme(unittest.TestCase):
 
         counter = counter.replace('"1m"', '"1h"')
         self.assertEqual(self.first_results(counter)[0]["value"], "1")
-        self.assertEqual(self.node.request("POST", "/batch", '{"operations":[{"type":"add","key":"hits/ann","by":98}]}').status, 200)
+        self.assertEqual(
+            self.node.request("POST", "/batch", '{"operations":[{"type":"add","key":"hits/ann","by":98}]}').status, 200
+        )
         self.assertEqual(self.first_results(counter)[0]["value"], "100")
         self.assertIn("out_of_range", self.paste(f"! {counter}"))
 
@@ -42,15 +46,21 @@ class Readme(unittest.TestCase):
 
         watcher = self.enterContext(self.cluster.shell(f"exec timeout {HANG_S} {watch}"))
         self.addCleanup(watcher.terminate)
-        events = ((event["type"], event["key"]) for line in watcher.stdout for event in json.loads(line).get("events", []))
-        self.assertEqual([next(events) for _ in range(3)], [("put", "app/hello"), ("delete", "app/hello"), ("put", "app/hello")])
+        events = (
+            (event["type"], event["key"]) for line in watcher.stdout for event in json.loads(line).get("events", [])
+        )
+        self.assertEqual(
+            [next(events) for _ in range(3)], [("put", "app/hello"), ("delete", "app/hello"), ("put", "app/hello")]
+        )
         self.assertEqual(self.node.put("app/new", b"x").status, 200)
         self.assertEqual(next(events), ("put", "app/new"))
 
     def test_the_example_of_the_introduction_works(self):
         page = Page("docs/index.md")
         (commands,), (shown,) = page.commands("Holdfast"), page.outputs("Holdfast")
-        assert_shows(shown.replace('revision":2', 'revision":...'), self.paste(commands)) # the fixture may have written before
+        assert_shows(
+            shown.replace('revision":2', 'revision":...'), self.paste(commands)
+        )  # the fixture may have written before
         self.assertEqual(page.unused(), [])
 
 

@@ -4,6 +4,7 @@
 Each recipe has a scenario below, which follows the page's section "Try it" and then causes failures.  A scenario is a
 generator.  All scenarios of one language run at the same time on one cluster.  When each has reached its `yield`, the
 test kills the leader and starts it again, and then lets the scenarios continue."""
+
 import concurrent.futures
 import contextlib
 import glob
@@ -30,18 +31,25 @@ INTERPRETERS = {".sh": "bash", ".py": sys.executable, ".mjs": "node"}
 # The pages have a time to live of 10 seconds.  A program that is going to fail gets a short one, so that the test need
 # not wait.  The others get a long one, so that a busy machine cannot make them lose a lock.
 SHORT_TTL, LONG_TTL = "8s", "600s"
-# The pages' stand-in for real work is replaced by a wait for the end of standard input, so the test decides how long it takes.
-WORK = {"time.sleep(5)": "sys.stdin.read()",
-        "sleep 5": "cat",
-        "await sleep(5000)": 'if (!process.stdin.readableEnded) await new Promise(end => process.stdin.on("end", end).resume())'}
-COMPACTED = "compacted|no longer retained" # the error in the words of the libraries, and of the command line
+# The pages' stand-in for real work is replaced by a wait for the end of standard input, so the test decides how long it
+# takes.
+WORK = {
+    "time.sleep(5)": "sys.stdin.read()",
+    "sleep 5": "cat",
+    "await sleep(5000)": (
+        'if (!process.stdin.readableEnded) await new Promise(end => process.stdin.on("end", end).resume())'
+    ),
+}
+COMPACTED = "compacted|no longer retained"  # the error in the words of the libraries, and of the command line
 
 
 class Terminal(Program):
     """Commands in a process group of their own, which gets signals as a whole, like a job in a terminal."""
 
     def __init__(self, environment, folder, commands):
-        super().__init__(environment, "bash", "-ec", commands, cwd=folder, stdin=subprocess.PIPE, start_new_session=True)
+        super().__init__(
+            environment, "bash", "-ec", commands, cwd=folder, stdin=subprocess.PIPE, start_new_session=True
+        )
         self.folder = folder
 
     def send_signal(self, sig):
@@ -87,8 +95,15 @@ class Recipe:
             return f"{INTERPRETERS[self.extension]} {name}"
 
         # The leader comes first, so that the programs are connected to the node that will die.
-        endpoints = endpoints or ",".join(node.url for node in sorted(self.cluster.nodes, key=lambda node: node is not self.leader))
-        environment = {**self.cluster.client_environment(), "PATH": PATH, "PYTHONUNBUFFERED": "1", "HOLDFAST_ENDPOINTS": endpoints}
+        endpoints = endpoints or ",".join(
+            node.url for node in sorted(self.cluster.nodes, key=lambda node: node is not self.leader)
+        )
+        environment = {
+            **self.cluster.client_environment(),
+            "PATH": PATH,
+            "PYTHONUNBUFFERED": "1",
+            "HOLDFAST_ENDPOINTS": endpoints,
+        }
         terminal = Terminal(environment, folder, self.cluster.localize(re.sub(r"bash (\w+)\.sh", save, commands)))
         self.test.addCleanup(terminal.stdin.close)
         self.test.addCleanup(terminal.end)
@@ -104,13 +119,14 @@ class Recipe:
         return wait_for(what, condition, every=0.1)
 
     def compact(self):
-        """Discards the history, including the last change.  Without another write, a watch could still resume at that change."""
+        """Discards the history, including the last change.  Without another write, a watch could still resume at that
+        change."""
         self.db.compact(self.db.put("compacted", ""))
 
     def blocks_not_run(self):
         for name, block in self.files.items():
             if not name.endswith(self.extension):
-                self.page.used.add(block) # the test of another language runs it
+                self.page.used.add(block)  # the test of another language runs it
         return self.page.unused()
 
 
@@ -186,7 +202,7 @@ def lock(test, recipe):
     assert_shows(report, recipe.run_commands(read))
     (shown,) = recipe.page.outputs("Protect data outside Holdfast")
     if recipe.extension == ".py":
-        assert_shows(shown, recipe.run_commands("bash fence.sh")) # start() turns this into python3 fence.py
+        assert_shows(shown, recipe.run_commands("bash fence.sh"))  # start() turns this into python3 fence.py
 
 
 def semaphore(test, recipe):
@@ -198,7 +214,9 @@ def semaphore(test, recipe):
     dying.prints("encoding b.mp4")
     slot = max(recipe.db.list("encoders/"), key=lambda item: item.create_revision)
     waiting = recipe.start(third)
-    recipe.wait("the third asks for a slot", lambda: any(item.revision > slot.revision for item in recipe.db.list("encoders/")))
+    recipe.wait(
+        "the third asks for a slot", lambda: any(item.revision > slot.revision for item in recipe.db.list("encoders/"))
+    )
     dying.end()
     waiting.prints("encoding c.mp4")
     test.assertIsNone(recipe.db.get(slot.key), "the third has started while two slots were taken")
@@ -216,7 +234,7 @@ def rate_limit(test, recipe):
     yield
     test.assertEqual(recipe.db.get("rates/mail").text, "3")
     test.assertNotIn("sending message 4", sender.lines)
-    recipe.db.touch("rates/mail", 1) # shortens the long time to live
+    recipe.db.touch("rates/mail", 1)  # shortens the long time to live
     assert_shows(shown, sender.output())
     counter = recipe.db.get("rates/mail")
     test.assertEqual(counter.text, "2")
@@ -250,7 +268,9 @@ def job_queue(test, recipe):
     recipe.db.batch([op.put("jobs/0", "poison"), op.put("attempts/jobs/0", "3")])
     recipe.db.append("jobs/", "--help  ttl=1s")
     recipe.wait("the queue is empty", lambda: recipe.db.count("jobs/") == 0)
-    test.assertEqual([(item.text, item.version) for item in recipe.db.list("done/")], [("resize 7.png", 1), ("--help  ttl=1s", 1)])
+    test.assertEqual(
+        [(item.text, item.version) for item in recipe.db.list("done/")], [("resize 7.png", 1), ("--help  ttl=1s", 1)]
+    )
     test.assertEqual([item.text for item in recipe.db.list("failed/")], ["poison"])
     test.assertEqual(recipe.db.count("claims/") + recipe.db.count("attempts/"), 0)
     worker.press_ctrl_c()
@@ -260,14 +280,19 @@ def exactly_once(test, recipe):
     # The cluster still knows the idempotency keys of the other languages, so each language gets its own payment IDs.
     commands, shown = (text.replace("174", recipe.extension) for text in recipe.try_it())
     # The first run sends its write through the test, which passes on the request but not the answer.
-    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(("127.0.0.1", recipe.leader.http_port)) as node:
+    with (
+        socket.create_server(("127.0.0.1", 0)) as listener,
+        socket.create_connection(("127.0.0.1", recipe.leader.http_port)) as node,
+    ):
         listener.settimeout(HANG_S)
         dying = recipe.start(commands.splitlines()[0], endpoints=f"127.0.0.1:{listener.getsockname()[1]}")
         with listener.accept()[0] as client:
+
             def is_applied():
                 with contextlib.suppress(BlockingIOError):
                     node.sendall(client.recv(65536, socket.MSG_DONTWAIT))
                 return recipe.db.get("balance")
+
             recipe.wait("the write is applied", is_applied)
             dying.end()
     yield
@@ -285,11 +310,17 @@ def cache(test, recipe):
 
     def look_up(key):
         if recipe.extension == ".sh":
-            return subprocess.run(["bash", "-c", read_file.replace("prices/apple", key)], cwd=program.folder,
-                                  capture_output=True, text=True, check=False).stdout.strip()
+            return subprocess.run(
+                ["bash", "-c", read_file.replace("prices/apple", key)],
+                cwd=program.folder,
+                capture_output=True,
+                text=True,
+                check=False,
+            ).stdout.strip()
 
         def answers():
             return [line for line in program.lines if not line.startswith("loading the cache again")]
+
         count = len(answers())
         print(key, file=program.stdin, flush=True)
         return recipe.wait("the cache answers", lambda: answers()[count:])[0]
@@ -307,8 +338,10 @@ def cache(test, recipe):
     program.press_ctrl_c()
 
 
-SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in
-             (configuration, discovery, election, lock, semaphore, rate_limit, job_queue, exactly_once, cache)}
+SCENARIOS = {
+    scenario.__name__.replace("_", "-"): scenario
+    for scenario in (configuration, discovery, election, lock, semaphore, rate_limit, job_queue, exactly_once, cache)
+}
 
 
 class Recipes(unittest.TestCase):
@@ -335,7 +368,7 @@ class Recipes(unittest.TestCase):
         scenarios = self.advance({name: scenario(self, recipes[name]) for name, scenario in SCENARIOS.items()})
         leader.kill()
         self.cluster.wait_ready()
-        leader.launch(leader.process.args[len(self.cluster.wrapper):])
+        leader.launch(leader.process.args[len(self.cluster.wrapper) :])
         self.cluster.wait_ready()
         for name in self.advance(scenarios):
             self.assertEqual(recipes[name].blocks_not_run(), [])
@@ -358,9 +391,26 @@ class Recipes(unittest.TestCase):
             for block in Page(path).blocks:
                 if (file_name(block.text) or "").endswith(".mjs"):
                     (folder / file_name(block.text)).write_text(block.text, "utf-8")
-        checked = subprocess.run(["tsc", "--strict", "--noEmit", "--allowJs", "--checkJs", "--skipLibCheck", "--target", "es2022",
-                                  "--module", "node16", *glob.glob("*.mjs", root_dir=folder)],
-                                 cwd=folder, capture_output=True, text=True, timeout=HANG_S, check=False)
+        checked = subprocess.run(
+            [
+                "tsc",
+                "--strict",
+                "--noEmit",
+                "--allowJs",
+                "--checkJs",
+                "--skipLibCheck",
+                "--target",
+                "es2022",
+                "--module",
+                "node16",
+                *glob.glob("*.mjs", root_dir=folder),
+            ],
+            cwd=folder,
+            capture_output=True,
+            text=True,
+            timeout=HANG_S,
+            check=False,
+        )
         self.assertEqual((checked.returncode, checked.stdout), (0, ""))
 
     def test_each_page_has_a_scenario_and_each_program_has_a_tested_language(self):

@@ -1,6 +1,7 @@
-"""The pages of docs/operations that set up a secure cluster and manage its secrets, pasted into a clean shell on machines
-with addresses of their own: network namespaces on one bridge.  tcpdump listens there; nothing that was stored or typed may
-be found in what it saw.  Needs root."""
+"""The pages of docs/operations that set up a secure cluster and manage its secrets, pasted into a clean shell on
+machines with addresses of their own: network namespaces on one bridge.  tcpdump listens there; nothing that was stored
+or typed may be found in what it saw.  Needs root."""
+
 import glob
 import os
 import re
@@ -18,7 +19,11 @@ from support.guides import PATH
 from support.manual import Reader
 from support.namespaces import ip
 
-PRODUCTION, TOKENS, ROTATE = "docs/operations/production-cluster.md", "docs/operations/tokens.md", "docs/operations/rotate-keys.md"
+PRODUCTION, TOKENS, ROTATE = (
+    "docs/operations/production-cluster.md",
+    "docs/operations/tokens.md",
+    "docs/operations/rotate-keys.md",
+)
 VALUE = "value-that-nobody-may-see"
 
 
@@ -56,16 +61,29 @@ class SecureCluster(Reader, unittest.TestCase):
 
     def paste(self, script, expect=0):
         clean = {"PATH": PATH, "HOME": self.dir, "LANG": "C.UTF-8"}
-        ran = subprocess.run(["bash", "-e"], input=script, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                             cwd=self.dir, env=clean, timeout=HANG_S)
+        ran = subprocess.run(
+            ["bash", "-e"],
+            input=script,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            cwd=self.dir,
+            env=clean,
+            timeout=HANG_S,
+        )
         self.assertEqual(ran.returncode, expect, f"{script}\n{ran.stdout}")
         return ran.stdout
 
     def start_node(self, command):
         n = int(re.search(r"--id=node(\d)", command)[1])
         with open(f"{self.dir}/node{n}.log", "w", encoding="utf-8") as log:
-            node = subprocess.Popen([*self.machines[n - 1], *command.split()], cwd=self.dir, stdout=log, stderr=log,
-                                    env={"PATH": PATH, **PATIENT})
+            node = subprocess.Popen(
+                [*self.machines[n - 1], *command.split()],
+                cwd=self.dir,
+                stdout=log,
+                stderr=log,
+                env={"PATH": PATH, **PATIENT},
+            )
         self.addCleanup(self.stop, node, signal.SIGTERM)
 
     def listen(self):
@@ -84,16 +102,20 @@ class SecureCluster(Reader, unittest.TestCase):
                 with open(path, "rb") as file:
                     seen = file.read()
                 return b"this-is-seen" in seen
+
             wait_for("tcpdump sees what is sent in plain text", found)
             return seen
+
         return end
 
     def send_in_plain_text(self, text):
         """From the machine 10.0.0.1 to this one."""
         with socket.create_server(("10.0.0.254", 0)) as server:
             port = server.getsockname()[1]
-            sender = threading.Thread(target=subprocess.run, args=(
-                [*self.machines[0], "bash", "-c", f"printf {text.decode()} > /dev/tcp/10.0.0.254/{port}"],))
+            sender = threading.Thread(
+                target=subprocess.run,
+                args=([*self.machines[0], "bash", "-c", f"printf {text.decode()} > /dev/tcp/10.0.0.254/{port}"],),
+            )
             sender.start()
             connection, _ = server.accept()
             with connection:
@@ -103,7 +125,7 @@ class SecureCluster(Reader, unittest.TestCase):
     def test_the_guide_works_and_nothing_is_in_plain_text(self):
         end = self.listen()
         self.follow(PRODUCTION, "Create the secrets", "Write the configuration")
-        self.follow(TOKENS, "Accept client certificates") # now, which saves a restart of the nodes
+        self.follow(TOKENS, "Accept client certificates")  # now, which saves a restart of the nodes
         self.follow(PRODUCTION, "Start the nodes", "Connect a client")
         self.follow(TOKENS, "Create a role and a token", "Check the token", "Create a client certificate")
         export = self.exports
@@ -117,15 +139,29 @@ class SecureCluster(Reader, unittest.TestCase):
             self.assertIn(VALUE.encode(), file.read(), "the search would find it")
         # Everything else that speaks to a cluster.
         example = os.path.abspath(os.path.join(os.path.dirname(PROGRAM), "examples", "holdfast-example"))
-        for command, expected_text in (("holdfast status", "leader"), ("holdfast doctor", "nothing is wrong"),
-                              ("holdfast bench --requests=100 --clients=4", "0 failed"),
-                              ("echo get app/greeting | holdfast shell", "hello"),
-                              (f"HOLDFAST_TOKEN=$(cat root.token) '{example}' $HOLDFAST_ENDPOINTS", "deleted 2 keys")):
+        for command, expected_text in (
+            ("holdfast status", "leader"),
+            ("holdfast doctor", "nothing is wrong"),
+            ("holdfast bench --requests=100 --clients=4", "0 failed"),
+            ("echo get app/greeting | holdfast shell", "hello"),
+            (f"HOLDFAST_TOKEN=$(cat root.token) '{example}' $HOLDFAST_ENDPOINTS", "deleted 2 keys"),
+        ):
             self.assertIn(expected_text, self.paste(export + command))
         self.follow(PRODUCTION, "Add a machine later")
-        wait_for("the fourth node serves", lambda: subprocess.run(
-            ["bash", "-c", export + "holdfast get app/greeting --endpoints=https://10.0.0.4"], cwd=self.dir,
-            env={"PATH": PATH}, capture_output=True, check=False).stdout == b"hello\n", every=0.2)
+        wait_for(
+            "the fourth node serves",
+            lambda: (
+                subprocess.run(
+                    ["bash", "-c", export + "holdfast get app/greeting --endpoints=https://10.0.0.4"],
+                    cwd=self.dir,
+                    env={"PATH": PATH},
+                    capture_output=True,
+                    check=False,
+                ).stdout
+                == b"hello\n"
+            ),
+            every=0.2,
+        )
         seen = end()
         tokens = self.paste("cat root.token worker.token").split()
         for text in (VALUE, "secret-key", "app/greeting", "hello", "Authorization", "worker", "HTTP/1.1", *tokens):
@@ -137,8 +173,10 @@ class SecureCluster(Reader, unittest.TestCase):
     def replace_credentials(self):
         """All nodes read the same files here, so nothing has to be copied."""
         self.follow(TOKENS, "Replace or revoke a token", "If every administrator's token is lost")
-        self.paste(self.exports + "holdfast role list --token-file=admin.token\n"
-                   "holdfast member remove node4 --token-file=admin.token") # its certificate is not replaced
+        self.paste(
+            self.exports
+            + "holdfast role list --token-file=admin.token\nholdfast member remove node4 --token-file=admin.token"
+        )  # its certificate is not replaced
         self.exports += "export HOLDFAST_TOKEN_FILE=admin.token\n"
         self.follow(ROTATE, "Renew a certificate", "Replace the cluster key", "Replace the certificate authority")
 
@@ -150,9 +188,22 @@ class SecureCluster(Reader, unittest.TestCase):
                 response = plain.recv(10000)
             self.assertNotIn(b"hello", response)
         if port == 8001:
-            ran = subprocess.run(["openssl", "s_client", "-connect", f"10.0.0.1:{port}", "-CAfile", f"{self.dir}/ca.crt",
-                                  "-verify_return_error"], input="", capture_output=True, text=True, check=False,
-                                 timeout=HANG_S)
+            ran = subprocess.run(
+                [
+                    "openssl",
+                    "s_client",
+                    "-connect",
+                    f"10.0.0.1:{port}",
+                    "-CAfile",
+                    f"{self.dir}/ca.crt",
+                    "-verify_return_error",
+                ],
+                input="",
+                capture_output=True,
+                text=True,
+                check=False,
+                timeout=HANG_S,
+            )
             self.assertIn("Verify return code: 0 (ok)", ran.stdout)
             self.assertIn("TLSv1.3", ran.stdout)
 

@@ -1,4 +1,5 @@
 """Checks each cell of the access table in docs/reference/access-control.md against running nodes."""
+
 import json
 import os
 import re
@@ -30,7 +31,7 @@ def documented():
         lines = file.read().splitlines()
     head = lines.index("| | " + " | ".join(COLUMNS) + " |")
     rows = {}
-    for line in lines[head + 2:]:
+    for line in lines[head + 2 :]:
         if not line.startswith("|"):
             break
         name, *cells = [cell.strip() for cell in line.strip("|").split("|")]
@@ -39,8 +40,12 @@ def documented():
 
 
 def http_request(method, path, body=b"", **headers):
-    lines = [f"{method} {path} HTTP/1.1", "Host: localhost", f"Content-Length: {len(body)}",
-             *(f"{name.replace('_', '-')}: {value}" for name, value in headers.items())]
+    lines = [
+        f"{method} {path} HTTP/1.1",
+        "Host: localhost",
+        f"Content-Length: {len(body)}",
+        *(f"{name.replace('_', '-')}: {value}" for name, value in headers.items()),
+    ]
     return "\r\n".join(lines).encode() + b"\r\n\r\n" + body
 
 
@@ -49,25 +54,44 @@ class Table(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = Cluster(3, environment=PATIENT)
         cls.dir = cls.cluster.directory
-        for command in ("init", "issue node 127.0.0.1 localhost", "issue guest", "issue old 127.0.0.1 --ttl=1s",
-                        "init other", "issue --dir=other node 127.0.0.1"):
+        for command in (
+            "init",
+            "issue node 127.0.0.1 localhost",
+            "issue guest",
+            "issue old 127.0.0.1 --ttl=1s",
+            "init other",
+            "issue --dir=other node 127.0.0.1",
+        ):
             cls.run_command("cert", *command.split())
         expired_s = time.monotonic() + 1.5
         cls.write_private("root.token", "the-first-administrator")
         cls.cluster.extra = [
-            f"--tls-cert={cls.dir}/node.crt", f"--tls-key={cls.dir}/node.key", f"--tls-client-ca={cls.dir}/ca.crt",
-            *cls.peer_flags("node"), "--auth", f"--root-token-file={cls.dir}/root.token",
-            "--log-keep=0", "--flush-interval=50ms"]
+            f"--tls-cert={cls.dir}/node.crt",
+            f"--tls-key={cls.dir}/node.key",
+            f"--tls-client-ca={cls.dir}/ca.crt",
+            *cls.peer_flags("node"),
+            "--auth",
+            f"--root-token-file={cls.dir}/root.token",
+            "--log-keep=0",
+            "--flush-interval=50ms",
+        ]
         cls.cluster.start()
         cls.environment = {
             "HOLDFAST_ENDPOINTS": ",".join(f"https://{node.http_addr}" for node in cls.cluster.nodes),
-            "HOLDFAST_CACERT": f"{cls.dir}/ca.crt", "HOLDFAST_TOKEN_FILE": f"{cls.dir}/root.token"}
-        cls.cluster.tls, cls.cluster.token = ssl.create_default_context(cafile=f"{cls.dir}/ca.crt"), "the-first-administrator"
+            "HOLDFAST_CACERT": f"{cls.dir}/ca.crt",
+            "HOLDFAST_TOKEN_FILE": f"{cls.dir}/root.token",
+        }
+        cls.cluster.tls, cls.cluster.token = (
+            ssl.create_default_context(cafile=f"{cls.dir}/ca.crt"),
+            "the-first-administrator",
+        )
         cls.cluster.wait_announced()
         cls.run_client("put", "secret", SECRET)
         cls.run_client("role", "set", "app", "write:", "admin:backup")
         cls.run_client("role", "set", "guest", "read:guest/")
-        cls.tokens = {name: cls.run_client("token", "create", name, f"--role={name}").strip() for name in ("app", "guest")}
+        cls.tokens = {
+            name: cls.run_client("token", "create", name, f"--role={name}").strip() for name in ("app", "guest")
+        }
         time.sleep(max(0, expired_s - time.monotonic()))
 
     @classmethod
@@ -76,14 +100,21 @@ class Table(unittest.TestCase):
 
     @classmethod
     def write_private(cls, name, text):
-        with open(f"{cls.dir}/{name}", "w", encoding="utf-8",
-                  opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+        with open(
+            f"{cls.dir}/{name}", "w", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o600)
+        ) as file:
             file.write(text + "\n")
 
     @classmethod
     def run_command(cls, *arguments):
-        ran = subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True, cwd=cls.dir,
-                             timeout=HANG_S, env={**os.environ, **getattr(cls, "environment", {})})
+        ran = subprocess.run(
+            [os.path.abspath(PROGRAM), *arguments],
+            capture_output=True,
+            text=True,
+            cwd=cls.dir,
+            timeout=HANG_S,
+            env={**os.environ, **getattr(cls, "environment", {})},
+        )
         assert ran.returncode == 0, (arguments, ran.stdout, ran.stderr)
         return ran.stdout
 
@@ -145,8 +176,13 @@ class Table(unittest.TestCase):
         return self.cell(*self.ask(to.raft_port, text, cert))
 
     def join_by_hand(self, cert):
-        body = json.dumps({"raft_addr": f"127.0.0.1:{self.cluster.ports.take()}",
-                           "format_version": FORMAT_VERSION, "cluster_version": CLUSTER_VERSION}).encode()
+        body = json.dumps(
+            {
+                "raft_addr": f"127.0.0.1:{self.cluster.ports.take()}",
+                "format_version": FORMAT_VERSION,
+                "cluster_version": CLUSTER_VERSION,
+            }
+        ).encode()
         text = http_request("POST", "/cluster/members", body, Content_Type="application/json")
         return self.cell(*self.ask(self.cluster.nodes[0].raft_port, text, cert))
 
@@ -156,18 +192,35 @@ class Table(unittest.TestCase):
     def join(self, name, cluster, *flags):
         node = Node(cluster, name, cluster.ports.take(), cluster.ports.take())
         cluster.nodes.append(node)
-        return node.launch([PROGRAM, "server", f"--id={name}", f"--raft-addr={node.raft_addr}", f"--http-addr={node.http_addr}",
-                            f"--data-dir={cluster.directory}/data", f"--join={cluster.nodes[0].raft_addr}", *flags])
+        return node.launch(
+            [
+                PROGRAM,
+                "server",
+                f"--id={name}",
+                f"--raft-addr={node.raft_addr}",
+                f"--http-addr={node.http_addr}",
+                f"--data-dir={cluster.directory}/data",
+                f"--join={cluster.nodes[0].raft_addr}",
+                *flags,
+            ]
+        )
 
     def nodes_with_certificates(self, cert):
-        return [self.open_stream(b"control", cert), self.join_by_hand(cert), self.discover(cert), self.open_stream(b"bulk", cert)]
+        return [
+            self.open_stream(b"control", cert),
+            self.join_by_hand(cert),
+            self.discover(cert),
+            self.open_stream(b"bulk", cert),
+        ]
 
     def a_member_joins(self):
         """By its certificate; it gets all data as a snapshot, and everything else on the same port."""
         node = self.join("node4", self.cluster, *self.cluster.extra)
         wait_for("it is a voter", lambda: re.search(r"node4 +\w+ +voter", self.run_client("member", "list")), every=0.2)
         wait_for("it has installed a snapshot", lambda: "installed a snapshot" in node.log(), every=0.2)
-        out = self.run_client("get", "secret", "--consistency=stale", "--only-endpoints", f"--endpoints=https://{node.http_addr}")
+        out = self.run_client(
+            "get", "secret", "--consistency=stale", "--only-endpoints", f"--endpoints=https://{node.http_addr}"
+        )
         self.assertEqual(out.strip(), SECRET)
         self.assertEqual(self.discover("node"), "served")
         return ["served"] * 4
@@ -186,18 +239,27 @@ class Table(unittest.TestCase):
             for path in ("/raft/whois", "/raft/control", "/raft/bulk", "/cluster/members"):
                 self.assertEqual(self.ask(member.raft_port, http_request("GET", path))[0], "no TLS")
             self.join("friend", cluster, f"--cluster-key-file={self.dir}/right.key")
-            wait_for("the right key opens", lambda: len(member.request("GET", "/cluster/members").json()["members"]) == 2)
+            wait_for(
+                "the right key opens", lambda: len(member.request("GET", "/cluster/members").json()["members"]) == 2
+            )
         return ["no TLS"] * 4
 
     def test_each_credential_has_the_documented_access(self):
         found = {}
         for row, (client, peer) in ROWS.items():
             node = self.follower()
-            cells = [self.client(node.http_port, "GET", "/kv/secret", **client),
-                     self.client(node.http_port, "PUT", "/kv/written", body=b'{"value":"x"}', **client),
-                     self.client(node.http_port, "GET", "/snapshot", **client)]
-            cells += (self.nodes_with_another_key() if peer == "key" else
-                      self.a_member_joins() if peer == "node" else self.nodes_with_certificates(peer))
+            cells = [
+                self.client(node.http_port, "GET", "/kv/secret", **client),
+                self.client(node.http_port, "PUT", "/kv/written", body=b'{"value":"x"}', **client),
+                self.client(node.http_port, "GET", "/snapshot", **client),
+            ]
+            cells += (
+                self.nodes_with_another_key()
+                if peer == "key"
+                else self.a_member_joins()
+                if peer == "node"
+                else self.nodes_with_certificates(peer)
+            )
             found[row] = cells
             members = len(re.findall(r"(?m)^.*127\.0\.0\.1", self.run_client("member", "list")))
             self.assertEqual(members, 4 if peer == "node" else 3, "an unauthorized node has joined")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Types the commands of docs/tutorial.md into one shell, and compares their output with what the page shows."""
+
 import contextlib
 import os
 import re
@@ -17,7 +18,8 @@ from support.guides import OUTPUT_LANGUAGES, Page, assert_shows
 setUpModule = ram_disk.use_in_module
 
 END_OF_BLOCK = "end of the block"
-# These blocks only read.  A reader is slower than the cluster, so the test repeats them until they show the page's output.
+# These blocks only read.  A reader is slower than the cluster, so the test repeats them until they show the page's
+# output.
 REPEATABLE = re.compile(r"(cat balancer.conf|holdfast (status|list \S+|get orders))\n")
 JOB_NOTICE = re.compile(r"bash: line \d+: +\d+ (Killed|Terminated)|\[\d+\]")
 
@@ -40,8 +42,12 @@ class Tutorial(unittest.TestCase):
         os.symlink(os.path.abspath(PROGRAM), f"{self.folder}/build/holdfast")
         ports = self.enterContext(contextlib.closing(Ports()))
         self.ports = {f"{kind}00{n}": ports.take() for kind in "89" for n in "123"}
-        environment = {**os.environ, **STABLE_LEADER, "TMPDIR": self.folder,
-                       "HOLDFAST_ENDPOINTS": self.localize("localhost:8001,localhost:8002,localhost:8003")}
+        environment = {
+            **os.environ,
+            **STABLE_LEADER,
+            "TMPDIR": self.folder,
+            "HOLDFAST_ENDPOINTS": self.localize("localhost:8001,localhost:8002,localhost:8003"),
+        }
         self.shell = Program(environment, "bash", cwd=self.folder, stdin=subprocess.PIPE, start_new_session=True)
         self.addCleanup(self.end_shell)
         # A terminal's shell has job control, which the last step relies on.
@@ -54,6 +60,7 @@ class Tutorial(unittest.TestCase):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
             return not members
+
         wait_for("the shell and its jobs end", all_ended)
         self.shell.stdin.close()
         self.shell.end()
@@ -89,8 +96,14 @@ class Tutorial(unittest.TestCase):
             self.assertEqual(block.language, "sh")
             shown = following.text if following and following.language in OUTPUT_LANGUAGES else ""
             if block.text == "holdfast status\n":
-                wait_for("the nodes elect a leader", lambda: sorted(re.findall(r"leader|follower", self.type(block.text)))
-                         == ["follower", "follower", "leader"], every=0.1)
+                wait_for(
+                    "the nodes elect a leader",
+                    lambda: (
+                        sorted(re.findall(r"leader|follower", self.type(block.text)))
+                        == ["follower", "follower", "leader"]
+                    ),
+                    every=0.1,
+                )
             self.check_step(self.localize(block.text), self.localize(shown))
         wait_for("the last step stops all jobs", lambda: session_members(self.shell.pid) == [self.shell.pid], every=0.1)
         self.assertNotRegex(self.type("cat node?.log"), BUG)

@@ -5,6 +5,7 @@ usage: top_builddir=build tests/fuzz/record_seeds.py FOLDER
 
 etcdctl (grpc-go), the tests' gRPC client and curl talk to a node through a proxy.  Connections
 become inputs of h2, rest and auth; single messages, as protobuf and as JSON, inputs of message."""
+
 import base64
 import contextlib
 import json
@@ -24,46 +25,98 @@ MESSAGE_TYPES = ["TxnRequest", "WatchRequest", "WatchResponse", "LeaseResponse"]
 
 TXN = 'mod("a") > "0"\nvalue("a") != "2"\nversion("b") < "3"\n\nput a 2\nget a --prefix\n\ndel a\n\n'
 ETCDCTL = [
-    "put a 1", "put a 2 --prev-kv", "put a --ignore-value --ignore-lease", "get a",
-    "get a --prefix --limit=2 --order=DESCEND --sort-by=MODIFY", "get a z --rev=2 --consistency=s",
-    "get a --from-key --keys-only", "txn", "watch a --prefix --rev=1 --prev-kv",
-    "del a --prefix --prev-kv", "compaction 2 --physical", "lease grant 60", "lease list",
-    "lease timetolive 7 --keys", "lease keep-alive --once 7", "lease revoke 7", "lock name true",
-    "elect name proposal", "elect --listen name", "member list", "member remove 7",
-    "member add n --peer-urls=http://127.0.0.1:1 --learner", "member promote 7",
-    "member update 7 --peer-urls=http://127.0.0.1:1", "move-leader 7", "endpoint status",
-    "endpoint health", "endpoint hashkv", "alarm list", "alarm disarm", "defrag", "role add r",
-    "role grant-permission r readwrite a --prefix", "role get r", "role list", "user add u:secret",
-    "user grant-role u r", "user get u --detail", "user list", "user revoke-role u r",
-    "role revoke-permission r a --prefix", "user delete u", "role delete r", "auth enable",
-    "auth disable", "get a --user=u:secret",
+    "put a 1",
+    "put a 2 --prev-kv",
+    "put a --ignore-value --ignore-lease",
+    "get a",
+    "get a --prefix --limit=2 --order=DESCEND --sort-by=MODIFY",
+    "get a z --rev=2 --consistency=s",
+    "get a --from-key --keys-only",
+    "txn",
+    "watch a --prefix --rev=1 --prev-kv",
+    "del a --prefix --prev-kv",
+    "compaction 2 --physical",
+    "lease grant 60",
+    "lease list",
+    "lease timetolive 7 --keys",
+    "lease keep-alive --once 7",
+    "lease revoke 7",
+    "lock name true",
+    "elect name proposal",
+    "elect --listen name",
+    "member list",
+    "member remove 7",
+    "member add n --peer-urls=http://127.0.0.1:1 --learner",
+    "member promote 7",
+    "member update 7 --peer-urls=http://127.0.0.1:1",
+    "move-leader 7",
+    "endpoint status",
+    "endpoint health",
+    "endpoint hashkv",
+    "alarm list",
+    "alarm disarm",
+    "defrag",
+    "role add r",
+    "role grant-permission r readwrite a --prefix",
+    "role get r",
+    "role list",
+    "user add u:secret",
+    "user grant-role u r",
+    "user get u --detail",
+    "user list",
+    "user revoke-role u r",
+    "role revoke-permission r a --prefix",
+    "user delete u",
+    "role delete r",
+    "auth enable",
+    "auth disable",
+    "get a --user=u:secret",
 ]
 
 KEY, RANGE = {"key": b"app/a"}, {"key": b"app/", "range_end": b"app0"}
 PUT = {**KEY, "value": b"\xff\x00"}
-NESTED = {"compare": [{**RANGE, "target": 2, "result": 1, "mod_revision": 1}],
-          "success": [{"request_range": {**RANGE, "sort_order": 2, "sort_target": 4, "limit": 1}}],
-          "failure": [{"request_delete_range": {**RANGE, "prev_kv": 1}}]}
+NESTED = {
+    "compare": [{**RANGE, "target": 2, "result": 1, "mod_revision": 1}],
+    "success": [{"request_range": {**RANGE, "sort_order": 2, "sort_target": 4, "limit": 1}}],
+    "failure": [{"request_delete_range": {**RANGE, "prev_kv": 1}}],
+}
 GRANT = (grpc.GRANT, "lease/grant", {"TTL": 60, "ID": 7})
 # Calls that share a connection: the method, its path in the gateway, and the messages of a stream.
 SESSIONS = {
-    "keys": [(grpc.PUT, "kv/put", PUT), (grpc.PUT, "kv/put", {**PUT, "prev_kv": 1}),
-             (grpc.RANGE, "kv/range", {**RANGE, "revision": 2}),
-             (grpc.DELETE, "kv/deleterange", RANGE), (grpc.COMPACT, "kv/compaction", {"revision": 2})],
-    "txn": [(grpc.TXN, "kv/txn", {"compare": [{**KEY, "version": 0}],
-                                  "success": [{"request_put": PUT}]}),
-            (grpc.TXN, "kv/txn", {"success": [{"request_txn": NESTED}]})],
-    "leases": [GRANT, (grpc.PUT, "kv/put", {**PUT, "lease": 7}),
-               (grpc.KEEP, "lease/keepalive", {"ID": 7}, {"ID": 8}),
-               (grpc.REVOKE, "lease/revoke", {"ID": 7})],
-    "locks": [GRANT, (grpc.LOCK, "lock/lock", {"name": b"app/l", "lease": 7}),
-              (grpc.UNLOCK, "lock/unlock", {"key": b"app/l/7"}),
-              (grpc.CAMPAIGN, "election/campaign", {"name": b"app/e", "lease": 7, "value": b"1"})],
-    "watch": [(grpc.PUT, "kv/put", PUT),
-              (grpc.WATCH, "watch",
-               {"create_request": {**RANGE, "start_revision": 1, "prev_kv": 1, "fragment": 1}},
-               {"create_request": {**KEY, "watch_id": 5, "filters": [1], "progress_notify": 1}},
-               {"progress_request": {}}, {"cancel_request": {"watch_id": 5}})],
+    "keys": [
+        (grpc.PUT, "kv/put", PUT),
+        (grpc.PUT, "kv/put", {**PUT, "prev_kv": 1}),
+        (grpc.RANGE, "kv/range", {**RANGE, "revision": 2}),
+        (grpc.DELETE, "kv/deleterange", RANGE),
+        (grpc.COMPACT, "kv/compaction", {"revision": 2}),
+    ],
+    "txn": [
+        (grpc.TXN, "kv/txn", {"compare": [{**KEY, "version": 0}], "success": [{"request_put": PUT}]}),
+        (grpc.TXN, "kv/txn", {"success": [{"request_txn": NESTED}]}),
+    ],
+    "leases": [
+        GRANT,
+        (grpc.PUT, "kv/put", {**PUT, "lease": 7}),
+        (grpc.KEEP, "lease/keepalive", {"ID": 7}, {"ID": 8}),
+        (grpc.REVOKE, "lease/revoke", {"ID": 7}),
+    ],
+    "locks": [
+        GRANT,
+        (grpc.LOCK, "lock/lock", {"name": b"app/l", "lease": 7}),
+        (grpc.UNLOCK, "lock/unlock", {"key": b"app/l/7"}),
+        (grpc.CAMPAIGN, "election/campaign", {"name": b"app/e", "lease": 7, "value": b"1"}),
+    ],
+    "watch": [
+        (grpc.PUT, "kv/put", PUT),
+        (
+            grpc.WATCH,
+            "watch",
+            {"create_request": {**RANGE, "start_revision": 1, "prev_kv": 1, "fragment": 1}},
+            {"create_request": {**KEY, "watch_id": 5, "filters": [1], "progress_notify": 1}},
+            {"progress_request": {}},
+            {"cancel_request": {"watch_id": 5}},
+        ),
+    ],
 }
 
 
@@ -84,6 +137,7 @@ def pump(source, sink, copy):
 @contextlib.contextmanager
 def proxy(node):
     """Yields its port, and a list that gets the client's bytes of each connection."""
+
     def serve():
         with contextlib.suppress(OSError):
             while True:
@@ -91,6 +145,7 @@ def proxy(node):
                 sent.append(bytearray())
                 for args in (client, server, sent[-1]), (server, client, bytearray()):
                     threading.Thread(target=pump, args=args, daemon=True).start()
+
     sent = []
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=serve, daemon=True).start()
@@ -112,6 +167,7 @@ def as_json(type_name, message):
         if isinstance(value, bytes):
             return base64.b64encode(value).decode()
         return bool(value) if field.type == "bool" else value
+
     return {name: convert(grpc.TYPES[type_name][name], value) for name, value in message.items()}
 
 
@@ -126,7 +182,7 @@ def record_etcdctl(node):
     for i, command in enumerate(ETCDCTL):
         with proxy(node) as (port, sent):
             run(["etcdctl", f"--endpoints=127.0.0.1:{port}", *command.split()], TXN)
-        save("h2", f"etcdctl-{i:02}-{command.split()[0]}", max(sent, key=len)[len(grpc.PREFACE):])
+        save("h2", f"etcdctl-{i:02}-{command.split()[0]}", max(sent, key=len)[len(grpc.PREFACE) :])
 
 
 def record_grpc(node, name, calls):
@@ -139,7 +195,7 @@ def record_grpc(node, name, calls):
                     stream.end()
                 save_message(f"{name}-{i}-{j}", method.request, message)
                 save_message(f"{name}-{i}-{j}-response", method.response, stream.receive())
-    save("h2", "grpc-" + name, sent[0][len(grpc.PREFACE):])
+    save("h2", "grpc-" + name, sent[0][len(grpc.PREFACE) :])
 
 
 def record_gateway(node, name, calls):
@@ -150,8 +206,11 @@ def record_gateway(node, name, calls):
     requests = b"".join(sent)
     if name != "watch":  # the target rest expects every request to end
         save("rest", "gateway-" + name, requests)
-    save("auth", "gateway-" + name,
-         requests.replace(b"\r\nAccept:", b"\r\nAuthorization: Bearer " + TOKEN + b"\r\nAccept:"))
+    save(
+        "auth",
+        "gateway-" + name,
+        requests.replace(b"\r\nAccept:", b"\r\nAuthorization: Bearer " + TOKEN + b"\r\nAccept:"),
+    )
 
 
 def main():

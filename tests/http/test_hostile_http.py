@@ -2,6 +2,7 @@
 
 HOLDFAST_HOSTILE_CONNECTIONS: slow and idle connections at a time (2,000).
 HOLDFAST_HOSTILE_SECONDS: the length of those attacks that could run for ever (1)."""
+
 import random
 import socket
 import subprocess
@@ -10,8 +11,23 @@ import unittest
 
 from support import ram_disk
 from support.cluster import PROGRAM, Cluster, SharedCluster, env_int, main
-from support.hostile import (ATTACKED, BODY_MAX, MIB, Bystander, affordable, cpu_seconds, descriptors, dial, drain, many, push,
-                             reset, response_statuses, send_raw, with_descriptors)
+from support.hostile import (
+    ATTACKED,
+    BODY_MAX,
+    MIB,
+    Bystander,
+    affordable,
+    cpu_seconds,
+    descriptors,
+    dial,
+    drain,
+    many,
+    push,
+    reset,
+    response_statuses,
+    send_raw,
+    with_descriptors,
+)
 
 N = affordable(env_int("HOLDFAST_HOSTILE_CONNECTIONS", 2000))
 SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 1)
@@ -97,19 +113,20 @@ class Attacks(SharedCluster):
                     except OSError:
                         pass
                     responses = response_statuses(drain(connection))
-                    self.assertIn(responses, ([status], []), name) # a reset may overtake the response
+                    self.assertIn(responses, ([status], []), name)  # a reset may overtake the response
 
     def test_unbounded_request_parts_are_rejected(self):
         block = 65536
         for name, first, again, status in (
-                ("endless chunk size", CHUNKED, b"0" * block, 400),
-                ("endless chunk extension", CHUNKED + b"5;", b"a" * block, 400),
-                ("endless trailers", CHUNKED + b"0\r\n", b"A: b\r\n" * 10000, 400),
-                ("endless header", b"GET / HTTP/1.1\r\nA: ", b"a" * block, 431),
-                ("endless headers", b"GET / HTTP/1.1\r\n" + HOST, b"A: b\r\n" * 10000, 431),
-                ("endless target", b"GET /", b"a" * block, 414),
-                ("endless chunks", CHUNKED, b"10000\r\n" + b"x" * block + b"\r\n", 413),
-                ("endless spaces", b"GET /", b" " * block, 414)):
+            ("endless chunk size", CHUNKED, b"0" * block, 400),
+            ("endless chunk extension", CHUNKED + b"5;", b"a" * block, 400),
+            ("endless trailers", CHUNKED + b"0\r\n", b"A: b\r\n" * 10000, 400),
+            ("endless header", b"GET / HTTP/1.1\r\nA: ", b"a" * block, 431),
+            ("endless headers", b"GET / HTTP/1.1\r\n" + HOST, b"A: b\r\n" * 10000, 431),
+            ("endless target", b"GET /", b"a" * block, 414),
+            ("endless chunks", CHUNKED, b"10000\r\n" + b"x" * block + b"\r\n", 413),
+            ("endless spaces", b"GET /", b" " * block, 414),
+        ):
             with self.subTest(name):
                 self.endless(name, first, again, status)
 
@@ -125,7 +142,7 @@ class Attacks(SharedCluster):
             for i in range(N):
                 connection = dial(self.port)
                 if i % 3 == 0:
-                    push(connection, GET[:i % len(GET)])
+                    push(connection, GET[: i % len(GET)])
                 (reset if i % 2 else socket.socket.close)(connection)
 
     def test_readers_that_never_read_are_tolerated(self):
@@ -139,8 +156,14 @@ class Attacks(SharedCluster):
 
     def test_resets_and_half_closed_connections_are_tolerated(self):
         with self.watch("resets", SECONDS):
-            for first in (GET[:20], GET, GET * 3, put(b"hostile", 1000) + b"a" * 500, CHUNKED + b"5\r\nab",
-                          b"GET /kv/big HTTP/1.1\r\n" + HOST + b"\r\n"):
+            for first in (
+                GET[:20],
+                GET,
+                GET * 3,
+                put(b"hostile", 1000) + b"a" * 500,
+                CHUNKED + b"5\r\nab",
+                b"GET /kv/big HTTP/1.1\r\n" + HOST + b"\r\n",
+            ):
                 for _ in range(30):
                     connection = dial(self.port)
                     push(connection, first)
@@ -148,7 +171,7 @@ class Attacks(SharedCluster):
                         time.sleep(0.002)
                     reset(connection)
             self.assertEqual(send_raw(self.port, GET), [200], "half closed, and answered")
-            with dial(self.port) as connection: # half closed in the middle of a request
+            with dial(self.port) as connection:  # half closed in the middle of a request
                 connection.sendall(put(b"hostile", 1000) + b"a" * 500)
                 connection.shutdown(socket.SHUT_WR)
                 self.assertNotIn(200, response_statuses(drain(connection)))
@@ -166,8 +189,12 @@ class Limits(unittest.TestCase):
     """Nodes with low limits, and anonymous clients that try to exhaust them."""
 
     def test_too_few_file_descriptors_prevent_startup(self):
-        ran = subprocess.run([*with_descriptors(30), PROGRAM, "server", "--data-dir=/nonexistent"],
-                              capture_output=True, text=True, check=False)
+        ran = subprocess.run(
+            [*with_descriptors(30), PROGRAM, "server", "--data-dir=/nonexistent"],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         self.assertEqual(ran.returncode, 2)
         self.assertRegex(ran.stderr, r"is limited to 30 file descriptors, but the node needs \d+")
         self.assertIn("ulimit -n", ran.stderr)
@@ -176,8 +203,11 @@ class Limits(unittest.TestCase):
         with Cluster(3, wrapper=with_descriptors(64), environment=ATTACKED) as cluster:
             bystander = Bystander(cluster)
             leader, pid = bystander.leader, bystander.leader.process.pid
-            with bystander.watch(self, "64 descriptors", SECONDS), many(leader.http_port, 100), \
-                 many(leader.raft_port, 100):
+            with (
+                bystander.watch(self, "64 descriptors", SECONDS),
+                many(leader.http_port, 100),
+                many(leader.raft_port, 100),
+            ):
                 time.sleep(1 + SECONDS)
                 self.assertLess(descriptors(pid), 64)
             bystander.close()
@@ -202,7 +232,7 @@ class Limits(unittest.TestCase):
             bystander = Bystander(cluster)
             node = bystander.node
             with bystander.watch(self, "the limit of connections", SECONDS), many(node.http_port, 150):
-                for _ in range(5): # after two minutes, the idle timeout would make room too
+                for _ in range(5):  # after two minutes, the idle timeout would make room too
                     self.assertEqual(node.get("well/1", timeout=60).status, 200)
                 self.assertLessEqual(node.request("GET", "/stats").json()["connections"]["open"], 64)
             bystander.close()
@@ -276,11 +306,25 @@ SMUGGLING = {
     "an unknown method with a body": (request(H, CL, method=b"BREW", body=INNER), [405, 501]),
     "a method in small letters": (request(H, CL, method=b"put", body=INNER), [405, 501]),
 }
-for wrong in (b"+%d", b"-%d", b"0x%x", b"%d ,", b"%d.0", b"%de0", b"% d", b"%d abc", b"\x0b%d", b"00000000000000000%d",
-              b"18446744073709551616%d", b""):
+for wrong in (
+    b"+%d",
+    b"-%d",
+    b"0x%x",
+    b"%d ,",
+    b"%d.0",
+    b"%de0",
+    b"% d",
+    b"%d abc",
+    b"\x0b%d",
+    b"00000000000000000%d",
+    b"18446744073709551616%d",
+    b"",
+):
     text = wrong % len(INNER) if b"%" in wrong else wrong
-    SMUGGLING[f"a length of {text!r}"] = (request(H, b"Content-Length: " + text, body=INNER),
-                                          [200] if text.strip(b" ") == b"%d" % len(INNER) else [400])
+    SMUGGLING[f"a length of {text!r}"] = (
+        request(H, b"Content-Length: " + text, body=INNER),
+        [200] if text.strip(b" ") == b"%d" % len(INNER) else [400],
+    )
 
 
 class Smuggling(SharedCluster):

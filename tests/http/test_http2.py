@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """REST and etcd's gateway over HTTP/2, which proxies use for everything once they have chosen it for gRPC."""
+
 import contextlib
 import json
 import os
@@ -83,15 +84,19 @@ class Http2(unittest.TestCase):
 
     def test_requests_are_checked_as_in_http1(self):
         channel = self.connect()
-        for status, path, body, headers in [(400, "kv/a", b"", {}), (400, "/kv/%zz", b"", {}), (400, "/kv/a b", b"", {}),
-                                            (400, "/kv/a", b"", {":path": None}),
-                                            (400, "/kv/a", b"", {":authority": None}),
-                                            (400, "/kv/a", b"", {"x": "a\r\nb: c"}),
-                                            (400, "/kv/a?raw", b"12", {"content-length": "1"}),
-                                            (403, "/kv/a?raw", b"", {":authority": "evil.example.org"}),
-                                            (403, "/kv/a?raw", b"", {"origin": "https://evil.example.org"}),
-                                            (413, "/kv/a?raw", b"", {"content-length": "1000000000"}),
-                                            (413, "/kv/a?raw", bytes(10 << 20), {})]:
+        for status, path, body, headers in [
+            (400, "kv/a", b"", {}),
+            (400, "/kv/%zz", b"", {}),
+            (400, "/kv/a b", b"", {}),
+            (400, "/kv/a", b"", {":path": None}),
+            (400, "/kv/a", b"", {":authority": None}),
+            (400, "/kv/a", b"", {"x": "a\r\nb: c"}),
+            (400, "/kv/a?raw", b"12", {"content-length": "1"}),
+            (403, "/kv/a?raw", b"", {":authority": "evil.example.org"}),
+            (403, "/kv/a?raw", b"", {"origin": "https://evil.example.org"}),
+            (413, "/kv/a?raw", b"", {"content-length": "1000000000"}),
+            (413, "/kv/a?raw", bytes(10 << 20), {}),
+        ]:
             got, text = ask(channel, "PUT", path, body, **headers)
             self.assertEqual(got, status, (path, headers, text))
             self.assertEqual(json.loads(text)["error"]["outcome"], "not_applied")
@@ -108,7 +113,7 @@ class Http2(unittest.TestCase):
         with Cluster(1, "--memory=256MiB") as cluster:
             node = cluster.wait_ready()
             channel, streams = self.connect(node, window=0), []
-            with contextlib.suppress(ConnectionError): # it may be closed for exceeding its share
+            with contextlib.suppress(ConnectionError):  # it may be closed for exceeding its share
                 for _ in range(40):
                     streams += [begin_with_large_headers(channel, 3) for _ in range(100)]
                     while not streams[-1].headers and streams[-1].status is None:
@@ -122,7 +127,7 @@ class Http2(unittest.TestCase):
         with Cluster(1, "--memory=256MiB") as cluster:
             channel, streams = self.connect(cluster.wait_ready(), window=0), []
             accept = b"\x00\x06accept\x11text/event-stream"
-            with contextlib.suppress(ConnectionError): # it may be closed for exceeding its share
+            with contextlib.suppress(ConnectionError):  # it may be closed for exceeding its share
                 while all(stream.status is None for stream in streams):
                     streams += [begin_with_large_headers(channel, 3, accept) for _ in range(100)]
                     while not streams[-1].headers and streams[-1].status is None:
@@ -168,8 +173,10 @@ class Http2(unittest.TestCase):
 
     def test_the_memory_for_an_unfinished_header_is_counted(self):
         """A few bytes that announce a long header make nghttp2 allocate the space for it."""
+
         def buffered():
             return series(metrics(self.node))["holdfast_http_held_bytes"]
+
         before, channel = buffered(), self.connect()
         channel.write(g.HEADERS, 0, 1, b"\x00\x01x\xff" + g.varint(65_000 - 127))
         wait_for("it counts against the memory limit", lambda: buffered() > before + 20_000)
@@ -190,13 +197,18 @@ class Http2(unittest.TestCase):
         def backup():
             stream = begin(channel, "GET", "/snapshot").end()
             return finish(stream)[0] == 200 and stream
+
         stream = wait_for("a backup is served", backup)
         self.assertEqual((stream.status.args[0], len(stream.input)), (0, int(stream.headers["content-length"])))
         self.assertEqual(ask(channel, "GET", "/kv/half")[0], 404)
 
     def test_tls_prefers_http2_and_a_stop_ends_its_watches(self):
-        cluster = SecureCluster(1, lambda node: [f"--tls-{flag}={node.cluster.path('n.' + kind)}"
-                                                 for flag, kind in (("cert", "crt"), ("key", "key"))])
+        cluster = SecureCluster(
+            1,
+            lambda node: [
+                f"--tls-{flag}={node.cluster.path('n.' + kind)}" for flag, kind in (("cert", "crt"), ("key", "key"))
+            ],
+        )
         cluster.make("cert", "init", ".")
         cluster.make("cert", "issue", "n", "127.0.0.1")
         cluster.tls = ssl.create_default_context(cafile=cluster.path("ca.crt"))
@@ -204,7 +216,9 @@ class Http2(unittest.TestCase):
             node = cluster.wait_ready()
             tls = ssl.create_default_context(cafile=cluster.path("ca.crt"))
             tls.set_alpn_protocols(["http/1.1"])
-            with tls.wrap_socket(socket.create_connection(("127.0.0.1", node.http_port)), server_hostname="127.0.0.1") as old:
+            with tls.wrap_socket(
+                socket.create_connection(("127.0.0.1", node.http_port)), server_hostname="127.0.0.1"
+            ) as old:
                 self.assertEqual(old.selected_alpn_protocol(), "http/1.1")
             tls.set_alpn_protocols(["http/1.1", "h2"])
             channel = self.connect(node, tls=tls)

@@ -1,6 +1,7 @@
 """The fixture for tests of the Helm chart on real pods, under continuous writes.  The commands come from the guides.
 
 Each step of a test prints its time, and what the clients saw, in a RESULT line."""
+
 import collections
 import contextlib
 import glob
@@ -20,6 +21,7 @@ import unittest
 
 import machine
 from machine import report, run
+
 from support.cluster import TOP, holdfast, wait_for
 from support.guides import PATH, Page, assert_shows, blocks
 
@@ -30,8 +32,15 @@ SERVICE = "holdfast.default.svc.cluster.local"
 def attempt(script):
     """Pastes the script into a shell.  The output goes to a file, because a background job may keep it open."""
     with tempfile.TemporaryFile("w+") as output:
-        status = subprocess.run(["bash", "-euo", "pipefail", "-c", script], env={**os.environ, "PATH": PATH}, check=False,
-                                stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=600).returncode
+        status = subprocess.run(
+            ["bash", "-euo", "pipefail", "-c", script],
+            env={**os.environ, "PATH": PATH},
+            check=False,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            timeout=600,
+        ).returncode
         output.seek(0)
         return status, output.read()
 
@@ -47,7 +56,13 @@ def logs_on_failure():
     try:
         yield
     except Exception:
-        print(attempt("kubectl get pod,pvc --all-namespaces -o wide; kubectl logs -l holdfast-release --all-containers --prefix --tail=40")[1], flush=True)
+        print(
+            attempt(
+                "kubectl get pod,pvc --all-namespaces -o wide; kubectl logs -l holdfast-release --all-containers"
+                " --prefix --tail=40"
+            )[1],
+            flush=True,
+        )
         raise
 
 
@@ -56,7 +71,14 @@ def upgrade(flags):
 
 
 def apply(*objects, namespace="default"):
-    run("kubectl", "apply", f"--namespace={namespace}", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    run(
+        "kubectl",
+        "apply",
+        f"--namespace={namespace}",
+        "-f",
+        "-",
+        input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}),
+    )
 
 
 def get(*what):
@@ -68,8 +90,15 @@ def pods():
 
 
 def ready_pods():
-    return sorted(name for name, pod in pods().items() if "deletionTimestamp" not in pod["metadata"] and any(
-        condition["type"] == "Ready" and condition["status"] == "True" for condition in pod["status"].get("conditions", [])))
+    return sorted(
+        name
+        for name, pod in pods().items()
+        if "deletionTimestamp" not in pod["metadata"]
+        and any(
+            condition["type"] == "Ready" and condition["status"] == "True"
+            for condition in pod["status"].get("conditions", [])
+        )
+    )
 
 
 def pod_ids():
@@ -88,7 +117,11 @@ def members():
     """The members by name.  It is empty while there is no leader, or while the members change."""
     status, output = attempt("kubectl exec holdfast-0 -- holdfast member list --output=json 2>/dev/null")
     found = json.loads(output) if status == 0 else {}
-    is_stable = found.get("from_leader") and not found["change_under_way"] and all(m["role"] != "learner" for m in found["members"])
+    is_stable = (
+        found.get("from_leader")
+        and not found["change_under_way"]
+        and all(m["role"] != "learner" for m in found["members"])
+    )
     return {member["name"]: member for member in found["members"]} if is_stable else {}
 
 
@@ -97,14 +130,18 @@ def nodes(count):
 
 
 def wait_healthy(names):
-    wait_for(f"{names} are the ready pods and the voters",
-             lambda: ready_pods() == names and set(members()) == set(names), seconds=240, every=1)
+    wait_for(
+        f"{names} are the ready pods and the voters",
+        lambda: ready_pods() == names and set(members()) == set(names),
+        seconds=240,
+        every=1,
+    )
 
 
 def signal_processes(arguments, number):
     """Signals each process of the machine that has one of these arguments."""
     for path in glob.glob("/proc/[0-9]*/cmdline"):
-        with contextlib.suppress(OSError): # the process has ended
+        with contextlib.suppress(OSError):  # the process has ended
             if set(arguments) & set(pathlib.Path(path).read_text("utf-8").split("\0")):
                 os.kill(int(path.split("/")[2]), number)
 
@@ -125,8 +162,11 @@ def destroy(names):
 
 def wait_until_waiting(names):
     for name in names:
-        wait_for(f"{name} waits for a restore",
-                 lambda name=name: "no node with data answers" in attempt(f"kubectl logs {name}")[1], every=1)
+        wait_for(
+            f"{name} waits for a restore",
+            lambda name=name: "no node with data answers" in attempt(f"kubectl logs {name}")[1],
+            every=1,
+        )
 
 
 def is_too_early(output):
@@ -136,23 +176,25 @@ def is_too_early(output):
 
 def restore(script, names):
     """Runs a restore of the guide on new, empty pods."""
+
     def succeeds():
         status, output = attempt(script)
         print(output, flush=True)
         assert status == 0 or is_too_early(output), f"exit status {status} of\n{script}"
         return status == 0
+
     wait_until_waiting(names)
     wait_for("the restore is accepted", succeeds, every=2)
     wait_healthy(names)
 
 
 class Clients:
-    """Two clients of the Service.  One writes numbered keys with the Python client, which retries.  The other opens a new
-    connection for each of its writes, and never retries."""
+    """Two clients of the Service.  One writes numbered keys with the Python client, which retries.  The other opens a
+    new connection for each of its writes, and never retries."""
 
     def __init__(self):
         self.token = pathlib.Path("shop.token").read_text("ascii").strip()
-        self.acknowledged = {} # key: the time of the acknowledgement
+        self.acknowledged = {}  # key: the time of the acknowledgement
         self.counts, self.longest_s = collections.Counter(), 0.0
         self.last_refusal = ""
         self.stopping = threading.Event()
@@ -187,14 +229,17 @@ class Clients:
             self.counts["connections"] += 1
             with contextlib.closing(http.client.HTTPSConnection(SERVICE, 8001, timeout=10, context=tls)) as connection:
                 try:
-                    connection.request("PUT", "/kv/shop/fresh", '{"value":"x"}', {"Authorization": f"Bearer {self.token}"})
+                    connection.request(
+                        "PUT", "/kv/shop/fresh", '{"value":"x"}', {"Authorization": f"Bearer {self.token}"}
+                    )
                     self.counts["errors"] += connection.getresponse().status >= 300
                 except (OSError, http.client.HTTPException) as error:
                     self.last_refusal = f"{time.strftime('%T')} {error!r}"
                     self.counts["refused"] += 1
 
     def take_lost(self):
-        """Waits for new writes.  Returns the times of the acknowledged writes that are gone, and forgets those writes."""
+        """Waits for new writes.  Returns the times of the acknowledged writes that are gone, and forgets those
+        writes."""
         before = self.counts["writes"]
         wait_for("writes succeed", lambda: self.counts["writes"] > before + 5, every=0.1)
         expected = set(self.acknowledged.copy())
@@ -218,8 +263,11 @@ class ChartTest(unittest.TestCase):
     def remove_everything(self):
         if self.clients:
             self.clients.stop()
-        paste("helm uninstall --ignore-not-found holdfast; kubectl delete statefulset,deploy,cronjob,job,pod,pdb,pvc,secret --all --now;"
-              "kubectl delete --ignore-not-found configmap/holdfast configmap/holdfast-created service/holdfast service/holdfast-peers")
+        paste(
+            "helm uninstall --ignore-not-found holdfast; kubectl delete"
+            " statefulset,deploy,cronjob,job,pod,pdb,pvc,secret --all --now;kubectl delete --ignore-not-found"
+            " configmap/holdfast configmap/holdfast-created service/holdfast service/holdfast-peers"
+        )
 
     @contextlib.contextmanager
     def step(self, name, is_graceful=False, may_lose=False):
@@ -230,14 +278,20 @@ class ChartTest(unittest.TestCase):
             yield
         seconds, self.lost = time.monotonic() - began, clients.take_lost()
         counts = clients.counts - before
-        report(f"{name}: {seconds:.0f} s; retrying client: {counts['writes']} writes, {counts['failed']} failed, {len(self.lost)} lost, "
-               f"slowest {clients.longest_s:.1f} s; {counts['connections']} new connections, {counts['refused']} refused, "
-               f"{counts['errors']} got an error")
+        report(
+            f"{name}: {seconds:.0f} s; retrying client: {counts['writes']} writes, {counts['failed']} failed,"
+            f" {len(self.lost)} lost, slowest {clients.longest_s:.1f} s; {counts['connections']} new connections,"
+            f" {counts['refused']} refused, {counts['errors']} got an error"
+        )
         with self.subTest(name), logs_on_failure():
             if not may_lose:
                 self.assertEqual(self.lost, [], "acknowledged writes are lost")
             if is_graceful:
-                self.assertEqual((counts["failed"], counts["refused"]), (0, 0), f"failed writes and refused connections; {clients.last_refusal}")
+                self.assertEqual(
+                    (counts["failed"], counts["refused"]),
+                    (0, 0),
+                    f"failed writes and refused connections; {clients.last_refusal}",
+                )
 
     def assert_lost_at_most_a_second(self):
         self.assertLessEqual(self.lost[-1] - self.lost[0] if self.lost else 0, 1, "seconds of lost writes")
@@ -252,7 +306,10 @@ class ChartTest(unittest.TestCase):
         create_token, run_pod = blocks(GUIDE, "Connect an application")
         paste(create_token)
         assert_shows(Page(GUIDE).outputs("Connect an application")[0], paste(run_pod))
-        with holdfast.Client(f"https://{SERVICE}:8001", cacert="ca.crt") as stranger, self.assertRaises(holdfast.Error) as refusal:
+        with (
+            holdfast.Client(f"https://{SERVICE}:8001", cacert="ca.crt") as stranger,
+            self.assertRaises(holdfast.Error) as refusal,
+        ):
             stranger.get("shop/greeting")
         self.assertEqual(refusal.exception.status, 401)
         self.clients = Clients()

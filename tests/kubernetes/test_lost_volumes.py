@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The chart on real pods: one, two and all volumes are lost; restores; and a reinstall."""
+
 import concurrent.futures
 import datetime
 import pathlib
@@ -7,9 +8,26 @@ import signal
 import time
 
 import machine
-from chart import (ChartTest, attempt, destroy, get, is_too_early, nodes, paste, pod_ids, pods, ready_pods, restore,
-                   secrets, signal_processes, volume_of, wait_healthy, wait_until_waiting)
+from chart import (
+    ChartTest,
+    attempt,
+    destroy,
+    get,
+    is_too_early,
+    nodes,
+    paste,
+    pod_ids,
+    pods,
+    ready_pods,
+    restore,
+    secrets,
+    signal_processes,
+    volume_of,
+    wait_healthy,
+    wait_until_waiting,
+)
 from machine import run
+
 from support.cluster import main, wait_for
 from support.guides import Page, assert_shows, blocks
 
@@ -18,8 +36,8 @@ SECRETS = "docs/operations/kubernetes-secrets.md"
 
 
 def follower_has_failed():
-    pod, = get("pods", "--selector=app=holdfast-backup")["items"]
-    status, = (each for each in pod["status"]["containerStatuses"] if each["name"] == "follow")
+    (pod,) = get("pods", "--selector=app=holdfast-backup")["items"]
+    (status,) = (each for each in pod["status"]["containerStatuses"] if each["name"] == "follow")
     return any(status[state].get("terminated", {}).get("exitCode") in (1, 2) for state in ("state", "lastState"))
 
 
@@ -65,8 +83,13 @@ class LostVolumes(ChartTest):
 
     def rotate_the_token(self):
         def accepts_the_old_token(name):
-            return attempt(f"kubectl exec -i {name} -- holdfast whoami --only-endpoints --token-file=/dev/stdin"
-                           " < root.token")[0] == 0
+            return (
+                attempt(
+                    f"kubectl exec -i {name} -- holdfast whoami --only-endpoints --token-file=/dev/stdin < root.token"
+                )[0]
+                == 0
+            )
+
         self.assertTrue(accepts_the_old_token("holdfast-0"))
         with self.step("rotate the backup's token", is_graceful=True):
             paste(blocks(SECRETS, "Replace the root token")[0])
@@ -116,7 +139,11 @@ class LostVolumes(ChartTest):
             restore(blocks(RESTORE, "Restore from a file")[0], nodes(3))
             self.wait_for_backup()
         self.assertGreater(self.lost[0], moment, "an earlier write is lost")
-        survivors = [key for key in self.clients.acknowledged.copy() if moment + 1 < int(key.split("/")[-1]) / 1e9 < self.lost[-1] - 1]
+        survivors = [
+            key
+            for key in self.clients.acknowledged.copy()
+            if moment + 1 < int(key.split("/")[-1]) / 1e9 < self.lost[-1] - 1
+        ]
         self.assertEqual(survivors, [], "later writes have survived")
 
     def reinstall(self):
@@ -161,5 +188,5 @@ class LostVolumes(ChartTest):
 
 
 if __name__ == "__main__":
-    machine.enter(dns_cache_s=2) # each new pod waits this long; test_variants.py restores with the usual time
+    machine.enter(dns_cache_s=2)  # each new pod waits this long; test_variants.py restores with the usual time
     main(timeouts={})

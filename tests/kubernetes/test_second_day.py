@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The chart on real pods: repairs, new secrets, larger volumes, and copies of the data elsewhere."""
+
 import os
 import pathlib
 import re
@@ -9,9 +10,24 @@ import ssl
 import subprocess
 
 import machine
-from chart import (ChartTest, Clients, apply, attempt, get, members, nodes, paste, pod_ids, secrets, signal_pods,
-                   upgrade, volume_of, wait_healthy)
+from chart import (
+    ChartTest,
+    Clients,
+    apply,
+    attempt,
+    get,
+    members,
+    nodes,
+    paste,
+    pod_ids,
+    secrets,
+    signal_pods,
+    upgrade,
+    volume_of,
+    wait_healthy,
+)
 from machine import run
+
 from support.cluster import main, wait_for
 from support.guides import blocks
 
@@ -34,6 +50,7 @@ def take_away(name):
         os.rename(folder + ".away", folder)
         run("kubectl", "delete", "pod", name)
         wait_healthy(nodes(3))
+
     return give_back
 
 
@@ -73,11 +90,13 @@ class SecondDay(ChartTest):
             return certificates().pop()
 
         old_secrets, old_pods = secrets(), pod_ids()
-        replace_certificate, = blocks(SECRETS, "Replace the certificate")
+        (replace_certificate,) = blocks(SECRETS, "Replace the certificate")
         with self.step("replace the cluster key", is_graceful=True):
             paste(blocks(SECRETS, "Replace the cluster key")[0])
         with self.step("add a name to the certificate", is_graceful=True):
-            add_name = replace_certificate.split("\n", 1)[1].replace("reuse-values", "reuse-values --set tls.extraNames={kv.example.com}")
+            add_name = replace_certificate.split("\n", 1)[1].replace(
+                "reuse-values", "reuse-values --set tls.extraNames={kv.example.com}"
+            )
             self.assertIn("kv.example.com", run("openssl", "x509", "-noout", "-text", input=presented_after(add_name)))
         paste(blocks(SECRETS, "Replace the authority")[0])
         self.clients.stop()
@@ -92,29 +111,48 @@ class SecondDay(ChartTest):
         old_pods = pod_ids()
         with self.step("grow the volumes", is_graceful=True):
             paste(blocks(GUIDE, "Grow the volumes")[0])
-        claims = get("pvc", "--selector=app=holdfast")["items"] + get("statefulset", "holdfast")["spec"]["volumeClaimTemplates"]
+        claims = (
+            get("pvc", "--selector=app=holdfast")["items"]
+            + get("statefulset", "holdfast")["spec"]["volumeClaimTemplates"]
+        )
         self.assertEqual([claim["spec"]["resources"]["requests"]["storage"] for claim in claims], ["20Gi"] * 4)
         self.assertEqual(pod_ids(), old_pods)
 
     def copy_off_site(self):
-        machine.pack_image("docker.io/rclone/rclone:1", *map(shutil.which, "rclone sh sleep flock mktemp rm ls grep cp date".split()))
+        machine.pack_image(
+            "docker.io/rclone/rclone:1", *map(shutil.which, "rclone sh sleep flock mktemp rm ls grep cp date".split())
+        )
         os.mkdir("s3")
-        server = self.enterContext(machine.start("s3", "rclone", "serve", "s3", "s3", "--auth-key=key,secret", f"--addr={machine.ADDRESS}:9000"))
+        server = self.enterContext(
+            machine.start(
+                "s3", "rclone", "serve", "s3", "s3", "--auth-key=key,secret", f"--addr={machine.ADDRESS}:9000"
+            )
+        )
         self.addCleanup(server.kill)
         pathlib.Path("upload").write_text(blocks(OFFSITE, "Copy the backup")[0], "utf-8")
         with self.step("a sidecar copies the backup off site", is_graceful=True):
             paste(blocks(RESTORE, "Turn on the backup")[0])
             self.wait_for_backup()
-            paste(f"S3_URL=http://{machine.ADDRESS}:9000 S3_KEY=key S3_SECRET=secret BACKUP_PASSWORD=password\n" + blocks(OFFSITE, "Set up rclone")[0])
+            paste(
+                f"S3_URL=http://{machine.ADDRESS}:9000 S3_KEY=key S3_SECRET=secret BACKUP_PASSWORD=password\n"
+                + blocks(OFFSITE, "Set up rclone")[0]
+            )
             paste(blocks(RESTORE, "Keep a copy off site")[0])
-            wait_for("the copy can be restored", lambda: attempt(blocks(OFFSITE, "Fetch and check the copy")[0])[0] == 0, every=2)
+            wait_for(
+                "the copy can be restored",
+                lambda: attempt(blocks(OFFSITE, "Fetch and check the copy")[0])[0] == 0,
+                every=2,
+            )
 
     def copy_the_namespace(self):
-        """As a tool for backups of Kubernetes does it.  Neither cluster is ahead, because the original has no writes."""
+        """As a tool for backups of Kubernetes does it.  Neither cluster is ahead, because the original has no
+        writes."""
         self.clients.stop()
         run("kubectl", "create", "namespace", "copy")
         self.addCleanup(run, "kubectl", "delete", "namespace", "copy", "--wait=false")
-        objects = get("secret,configmap,service,pvc,statefulset", "--selector=app.kubernetes.io/component in (node, peers)")["items"]
+        objects = get(
+            "secret,configmap,service,pvc,statefulset", "--selector=app.kubernetes.io/component in (node, peers)"
+        )["items"]
         for item in objects:
             item["metadata"] = {"name": item["metadata"]["name"]}
             if item["kind"] == "Service" and item["spec"]["clusterIP"] != "None":
@@ -126,7 +164,10 @@ class SecondDay(ChartTest):
             folder = volume["spec"]["local"]["path"]
             subprocess.run(["cp", "-a", "--sparse=always", folder, folder + ".copy"], check=True)
             claim["spec"]["volumeName"] += "-copy"
-            volume["metadata"], volume["spec"]["local"]["path"] = {"name": claim["spec"]["volumeName"]}, folder + ".copy"
+            volume["metadata"], volume["spec"]["local"]["path"] = (
+                {"name": claim["spec"]["volumeName"]},
+                folder + ".copy",
+            )
             del volume["spec"]["claimRef"]
         signal_pods(nodes(3), signal.SIGCONT)
         wait_healthy(nodes(3))

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """Real pods of the chart with a witness and supplied secrets, and of the plain manifest."""
+
 import pathlib
 import time
 
 import machine
 from chart import ChartTest, Clients, destroy, members, nodes, paste, restore, wait_healthy
 from machine import report
+
 from support.cluster import main
 from support.guides import blocks
 
@@ -39,10 +41,15 @@ class Variants(ChartTest):
     def test_the_plain_manifest_bootstraps_and_backs_up(self):
         manifest, began = pathlib.Path("deploy/kubernetes/holdfast.yaml").read_text("utf-8"), time.monotonic()
         # All pods must fit on this one machine.
-        pathlib.Path("holdfast.yaml").write_text(manifest.replace("kubernetes.io/hostname", "none").replace("500m", "50m"), "utf-8")
+        pathlib.Path("holdfast.yaml").write_text(
+            manifest.replace("kubernetes.io/hostname", "none").replace("500m", "50m"), "utf-8"
+        )
         paste("\n".join([line[1:] for line in manifest.splitlines() if line.startswith("#   ")][:3]))
         wait_healthy(nodes(3))
-        paste("kubectl create job now --from=cronjob/holdfast-backup; kubectl wait job/now --for=condition=Complete --timeout=3m")
+        paste(
+            "kubectl create job now --from=cronjob/holdfast-backup; kubectl wait job/now --for=condition=Complete"
+            " --timeout=3m"
+        )
         report(f"the plain manifest, and its nightly backup: {time.monotonic() - began:.0f} s")
 
 

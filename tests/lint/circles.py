@@ -4,6 +4,7 @@
 A file depends on another one if it uses a function or variable that the other defines.  The graph is
 read from the archives, so it is what the linker sees, not what the headers promise.
 """
+
 import os
 import subprocess
 import sys
@@ -26,8 +27,10 @@ def uses(archive):
             wanted.setdefault(member, []).append(words[-1])
         else:
             home[words[-1]] = member
-    return {member: {home[name]: name for name in reversed(names) if home.get(name, member) != member}
-            for member, names in wanted.items()}
+    return {
+        member: {home[name]: name for name in reversed(names) if home.get(name, member) != member}
+        for member, names in wanted.items()
+    }
 
 
 def find_cycle(graph):
@@ -62,15 +65,16 @@ def check(archives):
         cycle = find_cycle(graph)
         if cycle:
             steps = ", ".join(f"{a}.c uses {graph[a][b]} of {b}.c" for a, b in zip(cycle, cycle[1:]))
-            complaints.append(f"{os.path.basename(archive)}: a cycle: {steps}.  Return a result, pass a "
-                              "callback, or put what both need into a third file")
+            complaints.append(
+                f"{os.path.basename(archive)}: a cycle: {steps}.  Return a result, pass a "
+                "callback, or put what both need into a third file"
+            )
     return complaints
 
 
 if __name__ == "__main__":
     top = os.environ.get("top_builddir", ".")
-    found = sys.argv[1:] or [os.path.join(top, archive)
-                             for archive in os.environ.get("PROGRAM_ARCHIVES", "").split()]
+    found = sys.argv[1:] or [os.path.join(top, archive) for archive in os.environ.get("PROGRAM_ARCHIVES", "").split()]
     found = [archive for archive in found if archive.endswith(".a")]
     result = check(found)
     for complaint in result:

@@ -1,14 +1,29 @@
 #!/usr/bin/env python3
 """Every file that the documentation names exists, with the functions named after it (`file.c: one, two`), and so
 does the target of every relative link."""
+
 import fnmatch
 import os
 import re
 
 import sources
 
-FOLDERS = ["clients", "completion", "debian", "deploy", "docs", "examples", "include", "m4", "man", "scripts", "src", "tests"]
-# A word is a path if it begins with one of these folders, or ends like a source file.  A system header, as in <stdio.h>, is left out.
+FOLDERS = [
+    "clients",
+    "completion",
+    "debian",
+    "deploy",
+    "docs",
+    "examples",
+    "include",
+    "m4",
+    "man",
+    "scripts",
+    "src",
+    "tests",
+]
+# A word is a path if it begins with one of these folders, or ends like a source file.  A system header, as in
+# <stdio.h>, is left out.
 WORD = re.compile(r"(?<![\w./*$<-])(?:\.\.?/)*([\w*][\w./*@-]*)")
 PATH = re.compile(rf"^({'|'.join(FOLDERS)})/|[\w*]\.(c|h|py|sh|md|am|ac|proto|script)$")
 PLACEHOLDER = re.compile(r"NAME|TARGET|_x$")
@@ -53,7 +68,9 @@ def missing_paths(line, known):
 
 def missing_functions(top, line, files):
     for name, functions in FUNCTIONS.findall(line):
-        text = "\n".join(text for path in files if f"/{path}".endswith(f"/{name}") for text in sources.lines_of(top, path))
+        text = "\n".join(
+            text for path in files if f"/{path}".endswith(f"/{name}") for text in sources.lines_of(top, path)
+        )
         for function in functions.split(", "):
             if not re.search(rf"\b{function}\b", text):
                 yield f"{name} has no {function}"
@@ -73,10 +90,16 @@ def check(top):
     known, files = known_paths(top), sources.files(top, FOLDERS, (".c", ".h", ".py"))
     pages = sorted(name for name in os.listdir(top) if name.endswith(".md")) + sources.files(top, ["docs"], (".md",))
     known_in = {page: known | created_files(top, page) for page in pages}
-    return [f"{page}:{number}: {complaint}"
-            for page in pages for number, line in enumerate(sources.lines_of(top, page), 1)
-            for complaint in (*missing_paths(line, known_in[page]), *missing_functions(top, line, files),
-                              *broken_links(top, page, line))], len(pages)
+    return [
+        f"{page}:{number}: {complaint}"
+        for page in pages
+        for number, line in enumerate(sources.lines_of(top, page), 1)
+        for complaint in (
+            *missing_paths(line, known_in[page]),
+            *missing_functions(top, line, files),
+            *broken_links(top, page, line),
+        )
+    ], len(pages)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """No two .c files in src have the same name, unless they are layers of one concept."""
+
 import collections
 import os
 
@@ -25,10 +26,12 @@ def check(top):
     for path in paths:
         folder, name = os.path.split(os.path.relpath(path, "src"))
         folders[name].add(folder)
-    return [f"{name} is in {' and '.join(sorted(found))}: rename one, or, if they are layers of one "
-            "concept, list them in LAYERED in tests/lint/file_names.py"
-            for name, found in sorted(folders.items())
-            if len(found) > 1 and not found <= LAYERED.get(name, set())], len(paths)
+    return [
+        f"{name} is in {' and '.join(sorted(found))}: rename one, or, if they are layers of one "
+        "concept, list them in LAYERED in tests/lint/file_names.py"
+        for name, found in sorted(folders.items())
+        if len(found) > 1 and not found <= LAYERED.get(name, set())
+    ], len(paths)
 
 
 if __name__ == "__main__":

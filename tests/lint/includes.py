@@ -14,6 +14,7 @@ Each layer's file `.may_include` narrows the rule down:
 
 An include names its header's path below src, as in <storage/log_store.h>.
 """
+
 import fnmatch
 import os
 import re
@@ -24,13 +25,60 @@ import sources
 ARCHITECTURE = "docs/ARCHITECTURE.md"
 LIBC_PURE = {"limits.h", "stdalign.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "string.h"}
 LIBC = LIBC_PURE | {
-    "arpa/inet.h", "arpa/nameser.h", "assert.h", "ctype.h", "dirent.h", "endian.h", "errno.h", "fcntl.h", "ftw.h", "getopt.h",
-    "inttypes.h", "libgen.h", "malloc.h", "math.h", "netdb.h", "netinet/in.h", "netinet/tcp.h", "poll.h",
-    "pthread.h", "pwd.h", "resolv.h", "setjmp.h", "signal.h", "spawn.h", "stdatomic.h", "stdio.h", "stdlib.h", "strings.h",
-    "sys/epoll.h", "sys/eventfd.h", "sys/file.h", "sys/ioctl.h", "sys/mman.h", "sys/param.h", "sys/prctl.h",
-    "sys/random.h", "sys/resource.h", "sys/sendfile.h", "sys/signalfd.h", "sys/socket.h",
-    "sys/stat.h", "sys/statvfs.h", "sys/syscall.h", "sys/sysmacros.h", "sys/time.h", "sys/types.h", "sys/uio.h",
-    "sys/un.h", "sys/vfs.h", "sys/wait.h", "termios.h", "threads.h", "time.h", "unistd.h",
+    "arpa/inet.h",
+    "arpa/nameser.h",
+    "assert.h",
+    "ctype.h",
+    "dirent.h",
+    "endian.h",
+    "errno.h",
+    "fcntl.h",
+    "ftw.h",
+    "getopt.h",
+    "inttypes.h",
+    "libgen.h",
+    "malloc.h",
+    "math.h",
+    "netdb.h",
+    "netinet/in.h",
+    "netinet/tcp.h",
+    "poll.h",
+    "pthread.h",
+    "pwd.h",
+    "resolv.h",
+    "setjmp.h",
+    "signal.h",
+    "spawn.h",
+    "stdatomic.h",
+    "stdio.h",
+    "stdlib.h",
+    "strings.h",
+    "sys/epoll.h",
+    "sys/eventfd.h",
+    "sys/file.h",
+    "sys/ioctl.h",
+    "sys/mman.h",
+    "sys/param.h",
+    "sys/prctl.h",
+    "sys/random.h",
+    "sys/resource.h",
+    "sys/sendfile.h",
+    "sys/signalfd.h",
+    "sys/socket.h",
+    "sys/stat.h",
+    "sys/statvfs.h",
+    "sys/syscall.h",
+    "sys/sysmacros.h",
+    "sys/time.h",
+    "sys/types.h",
+    "sys/uio.h",
+    "sys/un.h",
+    "sys/vfs.h",
+    "sys/wait.h",
+    "termios.h",
+    "threads.h",
+    "time.h",
+    "unistd.h",
 }
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 
@@ -57,7 +105,9 @@ class Rules:
 
     def allows(self, header):
         return header not in self.excluded and (
-            os.path.dirname(header) in self.folders or any(fnmatch.fnmatch(header, pattern) for pattern in self.patterns))
+            os.path.dirname(header) in self.folders
+            or any(fnmatch.fnmatch(header, pattern) for pattern in self.patterns)
+        )
 
 
 def folder_order(top):
@@ -97,8 +147,10 @@ def check_file(top, path, rules, order):
         if quote == '"' or "../" in header:
             yield f"{where}: name the header by its path below src, as in <storage/log_store.h>"
         elif step := upward_step(order, path, f"src/{header}"):
-            yield (f"{where}: {step[0]} is below {step[1]} ({ARCHITECTURE}), so it may not include <{header}>: "
-                   "report upward by a return value or a callback, or move the code")
+            yield (
+                f"{where}: {step[0]} is below {step[1]} ({ARCHITECTURE}), so it may not include <{header}>: "
+                "report upward by a return value or a callback, or move the code"
+            )
         elif not rules.allows(header):
             yield f"{where}: {layer} may not include <{header}>; see {layer}/.may_include"
 

@@ -3,6 +3,7 @@
 
 make finds the tests by their file names, so none can be forgotten.  But a renamed test would silently lose
 its class, and two tests that differ only in their ending would write the same log."""
+
 import collections
 import fnmatch
 import os
@@ -26,8 +27,11 @@ def shared_logs(tests):
 
 def untested_folders(top, quick_tests):
     folders = {path.split("/")[1] for path in sources.files(top, ["src"], (".c",))}
-    return [f"src/{folder} has no quick test: add one in tests/{folder}" for folder in sorted(folders)
-            if not any(test.startswith(f"tests/{folder}/") for test in quick_tests)]
+    return [
+        f"src/{folder} has no quick test: add one in tests/{folder}"
+        for folder in sorted(folders)
+        if not any(test.startswith(f"tests/{folder}/") for test in quick_tests)
+    ]
 
 
 def check(top, quick_tests):

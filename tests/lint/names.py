@@ -4,6 +4,7 @@
 The archives are linked in order, so of two functions with one name the linker silently takes the
 first, and the other module calls the wrong function.
 """
+
 import os
 import subprocess
 import sys
@@ -11,8 +12,7 @@ import sys
 
 def defined_names(archive):
     nm = os.environ.get("NM", "nm").split()[0]
-    listing = subprocess.run([nm, "-g", "--defined-only", archive], check=True,
-                             capture_output=True, text=True)
+    listing = subprocess.run([nm, "-g", "--defined-only", archive], check=True, capture_output=True, text=True)
     return {line.split()[2] for line in listing.stdout.splitlines() if len(line.split()) == 3}
 
 
@@ -21,16 +21,17 @@ def check(archives):
     for archive in archives:
         for name in defined_names(archive):
             where.setdefault(name, []).append(os.path.basename(archive))
-    return [f"`{name}` is defined in {' and '.join(homes)}: the linker takes one of them for both; "
-            "rename one after its module (module_verb_noun)"
-            for name, homes in sorted(where.items())
-            if len(homes) > 1 and not name.startswith(("__", "_fini", "_init"))]
+    return [
+        f"`{name}` is defined in {' and '.join(homes)}: the linker takes one of them for both; "
+        "rename one after its module (module_verb_noun)"
+        for name, homes in sorted(where.items())
+        if len(homes) > 1 and not name.startswith(("__", "_fini", "_init"))
+    ]
 
 
 if __name__ == "__main__":
     top = os.environ.get("top_builddir", ".")
-    found = sys.argv[1:] or [os.path.join(top, archive)
-                             for archive in os.environ.get("PROGRAM_ARCHIVES", "").split()]
+    found = sys.argv[1:] or [os.path.join(top, archive) for archive in os.environ.get("PROGRAM_ARCHIVES", "").split()]
     complaints = check(found)
     for complaint in complaints:
         print(complaint)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """No message can say "1 keys".  Limits are constants, which are printed with %d."""
+
 import re
 
 import sources

@@ -4,6 +4,7 @@
 The proof: all of src/raft, linked into one relocatable object, leaves nothing undefined but
 memory functions of the compiler, the stack protector's symbol and the panic function.
 """
+
 import os
 import re
 import subprocess
@@ -27,15 +28,16 @@ def undefined_symbols(archive):
 
 
 def check(archive):
-    return [f"{archive}: src/raft needs `{symbol}`: the core may use only memcpy and its kin and "
-            "ASSERT; take the work out into src/node and hand its result in with an event"
-            for symbol in sorted(set(undefined_symbols(archive)))
-            if not ALLOWED.match(symbol) and not MACHINERY.match(symbol)]
+    return [
+        f"{archive}: src/raft needs `{symbol}`: the core may use only memcpy and its kin and "
+        "ASSERT; take the work out into src/node and hand its result in with an event"
+        for symbol in sorted(set(undefined_symbols(archive)))
+        if not ALLOWED.match(symbol) and not MACHINERY.match(symbol)
+    ]
 
 
 if __name__ == "__main__":
-    path = sys.argv[1] if len(sys.argv) > 1 else os.path.join(
-        os.environ.get("top_builddir", "."), "libraft.a")
+    path = sys.argv[1] if len(sys.argv) > 1 else os.path.join(os.environ.get("top_builddir", "."), "libraft.a")
     found = check(path)
     for complaint in found:
         print(complaint)

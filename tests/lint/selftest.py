@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Each structural check detects the violations that it exists for."""
+
 import os
 import subprocess
 import tempfile
@@ -38,16 +39,20 @@ class Tree:
 
 def layers():
     folders = "storage", "storage/lmdb", "storage/files", "raft", "base"
-    return Tree(**{
-        "docs/ARCHITECTURE.md": "".join(f"| `src/{folder}` | what it does |\n" for folder in folders),
-        "src/base/.may_include": "libc\n",
-        "src/base/err.h": "#include <stdbool.h>\n",
-        "src/raft/.may_include": "libc-pure\n",
-        "src/raft/raft.c": "#include <raft/raft.h>\n#include <stdint.h>\n",
-        "src/storage/.may_include": "src/base/... src/raft lmdb.h libc\nnot base/clock.h\n",
-        "src/storage/lmdb/env.c": "#include <storage/files/sync.h>\n#include <storage/storage.h>\n#include <lmdb.h>\n",
-        "src/storage/files/sync.h": "#include <base/encoding/hex.h>\n#include <raft/raft.h>\n",
-    })
+    return Tree(
+        **{
+            "docs/ARCHITECTURE.md": "".join(f"| `src/{folder}` | what it does |\n" for folder in folders),
+            "src/base/.may_include": "libc\n",
+            "src/base/err.h": "#include <stdbool.h>\n",
+            "src/raft/.may_include": "libc-pure\n",
+            "src/raft/raft.c": "#include <raft/raft.h>\n#include <stdint.h>\n",
+            "src/storage/.may_include": "src/base/... src/raft lmdb.h libc\nnot base/clock.h\n",
+            "src/storage/lmdb/env.c": (
+                "#include <storage/files/sync.h>\n#include <storage/storage.h>\n#include <lmdb.h>\n"
+            ),
+            "src/storage/files/sync.h": "#include <base/encoding/hex.h>\n#include <raft/raft.h>\n",
+        }
+    )
 
 
 class Includes(unittest.TestCase):
@@ -72,7 +77,9 @@ class Includes(unittest.TestCase):
         self.assertEqual(len(includes.check(tree.top)[0]), 1)
 
     def test_an_include_of_a_higher_subfolder_is_reported(self):
-        self.expect("src/storage/files/f.c", "#include <storage/lmdb/env.h>\n", "src/storage/files is below src/storage/lmdb")
+        self.expect(
+            "src/storage/files/f.c", "#include <storage/lmdb/env.h>\n", "src/storage/files is below src/storage/lmdb"
+        )
 
     def test_what_the_rules_do_not_allow_is_reported(self):
         self.expect("src/base/b.c", "  # include <lmdb.h>\n", "src/base may not include <lmdb.h>")
@@ -90,16 +97,22 @@ class Includes(unittest.TestCase):
 
 
 class Uses(unittest.TestCase):
-    FILES = {"src/base/.may_include": "",
-             "src/base/inner.h": "/* x */\nstruct inner {\n    int depth;\n};\nvoid inner_run(void);\n",
-             "src/base/outer.h": "/* x */\n#include <base/inner.h>\n\nvoid outer_run(struct inner inner);\n"}
+    FILES = {
+        "src/base/.may_include": "",
+        "src/base/inner.h": "/* x */\nstruct inner {\n    int depth;\n};\nvoid inner_run(void);\n",
+        "src/base/outer.h": "/* x */\n#include <base/inner.h>\n\nvoid outer_run(struct inner inner);\n",
+    }
 
     def tree(self, body):
-        return Tree(**self.FILES, **{"src/base/f.c": "/* x */\n#include <base/outer.h>\n\nvoid f(void)\n{\n" + body + "}\n"})
+        return Tree(
+            **self.FILES, **{"src/base/f.c": "/* x */\n#include <base/outer.h>\n\nvoid f(void)\n{\n" + body + "}\n"}
+        )
 
     def test_a_header_that_arrives_only_through_another_is_reported_and_added(self):
         tree = self.tree("    outer_run(x);\n    inner_run();\n")
-        self.assertEqual(uses.check(tree.top, fixes=True)[0], ["src/base/f.c: uses <base/inner.h>, and must include it"])
+        self.assertEqual(
+            uses.check(tree.top, fixes=True)[0], ["src/base/f.c: uses <base/inner.h>, and must include it"]
+        )
         self.assertEqual(uses.check(tree.top)[0], [])
 
     def test_an_unused_header_is_reported(self):
@@ -126,7 +139,7 @@ class Size(unittest.TestCase):
         self.assertIn("split it", found[0])
 
     def test_a_brace_in_a_comment_or_string_does_not_end_a_function(self):
-        body = "/*\n}\n*/\n" + "    x(\"{\");\n" * 71
+        body = "/*\n}\n*/\n" + '    x("{");\n' * 71
         self.assertIn("71 lines", self.complaints("int f(void)\n{\n" + body + "}\n")[0])
 
     def test_array_initializers_are_not_functions(self):
@@ -154,19 +167,28 @@ class Circles(unittest.TestCase):
         objects = []
         for name in contents:
             objects.append(os.path.join(tree.top, f"{name}.o"))
-            subprocess.run(os.environ.get("CC", "cc").split()
-                           + ["-c", "-O0", "-o", objects[-1], os.path.join(tree.top, f"{name}.c")], check=True)
+            subprocess.run(
+                os.environ.get("CC", "cc").split()
+                + ["-c", "-O0", "-o", objects[-1], os.path.join(tree.top, f"{name}.c")],
+                check=True,
+            )
         subprocess.run(["ar", "cr", archive] + objects, check=True)
         return circles.check([archive])
 
     def test_a_one_way_dependency_is_allowed(self):
-        self.assertEqual(self.complaints(
-            low="int low(void) { return 1; }\n", high="int low(void);\nint high(void) { return low(); }\n"), [])
+        self.assertEqual(
+            self.complaints(
+                low="int low(void) { return 1; }\n", high="int low(void);\nint high(void) { return low(); }\n"
+            ),
+            [],
+        )
 
     def test_a_dependency_cycle_of_three_files_is_reported(self):
         found = self.complaints(
-            a="int b(void);\nint a(void) { return b(); }\n", b="int c(void);\nint b(void) { return c(); }\n",
-            c="int a(void);\nint c(void) { return a(); }\n")
+            a="int b(void);\nint a(void) { return b(); }\n",
+            b="int c(void);\nint b(void) { return c(); }\n",
+            c="int a(void);\nint c(void) { return a(); }\n",
+        )
         self.assertEqual(len(found), 1, found)
         for step in "a.c uses b of b.c", "b.c uses c of c.c", "c.c uses a of a.c":
             self.assertIn(step, found[0])
@@ -177,15 +199,20 @@ class Purity(unittest.TestCase):
         tree = Tree(**{"f.c": text})
         archive = os.path.join(tree.top, "libx.a")
         compiler = os.environ.get("CC", "cc").split()
-        subprocess.run(compiler + ["-c", "-O0", "-o", os.path.join(tree.top, "f.o"),
-                                   os.path.join(tree.top, "f.c")], check=True)
+        subprocess.run(
+            compiler + ["-c", "-O0", "-o", os.path.join(tree.top, "f.o"), os.path.join(tree.top, "f.c")], check=True
+        )
         subprocess.run(["ar", "cr", archive, os.path.join(tree.top, "f.o")], check=True)
         return purity.check(archive)
 
     def test_the_raft_core_may_call_memory_functions_and_panic(self):
-        self.assertEqual(self.complaints(
-            "#include <string.h>\nvoid assert_failed(void);\nint n;\n"
-            "void f(void *a, void *b) { memcpy(a, b, (size_t)n); assert_failed(); }\n"), [])
+        self.assertEqual(
+            self.complaints(
+                "#include <string.h>\nvoid assert_failed(void);\nint n;\n"
+                "void f(void *a, void *b) { memcpy(a, b, (size_t)n); assert_failed(); }\n"
+            ),
+            [],
+        )
 
     def test_a_clock_call_in_the_raft_core_is_reported(self):
         found = self.complaints("#include <time.h>\nlong f(void) { return time(0); }\n")
@@ -193,8 +220,7 @@ class Purity(unittest.TestCase):
         self.assertIn("`time`", found[0])
 
     def test_an_allocation_in_the_raft_core_is_reported(self):
-        self.assertEqual(len(self.complaints(
-            "#include <stdlib.h>\nvoid *f(void) { return malloc(9); }\n")), 1)
+        self.assertEqual(len(self.complaints("#include <stdlib.h>\nvoid *f(void) { return malloc(9); }\n")), 1)
 
 
 class Names(unittest.TestCase):
@@ -234,7 +260,9 @@ class FileNames(unittest.TestCase):
 
 class LibcNames(unittest.TestCase):
     def test_a_name_of_c23_is_reported(self):
-        tree = Tree(**{"src/a.c": "/* call_once() */ bool unreachable;\nstatic void *call_once(void);\nops->unreachable(1);\n"})
+        tree = Tree(
+            **{"src/a.c": "/* call_once() */ bool unreachable;\nstatic void *call_once(void);\nops->unreachable(1);\n"}
+        )
         found = libc_names.check(tree.top, ["src/a.c"])
         self.assertEqual(len(found), 1, found)
         self.assertRegex(found[0], "src/a.c:2: .* `call_once`")
@@ -243,18 +271,41 @@ class LibcNames(unittest.TestCase):
 class DocPaths(unittest.TestCase):
     @staticmethod
     def complaints(text):
-        tree = Tree(**{"README.md": "## Try it, now", "src/node/core.c": "void step(void);", "docs/deep/PAGE.md": text,
-                       "tests/include.am": "TOOLS = %D%/sim/tool\n", "man/tool.1": ".Sh EXIT STATUS\n"})
+        tree = Tree(
+            **{
+                "README.md": "## Try it, now",
+                "src/node/core.c": "void step(void);",
+                "docs/deep/PAGE.md": text,
+                "tests/include.am": "TOOLS = %D%/sim/tool\n",
+                "man/tool.1": ".Sh EXIT STATUS\n",
+            }
+        )
         return doc_paths.check(tree.top)[0]
 
     def test_existing_paths_and_links_are_accepted(self):
-        self.assertEqual(self.complaints("`src/node`, src/node/core.c. `node/core.c: step`, `src/*/*.c`, tests/sim/tool, "
-                                         "/etc/other.sh, [a](../../README.md#try-it-now), [b](https://example.org/a.md), "
-                                         "[c](../../man/tool.1#exit-status)"), [])
+        self.assertEqual(
+            self.complaints(
+                "`src/node`, src/node/core.c. `node/core.c: step`, `src/*/*.c`, tests/sim/tool, "
+                "/etc/other.sh, [a](../../README.md#try-it-now), [b](https://example.org/a.md), "
+                "[c](../../man/tool.1#exit-status)"
+            ),
+            [],
+        )
 
     def test_missing_paths_and_links_are_found(self):
-        for text in ("`src/raft`", "see src/core.c.", "`gone.c`", "`src/*/*.h`", "tests/sim/gone", "`core.c: step, gone`",
-                     "[a](README.md)", "[a](gone.png)", "[a](../../README.md#gone)", "[a](#gone)", "[a](../../man/tool.1#gone)"):
+        for text in (
+            "`src/raft`",
+            "see src/core.c.",
+            "`gone.c`",
+            "`src/*/*.h`",
+            "tests/sim/gone",
+            "`core.c: step, gone`",
+            "[a](README.md)",
+            "[a](gone.png)",
+            "[a](../../README.md#gone)",
+            "[a](#gone)",
+            "[a](../../man/tool.1#gone)",
+        ):
             found = self.complaints(f"\n{text}")
             self.assertEqual(len(found), 1, (text, found))
             self.assertIn("docs/deep/PAGE.md:2: ", found[0])
@@ -265,23 +316,32 @@ class DocCommands(unittest.TestCase):
         page = "docs/etcd/a.md"
         text = "# One\n\n```sh\n# a comment\n```\n\n## Output\n\n```text\nok\n```\n\n## Two\n\n    indented\n"
         for files, exceptions, count in (
-                ({"tests/a.py": f'PAGE, X = "{page}", 1\nfollow(PAGE, "One", "Two")'}, [], 0),
-                ({"tests/a.sh": f'follow "{page}" "One"'}, [(page, "Two")], 0),
-                ({"tests/a.py": f'assert not Page("{page}").unused()'}, [], 0),
-                ({"tests/a.py": f'follow("{page}", "One")\nfollow("docs/etcd/b.md", "Two")'}, [], 1),
-                ({"tests/a.py": f'follow("{page}", "One", "Two")', "README.md": text, "docs/new/b.md": text}, [], 4),
-                ({"tests/a.py": f'follow("{page}", "One", "Two")'}, [(page, "Two"), (page, "Gone")], 2)):
+            ({"tests/a.py": f'PAGE, X = "{page}", 1\nfollow(PAGE, "One", "Two")'}, [], 0),
+            ({"tests/a.sh": f'follow "{page}" "One"'}, [(page, "Two")], 0),
+            ({"tests/a.py": f'assert not Page("{page}").unused()'}, [], 0),
+            ({"tests/a.py": f'follow("{page}", "One")\nfollow("docs/etcd/b.md", "Two")'}, [], 1),
+            ({"tests/a.py": f'follow("{page}", "One", "Two")', "README.md": text, "docs/new/b.md": text}, [], 4),
+            ({"tests/a.py": f'follow("{page}", "One", "Two")'}, [(page, "Two"), (page, "Gone")], 2),
+        ):
             tree = Tree(**{page: text, **files})
             self.assertEqual(len(doc_commands.check(tree.top, exceptions)[0]), count, files)
 
 
 class Listed(unittest.TestCase):
     def test_a_stale_name_a_shared_log_or_an_untested_folder_is_reported(self):
-        good = {"src/a/a.c": "", "tests/a/test_a.c": "", "tests/a/deep/test_b.py": "",
-                "tests/a/include.am": "SLOW_TESTS += %D%/test_a.c %D%/deep/%\n"}
-        for change, complaint in (({}, None), ({"tests/a/include.am": "SLOW_TESTS += %D%/test_b.py\n"}, "no such test"),
-                                  ({"tests/a/include.am": "SLOW_TESTS += %D%/gone/%\n"}, "no such test"),
-                                  ({"tests/a/test_a.py": ""}, "two tests"), ({"src/b/b.c": ""}, "src/b has no quick test")):
+        good = {
+            "src/a/a.c": "",
+            "tests/a/test_a.c": "",
+            "tests/a/deep/test_b.py": "",
+            "tests/a/include.am": "SLOW_TESTS += %D%/test_a.c %D%/deep/%\n",
+        }
+        for change, complaint in (
+            ({}, None),
+            ({"tests/a/include.am": "SLOW_TESTS += %D%/test_b.py\n"}, "no such test"),
+            ({"tests/a/include.am": "SLOW_TESTS += %D%/gone/%\n"}, "no such test"),
+            ({"tests/a/test_a.py": ""}, "two tests"),
+            ({"src/b/b.c": ""}, "src/b has no quick test"),
+        ):
             tree = Tree(**{**good, **change})
             found = listed.check(tree.top, ["tests/a/test_a.c"])[0]
             self.assertEqual([complaint in text for text in found], [True] if complaint else [])
@@ -289,10 +349,16 @@ class Listed(unittest.TestCase):
 
 class LogMembers(unittest.TestCase):
     def test_a_member_with_two_types_or_no_fixed_name_is_reported(self):
-        for call, complaint in (('log_warn("b, c", "n=%" PRIu64 " why=\\"a b\\"", f(1, 2))', None), ('log_info("b", "")', None),
-                                ('log_write(level, "b", "n=%016" PRIx64, 1)', "n is a number"), ('log_info("b", "n=%u%%", 1)', "n is a number"),
-                                ('log_error("b", "%s=%s", a, b)', "fixed names"), ('log_debug("b", pairs, 1)', "fixed names"),
-                                ('log_info("b", "node=%s", a)', "already has"), ('log_info("b", "n=%u n=%u", 1, 2)', "already has")):
+        for call, complaint in (
+            ('log_warn("b, c", "n=%" PRIu64 " why=\\"a b\\"", f(1, 2))', None),
+            ('log_info("b", "")', None),
+            ('log_write(level, "b", "n=%016" PRIx64, 1)', "n is a number"),
+            ('log_info("b", "n=%u%%", 1)', "n is a number"),
+            ('log_error("b", "%s=%s", a, b)', "fixed names"),
+            ('log_debug("b", pairs, 1)', "fixed names"),
+            ('log_info("b", "node=%s", a)', "already has"),
+            ('log_info("b", "n=%u n=%u", 1, 2)', "already has"),
+        ):
             tree = Tree(**{"src/a.c": f'log_info("a", "n=%d", 1);\n{call};\n'})
             found = log_members.check(tree.top)[0]
             self.assertEqual([complaint in one for one in found], [True] if complaint else [], (call, found))
@@ -306,10 +372,19 @@ class LmdbLayout(unittest.TestCase):
         return lmdb_layout.check(tree.top)[0]
 
     def test_only_one_folder_may_go_beyond_the_interface(self):
-        for line in ('#include "page_format.h"', "head = (void *)txn->txn;", "mdb_cursor_open(txn, 0, &cursor);",
-                     "mdb_stat(txn, 1, &stat);", "mdb_reader_list(env, parse, NULL);", "mincore(page, 1, &in);",
-                     "fallocate(fd, FALLOC_FL_PUNCH_HOLE, 0, 1);", 'opendir("/proc/self/fd");',
-                     'open("lock.mdb", O_RDWR);', 'dlsym(RTLD_NEXT, "fsync");', "pid_t getpid(void)"):
+        for line in (
+            '#include "page_format.h"',
+            "head = (void *)txn->txn;",
+            "mdb_cursor_open(txn, 0, &cursor);",
+            "mdb_stat(txn, 1, &stat);",
+            "mdb_reader_list(env, parse, NULL);",
+            "mincore(page, 1, &in);",
+            "fallocate(fd, FALLOC_FL_PUNCH_HOLE, 0, 1);",
+            'opendir("/proc/self/fd");',
+            'open("lock.mdb", O_RDWR);',
+            'dlsym(RTLD_NEXT, "fsync");',
+            "pid_t getpid(void)",
+        ):
             for path, count in ("lmdb_internals/a.c", 0), ("lmdb_internals/a.h", 1), ("lmdb/a.c", 1):
                 self.assertEqual(len(self.complaints(path, line + "\n")), count, (path, line))
 

@@ -1,4 +1,5 @@
 """What the structural checks share: which files there are, and how to strip comments and strings from C."""
+
 import os
 import re
 import sys
@@ -12,8 +13,9 @@ def files(top, folders, endings):
     for folder in folders:
         for where, subfolders, names in os.walk(os.path.join(top, folder)):
             subfolders[:] = sorted(s for s in subfolders if not s.startswith((".", "__")))
-            found += [os.path.relpath(os.path.join(where, name), top)
-                      for name in sorted(names) if name.endswith(endings)]
+            found += [
+                os.path.relpath(os.path.join(where, name), top) for name in sorted(names) if name.endswith(endings)
+            ]
     return found
 
 

@@ -9,6 +9,7 @@ The common headers of libraries must be included directly too, but a spare one i
 The check reads names with regular expressions, which is enough for code in our style.  It cannot see a name
 that a macro pastes together, so an include with a comment on its line is always kept.
 """
+
 import os
 import re
 import sys
@@ -55,8 +56,12 @@ class Source:
         self.includes = {match[1]: match[2] for match in INCLUDE.finditer(self.text)}
         self.opaque = set(re.findall(r"^(struct \w+);", self.code, re.M))
         self.declared = self.find_declared()
-        self.members = set(re.findall(r"(\w+)(?:\[[^\]]*\])*(?: : \d+)?[;,]|\(\*(\w+)\)", "".join(
-            re.findall(r"^(?:static const )?(?:struct|union)[ \w]*\{(.*?)^\}", self.code, re.M | re.S))))
+        self.members = set(
+            re.findall(
+                r"(\w+)(?:\[[^\]]*\])*(?: : \d+)?[;,]|\(\*(\w+)\)",
+                "".join(re.findall(r"^(?:static const )?(?:struct|union)[ \w]*\{(.*?)^\}", self.code, re.M | re.S)),
+            )
+        )
         self.members = {name for pair in self.members for name in pair}
         self.accessed = set(re.findall(r"(?:->|\.)([a-z_]\w*)", self.code))
         self.used = self.find_used()
@@ -86,12 +91,16 @@ class Source:
 
 class Tree:
     def __init__(self, top):
-        self.files = {path: Source(top, path) for path in sources.files(top, ("src", "include"), (".c", ".h"))
-                      if not GENERATED.search(path)}
+        self.files = {
+            path: Source(top, path)
+            for path in sources.files(top, ("src", "include"), (".c", ".h"))
+            if not GENERATED.search(path)
+        }
         self.layers = {path.split("/")[1] for path in self.files}
         self.visible = {layer: self.headers_for(includes.Rules(top, layer)) for layer in self.layers - {"holdfast"}}
-        self.included = {path: {self.resolve(include) for include in source.includes} - {None}
-                         for path, source in self.files.items()}
+        self.included = {
+            path: {self.resolve(include) for include in source.includes} - {None} for path, source in self.files.items()
+        }
 
     def resolve(self, include):
         """The path of an included header, or None if it is not one of the project's."""
@@ -121,7 +130,9 @@ class Tree:
         return None
 
     def headers_for(self, rules):
-        return [file for path, file in self.files.items() if path.endswith(".h") and rules.allows(path.split("/", 1)[1])]
+        return [
+            file for path, file in self.files.items() if path.endswith(".h") and rules.allows(path.split("/", 1)[1])
+        ]
 
     def members_of(self, source, headers):
         return source.members.union(*(self.files[path].members for path in headers))
@@ -139,7 +150,9 @@ class Tree:
                 continue
             for name in (header.declared & source.used) - private - source.opaque:
                 # A pointer to a struct needs no definition, until a member is used.
-                is_pointer = name.startswith("struct ") and not re.search(rf"(?<!extern const ){name}\b(?! \*)", source.code)
+                is_pointer = name.startswith("struct ") and not re.search(
+                    rf"(?<!extern const ){name}\b(?! \*)", source.code
+                )
                 uses_member = source.path.endswith(".c") and header.members & unknown_members
                 if header.path in reached or not is_pointer or uses_member:
                     declarers.setdefault(name, []).append(header.path)
@@ -160,15 +173,16 @@ class Tree:
 
     def wanted_includes(self, source):
         """Maps each include that the file should have to the rest of its line."""
-        wanted = {include: rest for include, rest in source.includes.items()
-                  if rest or self.resolve(include) is None}
+        wanted = {include: rest for include, rest in source.includes.items() if rest or self.resolve(include) is None}
         needed = self.needed(source)
         for path in needed:
             include = f"<{path.split('/', 1)[1]}>"
             wanted[include] = source.includes.get(include, "")
         own = self.own_header(source)
         for include, names in SYSTEM_NAMES.items():
-            if re.search(rf"(?<![\w.>])(?:{names})\b", source.code) and not (own and include in self.files[own].includes):
+            if re.search(rf"(?<![\w.>])(?:{names})\b", source.code) and not (
+                own and include in self.files[own].includes
+            ):
                 wanted.setdefault(include, "")
         inherited = {include for path in self.closure(needed) for include in self.files[path].includes}
         for include, names in BASIC_NAMES.items():
@@ -186,11 +200,14 @@ def rewritten(tree, source, wanted):
         group = 0 if is_own else 1 if tree.is_ours(include) else 2
         groups[group].append(f"#include {include}{rest}\n")
     block = "".join("".join(group) + "\n" for group in groups if group)
-    old = (re.search(r"(?:^#include .*\n+)+", source.text, re.M)
-           or re.search(r"(?<=_H\n\n)", source.text) or re.search(r"(?<=\*/\n)", source.text))
-    later = {match[1] for match in INCLUDE.finditer(source.text, old.end())} # conditional ones stay where they are
+    old = (
+        re.search(r"(?:^#include .*\n+)+", source.text, re.M)
+        or re.search(r"(?<=_H\n\n)", source.text)
+        or re.search(r"(?<=\*/\n)", source.text)
+    )
+    later = {match[1] for match in INCLUDE.finditer(source.text, old.end())}  # conditional ones stay where they are
     block = "".join(line for line in block.splitlines(True) if not any(include in line for include in later))
-    return source.text[:old.start()] + block + source.text[old.end():]
+    return source.text[: old.start()] + block + source.text[old.end() :]
 
 
 def check(top, fixes=False):
@@ -208,7 +225,7 @@ def check(top, fixes=False):
 
 if __name__ == "__main__":
     if sys.argv[1:] == ["--fix"]:
-        for _ in range(5): # a header's new includes change what its .c file needs
+        for _ in range(5):  # a header's new includes change what its .c file needs
             if not check(sources.TOP, fixes=True)[0]:
                 break
     found, checked = check(sources.TOP)

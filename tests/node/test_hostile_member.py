@@ -2,6 +2,7 @@
 crash, exceed their memory limit, or fail to restart.
 
 HOLDFAST_HOSTILE_FRAMES: the length of each attack (5,000); HOLDFAST_SEED repeats one."""
+
 import os
 import subprocess
 import tempfile
@@ -44,8 +45,14 @@ class HostileMember(unittest.TestCase):
         hostile.stop()
         memory = Memory(honest)
         memory.start()
-        ran = subprocess.run([HOSTILE, hostile.data, str(FRAMES), str(SEED), *flags], timeout=HANG_S + FRAMES // 100,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        ran = subprocess.run(
+            [HOSTILE, hostile.data, str(FRAMES), str(SEED), *flags],
+            timeout=HANG_S + FRAMES // 100,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
         memory.stopping = True
         print(ran.stdout, f"memory at most {memory.peak / MIB:.0f} MiB", sep="")
         self.assertEqual(ran.returncode, 0, ran.stdout)
@@ -84,7 +91,9 @@ class HostileMember(unittest.TestCase):
             self.restart(honest)
             cluster.nodes[-1].start()
             cluster.wait_ready()
-            for node in cluster.nodes: # a node suspected of divergence serves again once a majority has compared digests
+            for (
+                node
+            ) in cluster.nodes:  # a node suspected of divergence serves again once a majority has compared digests
                 wait_for(f"{node.name} serves", lambda node=node: self.serves(node))
             load.verify(self)
 
@@ -95,8 +104,10 @@ class HostileMember(unittest.TestCase):
             for i in range(50):
                 leader.put(f"key{i}", b"value")
             honest = self.attack(cluster, "--lies")
-            for node in honest: # what it commits may remove a member
-                self.assertTrue(node.running() or self.was_removed(node), f"{node.name} has ended: {node.process.poll()}")
+            for node in honest:  # what it commits may remove a member
+                self.assertTrue(
+                    node.running() or self.was_removed(node), f"{node.name} has ended: {node.process.poll()}"
+                )
             self.restart([node for node in honest if node.running()], may_be_removed=True)
 
     def test_a_hostile_member_with_the_cluster_key_crashes_no_node(self):

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A second process starts on a copy of a member's data directory, as on a cloned machine.  Exactly one of the two
 continues, and the two never both count."""
+
 import os
 import shutil
 import unittest
@@ -27,6 +28,7 @@ class Copies(unittest.TestCase):
             copy.start(f"--data-dir={folder}", f"--raft-listen=127.0.0.1:{port}", "--peers=", f"--join={others}")
             self.addCleanup(copy.kill)
             return copy
+
         return start
 
     def expect_stop(self, node):
@@ -85,7 +87,7 @@ class Copies(unittest.TestCase):
             start_copy = self.copy_of(original, keeps_address=False)
             self.check_serves(original.start())
             self.check_serves(cluster.nodes[1])
-            for _ in range(3): # each start raises the term in the copy's directory
+            for _ in range(3):  # each start raises the term in the copy's directory
                 self.expect_stop(start_copy())
             self.check_serves(original)
 
@@ -95,7 +97,7 @@ class Copies(unittest.TestCase):
             self.assertEqual(original.stop(), 0)
             start_copy = self.copy_of(original, keeps_address=False)
             wait_for("it has started", original.start().status)
-            original.pause() # before any new entry, which would expose the copy as an old one
+            original.pause()  # before any new entry, which would expose the copy as an old one
             copy = start_copy()
             wait_for("the copy has a leader", lambda: (copy.status() or {}).get("leader"))
             self.check_serves(copy)

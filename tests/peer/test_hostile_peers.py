@@ -1,9 +1,10 @@
 """Garbage and replayed messages on the raft port must barely affect a well-behaved client.
 
 HOLDFAST_HOSTILE_SECONDS: the length of each attack (2)."""
+
+import json
 import multiprocessing
 import os
-import json
 import random
 import socket
 import struct
@@ -13,14 +14,34 @@ import unittest
 from support import ram_disk
 from support.chaos_cluster import ChaosCluster, seeded
 from support.cluster import HANG_S, SANITIZED, SEED, env_int, main, wait_for
-from support.hostile import ATTACKED, MIB, Bystander, dial, drain, many, private_bytes, push, response_statuses, send_raw
+from support.hostile import (
+    ATTACKED,
+    MIB,
+    Bystander,
+    dial,
+    drain,
+    many,
+    private_bytes,
+    push,
+    response_statuses,
+    send_raw,
+)
 from support.load import Load
-from support.peer_protocol import (BODY_MAX, Body, checksum, damaged, exchange, handshake, recorded,
-                                   shuffled_for_ever, streamed)
+from support.peer_protocol import (
+    BODY_MAX,
+    Body,
+    checksum,
+    damaged,
+    exchange,
+    handshake,
+    recorded,
+    shuffled_for_ever,
+    streamed,
+)
 
 SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
-PAUSE_S = 0.001 # between replayed bodies; any faster, and the attack itself would use up the CPUs
-LINES_MAX = 100 # log lines that an attack of any length may cause
+PAUSE_S = 0.001  # between replayed bodies; any faster, and the attack itself would use up the CPUs
+LINES_MAX = 100  # log lines that an attack of any length may cause
 
 setUpModule = ram_disk.use_in_module
 
@@ -61,7 +82,7 @@ class Peers(unittest.TestCase):
         cls.cluster.network.command(f"record {cls.folder}")
         cls.cluster.start()
         cls.cluster.wait_ready()
-        with Load(cls.cluster, writers=4) as load: # produces entries, forwarded writes and reads
+        with Load(cls.cluster, writers=4) as load:  # produces entries, forwarded writes and reads
             load.wait_progress(200)
         cls.cluster.network.command("record")
         cls.exchanges = recorded(cls.folder)
@@ -89,8 +110,7 @@ class Peers(unittest.TestCase):
             if node.request("GET", "/readyz").status != 200:
                 return False
         members = self.leader.request("GET", "/cluster/info").json()["members"]
-        return len(members) == 3 and all(each["self"] or (each["last_contact_ms"] or 9999) < 1000
-                                         for each in members)
+        return len(members) == 3 and all(each["self"] or (each["last_contact_ms"] or 9999) < 1000 for each in members)
 
     def watch(self, name, connections=0):
         return self.bystander.watch(self, name, SECONDS, connections)
@@ -111,9 +131,18 @@ class Peers(unittest.TestCase):
                     responses = send_raw(self.port, exchange(path, body, headers=address))
                     with self.subTest(name):
                         self.assertEqual(len(responses), 1, responses)
-                        self.assertIn(responses[0], (200, 409) if name in (
-                            "a body cut short", "a frame of another kind", "more frames than there are",
-                            "bytes behind the last frame") else (409,))
+                        self.assertIn(
+                            responses[0],
+                            (200, 409)
+                            if name
+                            in (
+                                "a body cut short",
+                                "a frame of another kind",
+                                "more frames than there are",
+                                "bytes behind the last frame",
+                            )
+                            else (409,),
+                        )
 
     def test_a_forward_for_a_future_term_does_not_silence_its_sender(self):
         """A report whose kind was changed reads like this."""
@@ -133,9 +162,16 @@ class Peers(unittest.TestCase):
             with socket.create_server(("127.0.0.1", 0)) as server, dial(self.port) as connection:
                 server.settimeout(HANG_S)
                 head = good.signed(sender=random.getrandbits(62) | 1, n_frames=0, frames=b"")
-                connection.sendall(exchange(b"/raft/control", head, headers=(
-                    b"Connection: Upgrade\r\nUpgrade: holdfast\r\nHoldfast-Raft-Addr: 127.0.0.1:%d\r\n"
-                    % server.getsockname()[1])))
+                connection.sendall(
+                    exchange(
+                        b"/raft/control",
+                        head,
+                        headers=(
+                            b"Connection: Upgrade\r\nUpgrade: holdfast\r\nHoldfast-Raft-Addr: 127.0.0.1:%d\r\n"
+                            % server.getsockname()[1]
+                        ),
+                    )
+                )
                 caller, _ = server.accept()
                 caller.recv(4096)
                 why = f"{word} by a non-member"
@@ -156,8 +192,14 @@ class Peers(unittest.TestCase):
             until = time.monotonic() + SECONDS
             while time.monotonic() < until:
                 _, body = rng.choice(damaged(to_leader, rng))
-                endings = [streamed(body), streamed(body)[:rng.randrange(1, 60)], rng.randbytes(500), b"\0" * 4000,
-                           struct.pack("<I", BODY_MAX + 1), streamed(rng.choice(to_leader)) * 3]
+                endings = [
+                    streamed(body),
+                    streamed(body)[: rng.randrange(1, 60)],
+                    rng.randbytes(500),
+                    b"\0" * 4000,
+                    struct.pack("<I", BODY_MAX + 1),
+                    streamed(rng.choice(to_leader)) * 3,
+                ]
                 with dial(self.port) as connection:
                     connection.sendall(handshake(b"/raft/bulk", rng.choice(to_leader)))
                     self.assertEqual(connection.recv(12), b"HTTP/1.1 101")
@@ -165,8 +207,9 @@ class Peers(unittest.TestCase):
 
     def test_a_flood_of_pings_is_tolerated(self):
         """A ping is four zero bytes, so one read may hold a quarter of a million."""
-        to_leader = next(body for receiver, _, body in self.exchanges
-                         if receiver == self.cluster.nodes.index(self.leader))
+        to_leader = next(
+            body for receiver, _, body in self.exchanges if receiver == self.cluster.nodes.index(self.leader)
+        )
         with self.watch("pings"), dial(self.port) as connection:
             connection.sendall(handshake(b"/raft/bulk", to_leader))
             self.assertEqual(connection.recv(12), b"HTTP/1.1 101")
@@ -175,8 +218,9 @@ class Peers(unittest.TestCase):
 
     def test_half_sent_bodies_on_peer_streams_are_tolerated(self):
         """Many streams claim to be one member, each with an almost complete large body."""
-        to_leader = next(body for receiver, _, body in self.exchanges
-                         if receiver == self.cluster.nodes.index(self.leader))
+        to_leader = next(
+            body for receiver, _, body in self.exchanges if receiver == self.cluster.nodes.index(self.leader)
+        )
         pid, block = self.leader.process.pid, bytes(65536)
         before, peak = private_bytes(pid), 0
         with many(self.port, 40) as connections:
@@ -201,7 +245,7 @@ class Peers(unittest.TestCase):
             while time.monotonic() < until:
                 data = rng.randbytes(rng.randrange(1, 3000))
                 if rng.random() < 0.3:
-                    data = exchange(b"/raft/bulk", data)[:rng.randrange(1, 200)]
+                    data = exchange(b"/raft/bulk", data)[: rng.randrange(1, 200)]
                 responses = send_raw(self.port, data)
                 self.assertIn(responses, ([], [400], [409], [414], [431]), data[:40])
             for path, method, status in ((b"/kv/a", b"POST", 404), (b"/raft/bulk", b"PUT", 405)):
@@ -215,7 +259,7 @@ class Peers(unittest.TestCase):
                 connection.sendall(exchange(b"/raft/bulk", b"", BODY_MAX + 1))
                 self.assertEqual(response_statuses(drain(connection)), [413])
             self.assertEqual(send_raw(self.port, exchange(b"/raft/bulk", block * (BODY_MAX // len(block)))), [409])
-            with many(self.port, 40) as connections: # nearly whole, and together too much
+            with many(self.port, 40) as connections:  # nearly whole, and together too much
                 for connection in connections:
                     push(connection, exchange(b"/raft/bulk", b"", BODY_MAX))
                 for _ in range(BODY_MAX // len(block) - 1):
@@ -234,16 +278,20 @@ class Peers(unittest.TestCase):
                 if other is not follower:
                     self.cluster.network.drop(follower, other)
                     self.cluster.network.drop(other, follower)
-            wait_for("a write succeeds despite the connections", lambda: follower.put(
-                "through", b"1", "?timeout=1s").status == 200)
+            wait_for(
+                "a write succeeds despite the connections",
+                lambda: follower.put("through", b"1", "?timeout=1s").status == 200,
+            )
             wait_for("the peers have reconnected", self.is_healthy)
 
     def test_replayed_peer_messages_are_tolerated(self):
         """Messages replayed in any order under load neither lose nor duplicate a write."""
         ports = [node.raft_port for node in self.cluster.nodes]
         stopping = multiprocessing.Event()
-        replayers = [multiprocessing.Process(target=replay, daemon=True,
-                                             args=(ports, self.exchanges, SEED + i, stopping)) for i in range(2)]
+        replayers = [
+            multiprocessing.Process(target=replay, daemon=True, args=(ports, self.exchanges, SEED + i, stopping))
+            for i in range(2)
+        ]
         counts = {f"counter{i}": 0 for i in range(4)}
         for each in replayers:
             each.start()

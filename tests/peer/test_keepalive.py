@@ -2,6 +2,7 @@
 
 The kernel takes half a minute to give up a connection, so all scenes start together, each on nodes of its own.
 The test's own sockets send no keepalives."""
+
 import asyncio
 import base64
 import contextlib
@@ -18,8 +19,8 @@ from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Response, holdfast,
 from support.commands import Program, backup
 
 FORGET_S, SILENCE_S = 12, 30
-CLOSED_S = 2 * SILENCE_S # ends before a node's idle timeout of two minutes closes the connections anyway
-REQUEST_S = 20 # ends before the kernel gives up a forgotten connection
+CLOSED_S = 2 * SILENCE_S  # ends before a node's idle timeout of two minutes closes the connections anyway
+REQUEST_S = 20  # ends before the kernel gives up a forgotten connection
 SNAPSHOT = g.Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 LARGE_VALUES, TCP_RTO_MAX_MS = 4, 44
 
@@ -28,7 +29,9 @@ setUpModule = ram_disk.use_in_module
 
 def connections(inside=(), to=None):
     """The local and remote addresses of the established connections in a namespace."""
-    listed = subprocess.check_output([*inside, "ss", "-Htn", "state", "established", *(["dst", to.host] if to else [])], text=True)
+    listed = subprocess.check_output(
+        [*inside, "ss", "-Htn", "state", "established", *(["dst", to.host] if to else [])], text=True
+    )
     return {tuple(line.split()[2:4]) for line in listed.splitlines()}
 
 
@@ -76,7 +79,7 @@ class Clients:
         http = self.send("POST", "/v3/watch", json.dumps({"create_request": {"key": base64.b64encode(key).decode()}}))
         try:
             http.sock.setsockopt(socket.IPPROTO_TCP, TCP_RTO_MAX_MS, 120_000)
-        except OSError: # on an older kernel, a client that does not read must keep its connection alive itself
+        except OSError:  # on an older kernel, a client that does not read must keep its connection alive itself
             if key == b"large":
                 http.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 5)
                 http.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -123,9 +126,15 @@ class Keepalive(unittest.TestCase):
         cls.locker = Program(os.environ, PROGRAM, "lock", f"--endpoints={node.url}", "--ttl=1h", "lock", "--", "true")
         cls.addClassCleanup(cls.locker.end)
         wait_for("holdfast lock waits", lambda: lock_keys(node) == 2)
-        cls.shell = cls.enterClassContext(subprocess.Popen(
-            [PROGRAM, "shell", f"--endpoints={node.url}", "--only-endpoints", f"--timeout={REQUEST_S}s"],
-            stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True, bufsize=1))
+        cls.shell = cls.enterClassContext(
+            subprocess.Popen(
+                [PROGRAM, "shell", f"--endpoints={node.url}", "--only-endpoints", f"--timeout={REQUEST_S}s"],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.DEVNULL,
+                text=True,
+                bufsize=1,
+            )
+        )
         cls.shell.stdin.write("put shell before\n")
         wait_for("the shell has written", lambda: node.get("shell").status == 200)
         cls.writer, cls.waiter, idle = (cls.enterClassContext(node.client(timeout=REQUEST_S)) for _ in range(3))
@@ -137,11 +146,17 @@ class Keepalive(unittest.TestCase):
 
     def wait_closed(self, node):
         self.assertTrue(self.before[node])
-        wait_for("the node closes its connections", lambda: not self.before[node] & connections(node.inside),
-                 seconds=CLOSED_S, every=1)
+        wait_for(
+            "the node closes its connections",
+            lambda: not self.before[node] & connections(node.inside),
+            seconds=CLOSED_S,
+            every=1,
+        )
 
     def test_a_forgotten_pooled_connection_costs_no_request(self):
-        time.sleep(max(0, self.forgotten_at + 3 - time.monotonic())) # the clients trust a connection that was just used
+        time.sleep(
+            max(0, self.forgotten_at + 3 - time.monotonic())
+        )  # the clients trust a connection that was just used
         with self.waiter.lock("free", wait=1):
             pass
         self.shell.stdin.write("put shell after\n")

@@ -1,4 +1,5 @@
 """Links that carry heartbeats, but lose large packets.  Needs root."""
+
 import contextlib
 import unittest
 
@@ -49,13 +50,18 @@ class LargePackets(unittest.TestCase):
                 wait_probe(member, "/readyz")
                 link.size_limit = len(LARGE) - 1
                 self.assertEqual(leader.put("key", LARGE).status, 200)
-                wait_for("the member is not ready", lambda: b"[-]link blocked" in member.request("GET", "/readyz").body,
-                         every=0.2)
+                wait_for(
+                    "the member is not ready",
+                    lambda: b"[-]link blocked" in member.request("GET", "/readyz").body,
+                    every=0.2,
+                )
                 self.assertEqual(leader.request("GET", "/readyz").status, 200)
                 problems = doctor_problems(leader)
-                self.assertRegex(problems, f"the link from {leader.name} to {member.name} carries heartbeats, but no entries.* MTU")
+                self.assertRegex(
+                    problems, f"the link from {leader.name} to {member.name} carries heartbeats, but no entries.* MTU"
+                )
                 self.assertNotIn("disk", problems)
-                link.size_limit = None # the connections that have stalled stay so
+                link.size_limit = None  # the connections that have stalled stay so
                 wait_probe(member, "/readyz")
                 cluster.wait_applied()
 

@@ -1,4 +1,5 @@
 """A cluster works if, of each pair of members, either one can dial the other."""
+
 import contextlib
 import re
 import shutil
@@ -26,8 +27,11 @@ def new_cluster(n, security, *extra):
 
 def certificate(cluster, name, host):
     cluster.make("cert", "issue", name, host)
-    return [f"--peer-cert={cluster.path(name + '.crt')}", f"--peer-key={cluster.path(name + '.key')}",
-            f"--peer-ca={cluster.path('ca.crt')}"]
+    return [
+        f"--peer-cert={cluster.path(name + '.crt')}",
+        f"--peer-key={cluster.path(name + '.key')}",
+        f"--peer-ca={cluster.path('ca.crt')}",
+    ]
 
 
 @contextlib.contextmanager
@@ -64,8 +68,14 @@ class OneWay(unittest.TestCase):
         installed = follower.log().count("installed a snapshot")
         missed = leader.status()["log_last_index"] + 1
         ask(leader, "PUT", "/kv/large", {"value": leader.name * 100_000})
-        wait_for("the log is compacted", lambda: leader.put("small", b"") and all(
-            node.status()["log_first_index"] > missed + 10 for node in cluster.running()), every=0.01)
+        wait_for(
+            "the log is compacted",
+            lambda: (
+                leader.put("small", b"")
+                and all(node.status()["log_first_index"] > missed + 10 for node in cluster.running())
+            ),
+            every=0.01,
+        )
         follower.start()
         wait_for("it installs a snapshot", lambda: follower.log().count("installed a snapshot") > installed)
         self.check_serves(follower)
@@ -93,8 +103,10 @@ class OneWay(unittest.TestCase):
         block(dialled, [hidden], cluster.ports.take())
         with cluster:
             cluster.wait_announced()
-            wait_for("both lanes are open in both directions", lambda: hidden.put("a", b"") and dialled.put("b", b"")
-                     and len(callers(dialled)) == 4)
+            wait_for(
+                "both lanes are open in both directions",
+                lambda: hidden.put("a", b"") and dialled.put("b", b"") and len(callers(dialled)) == 4,
+            )
             cluster.make("keygen", "--add", "key")
             before, losses = callers(dialled), dialled.log().count("peer unreachable")
             with Load(cluster, writers=2, pause=0.02) as load:
@@ -138,9 +150,14 @@ class OneWay(unittest.TestCase):
             wiped.kill()
             shutil.rmtree(wiped.data)
             wiped.start()
-            problems = wait_for("doctor names the cause", lambda: re.fullmatch(
-                f"problem +{wiped.name}: came back with another data directory.* (--join=.* --replace=[^ ]*) .*\n",
-                doctor_problems(others[0])), every=0.2)
+            problems = wait_for(
+                "doctor names the cause",
+                lambda: re.fullmatch(
+                    f"problem +{wiped.name}: came back with another data directory.* (--join=.* --replace=[^ ]*) .*\n",
+                    doctor_problems(others[0]),
+                ),
+                every=0.2,
+            )
             wiped.kill()
             shutil.rmtree(wiped.data)
             wiped.start("--peers=", *problems[1].split())
@@ -182,15 +199,22 @@ class OneWay(unittest.TestCase):
 
         def send(method, path, body=None, **headers):
             with contextlib.suppress(ConnectionRefusedError), contextlib.closing(Connection(joiner.raft_port)) as to:
-                return to.request(method, path, body, {f"Holdfast-{name.replace('_', '-')}": value
-                                                       for name, value in headers.items()})
+                return to.request(
+                    method, path, body, {f"Holdfast-{name.replace('_', '-')}": value for name, value in headers.items()}
+                )
             return None
+
         with cluster:
             self.assertEqual(wait_for("it listens", lambda: send("GET", "/raft/whois")).status, 503)
             self.assertEqual(send("GET", "/raft/whois", Raft_Addr="127.0.0.1:1").status, 503)
             nonce = send("GET", "/raft/whois", Raft_Addr=member.raft_addr).json()["nonce"]
-            for headers in ({}, {"Nonce": nonce}, {"Nonce": nonce, "Status": "2" * 100}, {"Status": "200"},
-                            {"Nonce": f"{int(nonce, 16) ^ 1:016x}", "Status": "200"}):
+            for headers in (
+                {},
+                {"Nonce": nonce},
+                {"Nonce": nonce, "Status": "2" * 100},
+                {"Status": "200"},
+                {"Nonce": f"{int(nonce, 16) ^ 1:016x}", "Status": "200"},
+            ):
                 self.assertEqual(send("POST", "/raft/answer", b"{}", **headers).status, 503)
             for status, body in ("abc", b"\xff" * 1000), ("-11", b""), ("503", b'{"error":7}'):
                 self.assertEqual(send("POST", "/raft/answer", body, Nonce=nonce, Status=status).status, 200)

@@ -1,4 +1,5 @@
 """Nodes authenticate each other by a cluster key or by certificates."""
+
 import os
 import re
 import shutil
@@ -22,8 +23,11 @@ def by_key(node):
 
 
 def by_certificate(node):
-    return [f"--peer-cert={node.file('node.crt')}", f"--peer-key={node.file('node.key')}",
-            f"--peer-ca={node.file('ca.crt')}"]
+    return [
+        f"--peer-cert={node.file('node.crt')}",
+        f"--peer-key={node.file('node.key')}",
+        f"--peer-ca={node.file('ca.crt')}",
+    ]
 
 
 def keyed(n=3, *extra, environment=None):
@@ -45,8 +49,10 @@ def certified(n=3, *extra, environment=None):
 class Rotation(unittest.TestCase):
     def check_undisturbed(self, cluster, steps):
         """No write fails, the leader stays, and no node loses a peer even for a moment."""
+
         def losses():
             return [line for node in cluster.nodes for line in node.log().splitlines() if "peer unreachable" in line]
+
         leader = cluster.wait_announced()
         at_start = losses()
         with Load(cluster, writers=3, pause=0.002) as load:
@@ -60,13 +66,14 @@ class Rotation(unittest.TestCase):
 
     def test_the_cluster_key_rotates_under_load(self):
         with keyed(environment=PATIENT) as cluster:
+
             def add():
                 cluster.make("keygen", "--add", "cluster.key")
                 cluster.distribute("cluster.key")
 
             def use_everywhere():
                 """A node whose first key was refused by another one tries it again after about eleven seconds."""
-                time.sleep(20) # as docs/operations/rotate-keys.md says
+                time.sleep(20)  # as docs/operations/rotate-keys.md says
 
             def remove():
                 with open(cluster.path("cluster.key"), "r+", encoding="utf-8") as file:
@@ -75,6 +82,7 @@ class Rotation(unittest.TestCase):
                     file.write(new)
                     file.truncate()
                 cluster.distribute("cluster.key")
+
             self.check_undisturbed(cluster, [add, use_everywhere, remove])
 
     def test_certificates_and_their_ca_rotate_under_load(self):
@@ -99,6 +107,7 @@ class Rotation(unittest.TestCase):
             def forget_the_old():
                 shutil.copy(cluster.path("new/ca.crt"), cluster.path("ca.crt"))
                 cluster.distribute("ca.crt")
+
             os.mkdir(cluster.path("new"))
             cluster.make("cert", "init", "new")
             cluster.make("cert", "issue", "--dir=new", "node", "127.0.0.1")
@@ -113,9 +122,14 @@ class Joining(unittest.TestCase):
                 db.put(f"k{i}", b"x" * 1000)
         first = cluster.nodes[0].raft_addr
         for expected_text, flags in bad.items():
-            code, output = failed_start("--id=outsider", f"--raft-addr=127.0.0.1:{cluster.ports.take()}",
-                                       f"--http-addr=127.0.0.1:{cluster.ports.take()}", f"--join={first}",
-                                       f"--data-dir={cluster.directory}/outsiders", *flags)
+            code, output = failed_start(
+                "--id=outsider",
+                f"--raft-addr=127.0.0.1:{cluster.ports.take()}",
+                f"--http-addr=127.0.0.1:{cluster.ports.take()}",
+                f"--join={first}",
+                f"--data-dir={cluster.directory}/outsiders",
+                *flags,
+            )
             self.assertEqual(code, 2, output)
             self.assertIn(expected_text, output)
         joiner = Joiner(cluster, "node4", *good)
@@ -143,10 +157,16 @@ class Joining(unittest.TestCase):
         with certified(3, "--log-keep=10", "--flush-interval=50ms") as cluster:
             cluster.make("cert", "issue", "elsewhere", "db9.example")
             path = cluster.path
-            wrong = [f"--peer-cert={path('elsewhere.crt')}", f"--peer-key={path('elsewhere.key')}",
-                     f"--peer-ca={path('ca.crt')}"]
-            self.check_joining(cluster, by_certificate(cluster.nodes[0]), {
-                "--cluster-key-file=FILE": [], "holdfast cert issue outsider 127.0.0.1": wrong})
+            wrong = [
+                f"--peer-cert={path('elsewhere.crt')}",
+                f"--peer-key={path('elsewhere.key')}",
+                f"--peer-ca={path('ca.crt')}",
+            ]
+            self.check_joining(
+                cluster,
+                by_certificate(cluster.nodes[0]),
+                {"--cluster-key-file=FILE": [], "holdfast cert issue outsider 127.0.0.1": wrong},
+            )
 
     def test_the_raft_port_refuses_unauthenticated_connections(self):
         with keyed() as cluster:
@@ -157,8 +177,7 @@ class Joining(unittest.TestCase):
                     self.assertIn(b"tls_required", plain.recv(1000))
                 context = ssl.create_default_context()
                 context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-                with socket.create_connection(("127.0.0.1", node.raft_port)) as plain, \
-                        self.assertRaises(ssl.SSLError):
+                with socket.create_connection(("127.0.0.1", node.raft_port)) as plain, self.assertRaises(ssl.SSLError):
                     context.wrap_socket(plain).do_handshake()
 
 
@@ -167,8 +186,13 @@ class Exposed(unittest.TestCase):
         cluster = SecureCluster(0, by_key)
         self.addCleanup(cluster.close)
         port = cluster.ports.take()
-        base = ["--id=db1", "--http-addr=192.0.2.7:8001", f"--raft-addr=127.0.0.1:{port}",
-                f"--raft-listen=0.0.0.0:{port}", f"--data-dir={cluster.directory}"]
+        base = [
+            "--id=db1",
+            "--http-addr=192.0.2.7:8001",
+            f"--raft-addr=127.0.0.1:{port}",
+            f"--raft-listen=0.0.0.0:{port}",
+            f"--data-dir={cluster.directory}",
+        ]
         code, output = failed_start(*base)
         self.assertEqual(code, 2)
         self.assertIn("--insecure", output)

@@ -1,6 +1,7 @@
 """A follower behind a long or thin link connects, and catches up without anything being sent twice.
 
 HOLDFAST_THIN_MB: megabytes to catch up on at 2 Mbit/s (1; 8 in the long form)."""
+
 import contextlib
 import os
 import unittest
@@ -63,12 +64,22 @@ class SlowLinks(unittest.TestCase):
         self.check_entries(THIN_MB, 250_000)
 
     def test_no_part_of_a_snapshot_is_requested_twice_at_2_mbit(self):
-        with member_behind_link("--log-keep=10", "--flush-interval=100ms", "--history-size=0") as (leader, member, link):
+        with member_behind_link("--log-keep=10", "--flush-interval=100ms", "--history-size=0") as (
+            leader,
+            member,
+            link,
+        ):
             link.bytes_per_second = 250_000
             missed = leader.status()["log_last_index"] + 1
             write(leader, THIN_MB + 0.5)
-            wait_for("the log is compacted", lambda: leader.put("small", b"") and all(
-                node.status()["log_first_index"] > missed + 10 for node in leader.cluster.running()), every=0)
+            wait_for(
+                "the log is compacted",
+                lambda: (
+                    leader.put("small", b"")
+                    and all(node.status()["log_first_index"] > missed + 10 for node in leader.cluster.running())
+                ),
+                every=0,
+            )
             catch_up(member, link)
             self.assertIn("installed a snapshot", member.log())
             self.assertEqual(member.request("GET", "/stats").json()["snapshots"]["parts_repeated"], 0)

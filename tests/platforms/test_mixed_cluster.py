@@ -1,6 +1,7 @@
 """Nodes of two processors form one cluster, and read each other's snapshots and backups.
 
 scripts/check --arm64 runs this: the build folder has the program for arm64, and HOLDFAST names the native one."""
+
 import os
 import random
 import subprocess
@@ -13,8 +14,10 @@ from support.members import Joiner, lead, wait_members
 NATIVE = [PROGRAM]
 EMULATED = ["qemu-aarch64", os.path.join(os.environ["top_builddir"], "holdfast")]
 # Bytes above 127, because char is unsigned on arm64; long keys; values in one part and in several.
-CONTENTS = {b"k/" + random.Random(size).randbytes(min(size, 1000)): random.Random(size).randbytes(size)
-            for size in (*range(40), 600, 2100, 4096, 70_000, 500_000)}
+CONTENTS = {
+    b"k/" + random.Random(size).randbytes(min(size, 1000)): random.Random(size).randbytes(size)
+    for size in (*range(40), 600, 2100, 4096, 70_000, 500_000)
+}
 
 setUpModule = ram_disk.use_in_module
 
@@ -45,8 +48,10 @@ class Mixed(unittest.TestCase):
         cluster, first = self.cluster_of_one()
         start(sender, first)
         self.write(cluster.wait_ready())
-        wait_for("the log has dropped its first entries",
-                 lambda: first.put("more", b"") and first.status()["log_first_index"] > len(CONTENTS))
+        wait_for(
+            "the log has dropped its first entries",
+            lambda: first.put("more", b"") and first.status()["log_first_index"] > len(CONTENTS),
+        )
         second = start(receiver, Joiner(cluster, "node2"))
         cluster.nodes.append(second)
         wait_members(cluster, ["node1", "node2"])

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""The program of scripts/static needs nothing from the system that it runs on, and comes with its checksum and licences.
+"""The program of scripts/static needs nothing from the system that it runs on, and comes with its checksum and
+licences.
 
 scripts/check --static runs this as root: HOLDFAST_STATIC names the program."""
+
 import os
 import pathlib
 import re
@@ -16,8 +18,9 @@ RELEASE = pathlib.Path(os.environ["HOLDFAST_STATIC"]).parent
 
 
 def run(*command, **options):
-    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          timeout=HANG_S, check=False, **options)
+    return subprocess.run(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=HANG_S, check=False, **options
+    )
 
 
 class Commands(unittest.TestCase):
@@ -30,8 +33,9 @@ class Commands(unittest.TestCase):
 class Release(Commands):
     def test_each_file_has_a_checksum(self):
         checked = re.findall(r"(?m)^(.*): OK$", self.succeeds("sha256sum", "-c", "SHA256SUMS", cwd=RELEASE))
-        self.assertCountEqual([*checked, "SHA256SUMS"],
-                              [str(path.relative_to(RELEASE)) for path in RELEASE.rglob("*") if path.is_file()])
+        self.assertCountEqual(
+            [*checked, "SHA256SUMS"], [str(path.relative_to(RELEASE)) for path in RELEASE.rglob("*") if path.is_file()]
+        )
 
     def test_each_library_has_its_licence(self):
         names = set(re.findall(r"(?m)^(\S+) +\d\S* +\S", (RELEASE / "LIBRARIES").read_text().split("\n\n")[1]))
@@ -54,8 +58,15 @@ class EmptyRoot(Commands):
         (self.root / path).write_text(text)
 
     def serve(self, host, *flags):
-        self.node.launch([*self.program, "server", f"--http-addr={host}:{self.node.http_port}",
-                          f"--raft-addr={host}:{self.node.raft_port}", *flags])
+        self.node.launch(
+            [
+                *self.program,
+                "server",
+                f"--http-addr={host}:{self.node.http_port}",
+                f"--raft-addr={host}:{self.node.raft_port}",
+                *flags,
+            ]
+        )
         wait_for("the node leads", lambda: "became leader" in self.node.log() or not self.node.running())
         self.assertTrue(self.node.running(), self.node.log())
 
@@ -86,16 +97,33 @@ class EmptyRoot(Commands):
 @unittest.skipUnless(shutil.which("podman") and shutil.which("runc"), "podman or runc is not installed")
 class Image(Commands):
     def test_the_image_of_the_containerfile_serves(self):
-        folder = self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")) # podman needs a short path
+        folder = self.enterContext(tempfile.TemporaryDirectory(dir="/tmp"))  # podman needs a short path
         # crun, podman's default, refuses machines that still have cgroups of version 1.
-        podman = ["podman", f"--root={folder}/root", f"--runroot={folder}/run", "--storage-driver=vfs",
-                  "--cgroup-manager=cgroupfs", "--events-backend=none", "--runtime=runc"]
+        podman = [
+            "podman",
+            f"--root={folder}/root",
+            f"--runroot={folder}/run",
+            "--storage-driver=vfs",
+            "--cgroup-manager=cgroupfs",
+            "--events-backend=none",
+            "--runtime=runc",
+        ]
         start = [*podman, "run", "--rm", "--network=none", "--ulimit=nofile=1024:1024", "--ulimit=nproc=1024:1024"]
         self.succeeds(*podman, "build", "-t", "holdfast", "-f", f"{TOP}/deploy/kubernetes/Containerfile", RELEASE)
         self.addCleanup(run, *podman, "rm", "--force", "--ignore", "node")
         self.succeeds(*start, "--detach", "--name=node", "holdfast")
         self.succeeds(*podman, "exec", "node", "holdfast", "put", "greeting", "hello", "--timeout=60s")
-        self.succeeds(*podman, "exec", "--interactive", "node", "holdfast", "import", "--partial", "-", input='{"key":"a","value":"b"}\n')
+        self.succeeds(
+            *podman,
+            "exec",
+            "--interactive",
+            "node",
+            "holdfast",
+            "import",
+            "--partial",
+            "-",
+            input='{"key":"a","value":"b"}\n',
+        )
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """scripts/check fails whenever it should.  Its functions run a small project with Automake's real test harness."""
+
 import os
 import subprocess
 import tempfile
@@ -10,7 +11,7 @@ TOP = Path(__file__).resolve().parents[2]
 PROJECT = {
     "configure.ac": "AC_INIT([a], [1])\nAM_INIT_AUTOMAKE([foreign])\nAC_CONFIG_FILES([Makefile])\nAC_OUTPUT\n",
     "Makefile.am": "TESTS =\nTEST_EXTENSIONS = .sh\nSH_LOG_COMPILER = sh\n"
-                   "test-programs:\n\t$(BUILD)\nlist-TESTS:\n\techo $(TESTS)\n",
+    "test-programs:\n\t$(BUILD)\nlist-TESTS:\n\techo $(TESTS)\n",
     "passes.sh": "true",
     "fails.sh": "echo 'AssertionError: 1 != 2'; exit 1",
     "fails_in_a_thread.sh": "python3 -c 'import threading; threading.Thread(target=lambda: 1 / 0).start()'",
@@ -27,26 +28,41 @@ class Check(unittest.TestCase):
         cls.folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="holdfast-test-")))
         for name, text in PROJECT.items():
             (cls.folder / name).write_text(text)
-        subprocess.run("autoreconf --install && ./configure", shell=True, cwd=cls.folder, capture_output=True, check=True)
+        subprocess.run(
+            "autoreconf --install && ./configure", shell=True, cwd=cls.folder, capture_output=True, check=True
+        )
 
     def shell(self, command, status):
-        ran = subprocess.run(["bash", "-euc", f'for part in lib suites coverage; do . "$0/$part.sh"; done; {command}',
-                              TOP / "scripts"], cwd=self.folder, env={"PATH": os.environ["PATH"]},
-                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        ran = subprocess.run(
+            ["bash", "-euc", f'for part in lib suites coverage; do . "$0/$part.sh"; done; {command}', TOP / "scripts"],
+            cwd=self.folder,
+            env={"PATH": os.environ["PATH"]},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
         self.assertEqual(ran.returncode, status, ran.stdout)
         return ran.stdout
 
     def check(self, tests, status, may_lack_programs="yes", build="true"):
-        return self.shell(f"may_lack_programs={may_lack_programs} make_arguments=('SUITE={tests}' BUILD={build});"
-                          "run_suite . SUITE; print_summary", status)
+        return self.shell(
+            f"may_lack_programs={may_lack_programs} make_arguments=('SUITE={tests}' BUILD={build});"
+            "run_suite . SUITE; print_summary",
+            status,
+        )
 
     def test_a_run_shows_its_progress_and_what_it_has_skipped(self):
-        self.assertRegex(self.check("passes.sh needs_root.sh", 0),
-                         r"(?s)\[  1/2\].*\[  2/2\].*skipped: needs_root: needs root\n.*\n1 passed, 0 failed\n$")
+        self.assertRegex(
+            self.check("passes.sh needs_root.sh", 0),
+            r"(?s)\[  1/2\].*\[  2/2\].*skipped: needs_root: needs root\n.*\n1 passed, 0 failed\n$",
+        )
 
     def test_a_failed_test_is_named_with_its_reason(self):
-        self.assertRegex(self.check("fails.sh passes.sh", 1),
-                         r"(?s)failed: ./fails.log\nfailed: +AssertionError: 1 != 2\n.*\n1 passed, 1 failed\n$")
+        self.assertRegex(
+            self.check("fails.sh passes.sh", 1),
+            r"(?s)failed: ./fails.log\nfailed: +AssertionError: 1 != 2\n.*\n1 passed, 1 failed\n$",
+        )
 
     def test_a_failure_counts_although_the_test_exits_with_0(self):
         self.assertIn("1 passed, 2 failed", self.check("passes.sh fails_in_a_thread.sh leaks_in_a_pipe.sh", 1))
@@ -60,7 +76,9 @@ class Check(unittest.TestCase):
 
     def test_a_missing_program_fails_only_the_run_of_all_tests(self):
         self.check("lacks_a_program.sh", 0)
-        self.assertIn("failed: lacks_a_program: test_a: nginx", self.check("lacks_a_program.sh", 1, may_lack_programs="no"))
+        self.assertIn(
+            "failed: lacks_a_program: test_a: nginx", self.check("lacks_a_program.sh", 1, may_lack_programs="no")
+        )
 
     def test_each_folder_must_reach_the_minimum_of_coverage(self):
         for missing_lines, status in (0, 0), (1, 1):

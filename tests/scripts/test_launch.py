@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A test sees the same environment, however the user has started the tests."""
+
 import json
 import os
 import signal
@@ -13,9 +14,18 @@ REPORT = """if True:
     import json, os, re
     masks = re.findall(r"Sig(?:Ign|Blk):.*", open("/proc/self/status").read())
     print(json.dumps([masks, os.umask(0), os.readlink("/proc/self/fd/0"), dict(os.environ, _="")]))"""
-USER_SETTINGS = {"LC_ALL": "C", "LANGUAGE": "de", "TZ": "Asia/Kolkata", "ALL_PROXY": "socks5://127.0.0.1:1",
-                 "grpc_proxy": "http://127.0.0.1:1", "HOLDFAST_ENDPOINTS": "elsewhere", "HOLDFAST_DATA_DIR": "/srv",
-                 "ETCDCTL_USER": "u", "XDG_CONFIG_HOME": "/home", "NOTIFY_SOCKET": "/run/notify"}
+USER_SETTINGS = {
+    "LC_ALL": "C",
+    "LANGUAGE": "de",
+    "TZ": "Asia/Kolkata",
+    "ALL_PROXY": "socks5://127.0.0.1:1",
+    "grpc_proxy": "http://127.0.0.1:1",
+    "HOLDFAST_ENDPOINTS": "elsewhere",
+    "HOLDFAST_DATA_DIR": "/srv",
+    "ETCDCTL_USER": "u",
+    "XDG_CONFIG_HOME": "/home",
+    "NOTIFY_SOCKET": "/run/notify",
+}
 
 
 def like_nohup_in_the_background():
@@ -30,10 +40,16 @@ class Launch(unittest.TestCase):
         test = self.enterContext(tempfile.NamedTemporaryFile("w", suffix=".py"))
         print(REPORT, file=test, flush=True)
         for launcher in LAUNCHERS:
+
             def report(launcher=launcher, **options):
-                return json.loads(subprocess.run([*launcher, test.name], capture_output=True, check=True, **options).stdout)
-            self.assertEqual(report(env={**os.environ, **USER_SETTINGS}, preexec_fn=like_nohup_in_the_background, input=b"typed"),
-                             report())
+                return json.loads(
+                    subprocess.run([*launcher, test.name], capture_output=True, check=True, **options).stdout
+                )
+
+            self.assertEqual(
+                report(env={**os.environ, **USER_SETTINGS}, preexec_fn=like_nohup_in_the_background, input=b"typed"),
+                report(),
+            )
 
     def test_a_mistyped_test_is_named(self):
         ran = subprocess.run([f"{TESTS}/run", "tests/raft/test_thesys.c"], capture_output=True, text=True, check=False)
@@ -41,14 +57,25 @@ class Launch(unittest.TestCase):
         self.assertIn("there is no file tests/raft/test_thesys.c", ran.stderr)
 
     def test_a_proxy_is_left_to_npm_and_the_settings_of_tests_stay(self):
-        given = {"PATH": os.environ["PATH"], "http_proxy": "http://proxy:1", "HOLDFAST_SEED": "7", "HOLDFAST_HTTP_THREADS": "2"}
+        given = {
+            "PATH": os.environ["PATH"],
+            "http_proxy": "http://proxy:1",
+            "HOLDFAST_SEED": "7",
+            "HOLDFAST_HTTP_THREADS": "2",
+        }
         seen = subprocess.check_output([f"{TESTS}/launch", "env"], env=given, text=True).splitlines()
         self.assertNotIn("http_proxy=http://proxy:1", seen)
-        self.assertLessEqual({"npm_config_https_proxy=http://proxy:1", "HOLDFAST_SEED=7", "HOLDFAST_HTTP_THREADS=2"}, set(seen))
+        self.assertLessEqual(
+            {"npm_config_https_proxy=http://proxy:1", "HOLDFAST_SEED=7", "HOLDFAST_HTTP_THREADS=2"}, set(seen)
+        )
 
     def test_under_nohup_a_test_survives_a_logout_and_can_be_stopped(self):
-        with subprocess.Popen([f"{TESTS}/launch", "sh", "-c", "echo started; exec sleep 60"], stdout=subprocess.PIPE,
-                              preexec_fn=like_nohup_in_the_background, start_new_session=True) as job:
+        with subprocess.Popen(
+            [f"{TESTS}/launch", "sh", "-c", "echo started; exec sleep 60"],
+            stdout=subprocess.PIPE,
+            preexec_fn=like_nohup_in_the_background,
+            start_new_session=True,
+        ) as job:
             job.stdout.readline()
             os.killpg(job.pid, signal.SIGHUP)
             os.killpg(job.pid, signal.SIGTERM)

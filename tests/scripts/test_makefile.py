@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The standard targets of the Makefile cover everything.  scripts/check names its tests itself, and builds from a
 checkout, so it would not notice if `make check` or `make dist` left something out."""
+
 import os
 import subprocess
 import unittest
@@ -12,7 +13,9 @@ BUILD = Path(os.environ["top_builddir"]).resolve()
 
 def make_variable(name):
     """The words of the variable, without the settings of the make that runs this test."""
-    return subprocess.check_output(["make", "-s", f"list-{name}"], cwd=BUILD, env={"PATH": os.environ["PATH"]}, text=True).split()
+    return subprocess.check_output(
+        ["make", "-s", f"list-{name}"], cwd=BUILD, env={"PATH": os.environ["PATH"]}, text=True
+    ).split()
 
 
 class Makefile(unittest.TestCase):
@@ -25,7 +28,9 @@ class Makefile(unittest.TestCase):
     def test_the_release_archive_has_every_file_of_the_repository(self):
         """A name in DISTFILES is a file or a folder, relative to the build folder or to the sources."""
         packed = {(base / name).resolve() for name in make_variable("DISTFILES") for base in (BUILD, TOP)}
-        tracked = subprocess.check_output(["git", "-c", "safe.directory=*", "ls-files", "--", ":!.git*"], cwd=TOP, text=True).splitlines()
+        tracked = subprocess.check_output(
+            ["git", "-c", "safe.directory=*", "ls-files", "--", ":!.git*"], cwd=TOP, text=True
+        ).splitlines()
         missing = [name for name in tracked if packed.isdisjoint((TOP / name, *(TOP / name).parents))]
         self.assertEqual(missing, [])
 

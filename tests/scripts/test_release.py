@@ -2,6 +2,7 @@
 """scripts/release runs each step until it has passed with the present product, and only then collects the files.
 
 The checks take hours, so here they are replaced by a script that notes its calls and leaves the usual files."""
+
 import os
 import pathlib
 import shutil
@@ -21,7 +22,9 @@ touch build-distcheck/holdfast-1.2.3.tar.xz build-static/release/holdfast
 [ "$step" != deb ] || [ "$FORGETS" = deb ] || touch build-deb/holdfast_1.2.3_amd64.deb
 """
 HELM = '#!/bin/sh\ntouch "$4/holdfast-1.2.3.tgz"\n'
-CAN_PACK = shutil.which("git") and shutil.which("npm") and list(pathlib.Path("/usr/share/python-wheels").glob("wheel-*"))
+CAN_PACK = (
+    shutil.which("git") and shutil.which("npm") and list(pathlib.Path("/usr/share/python-wheels").glob("wheel-*"))
+)
 
 
 @unittest.skipUnless(CAN_PACK, "git, npm or python3-wheel-whl is not installed")
@@ -60,8 +63,15 @@ class Release(unittest.TestCase):
     def release(self, *steps, says="all steps have passed", **environment):
         """Returns the checks that were run."""
         self.write("build-calls", "")
-        ran = subprocess.run(["scripts/release", "--no-install", *steps], cwd=self.top, env=self.environment | environment,
-                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        ran = subprocess.run(
+            ["scripts/release", "--no-install", *steps],
+            cwd=self.top,
+            env=self.environment | environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
         self.assertIn(says, ran.stdout)
         is_complete = says == "all steps have passed"
         self.assertEqual((ran.returncode == 0, self.folder.exists()), (is_complete, is_complete), ran.stdout)

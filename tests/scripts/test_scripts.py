@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """What the scripts do before they build: ask, refuse services, and cope with the user's tree."""
+
 import fcntl
 import glob
 import os
@@ -14,7 +15,8 @@ from support import ram_disk
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("top_builddir", ".")
 NOBODY = 65534
-# Creating a dependency file for each source takes half of configure's time.  Only the test's last build has these files.
+# Creating a dependency file for each source takes half of configure's time.  Only the test's last build has these
+# files.
 NO_DEPENDENCIES = "--disable-dependency-tracking"
 
 
@@ -33,9 +35,18 @@ class InACopy(unittest.TestCase):
     def shell(self, command, *flags, status=0, stdin=subprocess.DEVNULL, **options):
         """The output of a command that runs with scripts/lib.sh, as in a script with these flags."""
         clean = {name: value for name, value in os.environ.items() if name in ("PATH", "HOME")}
-        ran = subprocess.run(["bash", "-euc", f". scripts/lib.sh; {command}", "script", *flags],
-                             cwd=self.top, env=clean, stdin=stdin, stdout=subprocess.PIPE,
-                             stderr=subprocess.STDOUT, text=True, timeout=1800, check=False, **options)
+        ran = subprocess.run(
+            ["bash", "-euc", f". scripts/lib.sh; {command}", "script", *flags],
+            cwd=self.top,
+            env=clean,
+            stdin=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=1800,
+            check=False,
+            **options,
+        )
         self.assertEqual(ran.returncode, status, ran.stdout)
         return ran.stdout
 
@@ -67,14 +78,16 @@ class Packages(InACopy):
     @unittest.skipUnless(shutil.which("dpkg-deb"), "only for Debian")
     def test_packages_that_enable_a_service_are_found(self):
         os.mkdir(f"{self.top}/archives")
-        for name, postinst in {"a-library": "ldconfig", "a-unit": "deb-systemd-helper enable 'a.service'",
-                               "an-init-script": "update-rc.d a defaults >/dev/null"}.items():
+        for name, postinst in {
+            "a-library": "ldconfig",
+            "a-unit": "deb-systemd-helper enable 'a.service'",
+            "an-init-script": "update-rc.d a defaults >/dev/null",
+        }.items():
             self.shell(f"""mkdir -p -m 755 {name}/DEBIAN; cd {name}/DEBIAN
                 printf 'Package: {name}\\nVersion: 1\\nArchitecture: all\\n' >control
                 echo "{postinst}" >postinst; chmod 755 postinst
                 dpkg-deb --build .. ../../archives/{name}_1_all.deb""")
-        self.assertEqual(sorted(self.shell("apt=.; packages_with_services").split()),
-                         ["a-unit", "an-init-script"])
+        self.assertEqual(sorted(self.shell("apt=.; packages_with_services").split()), ["a-unit", "an-init-script"])
 
 
 class Building(InACopy):
@@ -94,15 +107,20 @@ class Building(InACopy):
 
     def test_the_scripts_work_after_a_manual_build(self):
         self.copy("autogen.sh", "configure.ac", "Makefile.am", "include", "scripts", "src", "tests")
-        self.shell("./autogen.sh && mkdir other && printf '#define MDB_VERSION_%s\\n' 'MAJOR 1' 'MINOR 0' 'PATCH 0' >other/lmdb.h")
+        self.shell(
+            "./autogen.sh && mkdir other && printf '#define MDB_VERSION_%s\\n' 'MAJOR 1' 'MINOR 0' 'PATCH 0'"
+            " >other/lmdb.h"
+        )
         self.assertIn("needs a release of LMDB 0.9", self.shell("./configure CPPFLAGS=-Iother", status=1))
-        self.assertIn("needs a 64-bit machine",
-                      self.shell("./configure CPPFLAGS='-U__SIZEOF_POINTER__ -D__SIZEOF_POINTER__=4'", status=1))
+        self.assertIn(
+            "needs a 64-bit machine",
+            self.shell("./configure CPPFLAGS='-U__SIZEOF_POINTER__ -D__SIZEOF_POINTER__=4'", status=1),
+        )
         self.shell(f"./configure --disable-hardening {NO_DEPENDENCIES} CFLAGS=-O0")
         self.copy_most_objects()
-        self.shell("scripts/demo --nodes=0", status=2) # builds the program
+        self.shell("scripts/demo --nodes=0", status=2)  # builds the program
         with open(f"{TOP}/scripts/demo", "rb") as script, ram_disk.used():
-            fcntl.flock(script, fcntl.LOCK_EX) # test_demo.py needs the same ports
+            fcntl.flock(script, fcntl.LOCK_EX)  # test_demo.py needs the same ports
             self.shell(f"TMPDIR={tempfile.gettempdir()} HOLDFAST_ELECTION_TIMEOUT=2s-3s scripts/demo --tour")
         self.assertTrue(os.path.exists(f"{self.top}/holdfast"))
 
@@ -111,10 +129,12 @@ class Building(InACopy):
         unfixed = "configure_in build EVENT_LIBS='../other/unfixed.o -levent'"
         self.assertIn("--disable-libevent-check", self.shell(unfixed, "--yes", status=1))
         self.assertIn("CVE-2026-63385", self.shell("grep ^CVE build/config.log"))
-        self.assertIn("WARNING", self.shell(f"HOLDFAST_CONFIGURE_FLAGS='--disable-libevent-check {NO_DEPENDENCIES}' {unfixed}"))
+        self.assertIn(
+            "WARNING", self.shell(f"HOLDFAST_CONFIGURE_FLAGS='--disable-libevent-check {NO_DEPENDENCIES}' {unfixed}")
+        )
         self.shell("configure_in build && make -C build libraft.a", "--yes")
 
 
 if __name__ == "__main__":
-    os.nice(10) # it compiles, and concurrent tests have deadlines
+    os.nice(10)  # it compiles, and concurrent tests have deadlines
     unittest.main(verbosity=2)

@@ -4,6 +4,7 @@ It must end in a node that serves, and must not delete the damaged files.
 
 With three nodes, log and doctor take turns, and a lone survivor gets a quarter of the kinds.  HOLDFAST_ALL_ADVICE=1
 tries everything."""
+
 import collections
 import glob
 import itertools
@@ -22,7 +23,7 @@ from support.members import settle, wait_members
 
 setUpModule = ram_disk.use_in_module
 LONG = env_int("HOLDFAST_ALL_ADVICE", 0)
-EARLY, ALL = 5, 10 # keys
+EARLY, ALL = 5, 10  # keys
 LOG, STATE = "log/data.mdb", "state/data.mdb"
 
 
@@ -59,13 +60,15 @@ def garble(name, start):
     def damage(data):
         with open(f"{data}/{name}", "r+b") as file:
             os.pwrite(file.fileno(), b"\4" * (os.fstat(file.fileno()).st_size - start), start)
+
     return damage
 
 
 def flip_value(name, i):
     def damage(data):
         flip(f"{data}/{name}", b"value-%d" % i)
-        pathlib.Path(data, "CHECK").touch() # as after a read has met it
+        pathlib.Path(data, "CHECK").touch()  # as after a read has met it
+
     return damage
 
 
@@ -96,6 +99,7 @@ DAMAGES = {
 
 class Copies(unittest.TestCase):
     """Makes copies of a cluster's directories at several times, from which each case assembles its own."""
+
     NODES = None
 
     @classmethod
@@ -174,7 +178,7 @@ class OneNode(Copies):
         for name, damage in DAMAGES.items():
             with self.subTest(name):
                 self.inflict(damage)
-                command, = self.ask_doctor()
+                (command,) = self.ask_doctor()
                 self.assertEqual(self.ask_log(), [command])
                 self.recover(command, damage)
 
@@ -198,7 +202,9 @@ class OneNode(Copies):
             for skip in itertools.count():
                 faults.set(FAILED, 0)
                 faults.fail(CALL_READ, file, skip=skip)
-                done = run("recover", *self.node.flags(), stdin=subprocess.DEVNULL, env=os.environ | faults.environment())
+                done = run(
+                    "recover", *self.node.flags(), stdin=subprocess.DEVNULL, env=os.environ | faults.environment()
+                )
                 if not faults.get(FAILED):
                     break
                 self.assertEqual((done.returncode, done.stdout), (2, ""), (file, skip))
@@ -214,6 +220,7 @@ class OneNode(Copies):
     def test_the_sound_keys_of_a_damaged_state_are_saved(self):
         def paste(command):
             return advice.paste(f"cd {self.data}; export HOLDFAST_ENDPOINTS={self.node.url}; {command}")
+
         self.inflict(DAMAGES["a value is damaged and the log compacted"])
         _, save, aside, load = advice.quoted(run("recover", *self.node.flags()).stderr)
         self.assertIn('"key2"', paste(save).stderr)
@@ -266,11 +273,11 @@ class ThreeNodes(Copies):
                         self.rejoin(by_log)
 
     def test_a_damaged_survivor_is_recovered(self):
-        for name, damage in DAMAGES.items() if LONG else list(DAMAGES.items())[SEED % 4::4]:
+        for name, damage in DAMAGES.items() if LONG else list(DAMAGES.items())[SEED % 4 :: 4]:
             with self.subTest(name):
                 self.inflict(damage)
                 command = f"holdfast recover --data-dir {self.data} --id node1"
-                if not damage.heals: # else it waits for the others
+                if not damage.heals:  # else it waits for the others
                     self.assertEqual([self.ask_log()[-1], self.ask_doctor()[-1]], [command] * 2)
                 self.recover(command, damage)
 
@@ -287,7 +294,7 @@ class ThreeNodes(Copies):
         self.reset()
         self.start_others()
         other = self.cluster.nodes[1]
-        lasting_ms = wait_for("it answers", other.status)["uptime_ms"] + 4000 # a leader that is new would be fenced
+        lasting_ms = wait_for("it answers", other.status)["uptime_ms"] + 4000  # a leader that is new would be fenced
         wait_for("the leader has lasted", lambda: (other.status() or {}).get("uptime_ms", 0) > lasting_ms)
         before = len(other.log())
         self.assertEqual(run("recover", "--yes", *self.node.flags()).returncode, 0)
@@ -325,16 +332,22 @@ class ThreeNodes(Copies):
         before = {node: len(advice.logged(node)) for node in running}
         for node in running:
             node.start()
-        wait_for("both advise that the first begins alone", lambda: all(
-            "".join(advice.logged(node)[before[node]:]).endswith(running[0].raft_addr) for node in running))
-        wait_for("status calls only the missing node unreachable",
-                 lambda: run("status", f"--endpoints={running[0].url}").stdout.count("unreachable") == 1)
+        wait_for(
+            "both advise that the first begins alone",
+            lambda: all(
+                "".join(advice.logged(node)[before[node] :]).endswith(running[0].raft_addr) for node in running
+            ),
+        )
+        wait_for(
+            "status calls only the missing node unreachable",
+            lambda: run("status", f"--endpoints={running[0].url}").stdout.count("unreachable") == 1,
+        )
         return missing, *running
 
     def follow_logs(self, missing, *running):
         commands = {node: advice.logged(node)[-1] for node in running}
         clusters = set()
-        for _ in range(2): # the second paste only restarts the founder
+        for _ in range(2):  # the second paste only restarts the founder
             for node in running[:1] if clusters else running:
                 node.stop()
                 node.launch(advice.shell(commands[node]))
@@ -364,7 +377,8 @@ class ThreeNodes(Copies):
             advice.start_with(node, join)
 
     def test_a_new_or_restored_cluster_starts_with_the_nodes_that_run(self):
-        for restored, by_log in [(restored, by_log) for restored in (False, True) for by_log in sources(restored)]:
+        cases = [(restored, by_log) for restored in (False, True) for by_log in sources(restored)]
+        for restored, by_log in cases:
             with self.subTest(restored=restored, by_log=by_log):
                 missing, *running = self.start_two(restored)
                 if by_log:
@@ -382,7 +396,7 @@ class Rejoining(unittest.TestCase):
             node.stop()
             kept = ["--allow-host", "", "--audit-log", f"{cluster.directory}/Ann's $log"]
             node.start(*kept, "--join", "127.0.0.1:1", "--")
-            command, = wait_for("it advises how to join", lambda: advice.logged(node))
+            (command,) = wait_for("it advises how to join", lambda: advice.logged(node))
             own = [flag for flag in node.flags() if flag != "--peers="]
             self.assertEqual(shlex.split(command.partition("holdfast server")[2]), [*own, *kept, "--join=127.0.0.1:1"])
 

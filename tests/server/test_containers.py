@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Nodes and tools with default flags under the restrictions of containers and small machines."""
+
 import contextlib
 import fcntl
 import os
@@ -36,8 +37,11 @@ def catch_up_by_snapshot(cluster):
     leader, follower = cluster.wait_ready(), cluster.followers()[0]
     follower.kill()
     last = leader.status()["commit_index"]
-    wait_for("the leader drops entries that the follower needs",
-             lambda: leader.put("k", bytes(100)) and leader.status()["log_first_index"] > last + 1, every=0)
+    wait_for(
+        "the leader drops entries that the follower needs",
+        lambda: leader.put("k", bytes(100)) and leader.status()["log_first_index"] > last + 1,
+        every=0,
+    )
     follower.start()
     cluster.wait_ready()
     cluster.wait_applied()
@@ -52,16 +56,23 @@ class AddressSpace(unittest.TestCase):
     def test_snapshots_backups_and_tools_work_under_a_limit(self):
         for mib in (16384, 512):
             limit = ["prlimit", f"--as={mib * MIB}"]
-            with self.subTest(mib), Cluster(3, "--log-keep=10", "--flush-interval=100ms", wrapper=limit,
-                                            environment=STABLE_LEADER) as cluster:
+            with (
+                self.subTest(mib),
+                Cluster(
+                    3, "--log-keep=10", "--flush-interval=100ms", wrapper=limit, environment=STABLE_LEADER
+                ) as cluster,
+            ):
                 for i in range(10):
                     write(cluster.wait_leader(), f"large{i}", bytes(500_000))
                 follower = catch_up_by_snapshot(cluster)
                 self.assertEqual(len(follower.get("large9").body), 500_000)
                 file, restored = f"{cluster.directory}/backup", f"--data-dir={cluster.directory}/restored"
-                for words in (["backup", file, f"--endpoints={follower.http_addr}", "--timeout=60s"],
-                              ["doctor", f"--data-dir={follower.data}"], ["restore", file, restored],
-                              ["inspect", "state", restored]):
+                for words in (
+                    ["backup", file, f"--endpoints={follower.http_addr}", "--timeout=60s"],
+                    ["doctor", f"--data-dir={follower.data}"],
+                    ["restore", file, restored],
+                    ["inspect", "state", restored],
+                ):
                     status, output = run(*limit, PROGRAM, *words)
                     self.assertEqual(status, 0, output)
 
@@ -80,8 +91,12 @@ class AddressSpace(unittest.TestCase):
 
     def test_maps_that_leave_no_space_for_a_copy_are_refused_with_a_limit_that_works(self):
         for state, log in ("4GiB", "64MiB"), ("64MiB", "4GiB"):
-            with self.subTest(state=state, log=log), Cluster(1, f"--state-map-size={state}", f"--log-map-size={log}",
-                                                             wrapper=["prlimit", f"--as={7680 * MIB}"]) as cluster:
+            with (
+                self.subTest(state=state, log=log),
+                Cluster(
+                    1, f"--state-map-size={state}", f"--log-map-size={log}", wrapper=["prlimit", f"--as={7680 * MIB}"]
+                ) as cluster,
+            ):
                 node = cluster.nodes[0]
                 self.assertEqual(node.process.wait(HANG_S), 2)
                 self.assertIn("or lower --log-map-size", node.log())
@@ -100,11 +115,15 @@ class SmallMemory(unittest.TestCase):
             with open(f"/proc/{node.process.pid}/status", encoding="utf-8") as file:
                 self.assertLess(int(re.search(r"RssAnon:\s+(\d+)", file.read())[1]), 96 * 1024, "KiB of heap")
             return (node.status() or {}).get("revision", 0) >= last
+
         with Cluster(1, "--memory=128MiB") as cluster:
             node = cluster.wait_ready()
             with overload.repeating(node, 32, write_large):
-                wait_for("more than the memory is written", lambda: is_over(150),
-                         progress=lambda: (node.status() or {}).get("revision"))
+                wait_for(
+                    "more than the memory is written",
+                    lambda: is_over(150),
+                    progress=lambda: (node.status() or {}).get("revision"),
+                )
 
 
 class FullPipe(unittest.TestCase):
@@ -123,6 +142,7 @@ class FullPipe(unittest.TestCase):
             for _ in range(100):
                 self.assertEqual(self.node.request("POST", "/admin/reload").status, 200)
             return series(metrics(self.node))["holdfast_stderr_dropped_lines_total"]
+
         wait_for("lines are dropped", dropped, every=0)
         write(self.node, "key", b"value")
         text = bytearray()
@@ -131,6 +151,7 @@ class FullPipe(unittest.TestCase):
             with contextlib.suppress(BlockingIOError):
                 text.extend(os.read(self.pipe, MIB))
             return re.search(rb"log lines were dropped .* lines=[1-9]", text)
+
         wait_for("the log reports the loss", reported, every=0.001)
 
     def test_the_node_stops(self):
@@ -144,7 +165,7 @@ class GroupVolume(unittest.TestCase):
         self.addCleanup(self.cluster.close_and_check_logs)
         self.node = self.cluster.nodes[0]
         os.chmod(self.cluster.directory, 0o755)
-        self.program = shutil.copy(PROGRAM, self.cluster.directory) # the build may be out of those users' reach
+        self.program = shutil.copy(PROGRAM, self.cluster.directory)  # the build may be out of those users' reach
         os.chmod(self.program, 0o755)
         self.volume = os.path.dirname(self.node.data)
         os.makedirs(f"{self.volume}/lost+found")
@@ -171,29 +192,39 @@ class GroupVolume(unittest.TestCase):
     def test_a_node_starts_on_the_volumes_that_etcd_accepts_and_closes_its_files(self):
         secret = shutil.copy(auth.root_file(self.cluster), self.volume)
         for user, script, warning in (
-                (5001, "chown 5001 . && chmod 777 .", "removed other users' access to the data"),
-                (5001, "chgrp 0 . && chmod 777 .", "cannot remove other users' access"),
-                (5001, "chgrp 0 . && chmod 1777 .", "cannot remove other users' access"),
-                (5001, "chmod 2777 .", "cannot remove other users' access"), # an emptyDir with an fsGroup
-                (5001, "chown 5001 . && touch .keep && mkdir -m 0 lost+found .snapshot", "holds other files"),
-                (0, f"chown 5001 . && chown 0 {secret}", "belongs to another user"),
-                (5001, f"chown 5001 . && chmod 644 {secret}", "removed other users' access to a file with a secret"),
-                (0, f"chown 0:1 {secret} && chmod 640 {secret}", "a group has access to a file with a secret")):
+            (5001, "chown 5001 . && chmod 777 .", "removed other users' access to the data"),
+            (5001, "chgrp 0 . && chmod 777 .", "cannot remove other users' access"),
+            (5001, "chgrp 0 . && chmod 1777 .", "cannot remove other users' access"),
+            (5001, "chmod 2777 .", "cannot remove other users' access"),  # an emptyDir with an fsGroup
+            (5001, "chown 5001 . && touch .keep && mkdir -m 0 lost+found .snapshot", "holds other files"),
+            (0, f"chown 5001 . && chown 0 {secret}", "belongs to another user"),
+            (5001, f"chown 5001 . && chmod 644 {secret}", "removed other users' access to a file with a secret"),
+            (0, f"chown 0:1 {secret} && chmod 640 {secret}", "a group has access to a file with a secret"),
+        ):
             with self.subTest(script):
-                self.assertEqual(run("sh", "-ec", f"rm -rf $0 {self.node.log_path}; mkdir -m 700 $0; cd $0; "
-                                     f"chown 5001 {secret}; {script}", self.node.data), (0, ""))
+                self.assertEqual(
+                    run(
+                        "sh",
+                        "-ec",
+                        f"rm -rf $0 {self.node.log_path}; mkdir -m 700 $0; cd $0; chown 5001 {secret}; {script}",
+                        self.node.data,
+                    ),
+                    (0, ""),
+                )
                 for _ in range(2):
                     self.start_as(user, 5000, f"--root-token-file={secret}")
                     self.cluster.wait_ready()
                     self.node.stop()
                 self.assertRegex(self.node.log(), "warn .*" + warning)
-                self.assertEqual(run("find", f"{self.node.data}/log", f"{self.node.data}/state", secret,
-                                     "-perm", "/007"), (0, ""))
+                self.assertEqual(
+                    run("find", f"{self.node.data}/log", f"{self.node.data}/state", secret, "-perm", "/007"), (0, "")
+                )
 
     def test_a_service_starts_after_root_has_used_its_directory(self):
         def start_service():
             self.start_as(5001, 5999)
             return self.cluster.wait_ready()
+
         file = f"{self.cluster.directory}/backup"
         os.chown(self.volume, 5001, 4000)
         os.chmod(self.volume, 0o700)
@@ -217,9 +248,17 @@ class GroupVolume(unittest.TestCase):
         self.start_as(5001, 5000)
         self.cluster.wait_ready().stop()
         server, recover = ["server", *self.node.flags()], ["recover", "--yes", *self.node.flags()]
-        tools = [server, recover, *([*tool, f"--data-dir={self.node.data}"] for tool in (["doctor"], ["inspect", "meta"]))]
-        for name, target, users in (("/log/lock.mdb", victim, tools), ("/state/lock.mdb", victim, tools),
-                                    ("/log/new", victim.parent, [recover]), ("", victim.parent, [server])):
+        tools = [
+            server,
+            recover,
+            *([*tool, f"--data-dir={self.node.data}"] for tool in (["doctor"], ["inspect", "meta"])),
+        ]
+        for name, target, users in (
+            ("/log/lock.mdb", victim, tools),
+            ("/state/lock.mdb", victim, tools),
+            ("/log/new", victim.parent, [recover]),
+            ("", victim.parent, [server]),
+        ):
             link = self.node.data + name
             run("rm", "-rf", link)
             os.symlink(target, link)
@@ -287,9 +326,13 @@ class Mounts(unittest.TestCase):
             self.skipTest("needs cgroups")
         # The node sees these files in place of the kernel's.
         wrapper = self.after(f"mount -t tmpfs none {mounts[0]}; echo {128 * MIB} > {mounts[0]}/memory.max")
-        for flags, expected in (((), f"memory={128 * MIB} write_buffer={16 * MIB} max_connections=512"),
-                                (("--memory=192MiB", "--write-buffer=8MiB"),
-                                 f"memory={192 * MIB} write_buffer={8 * MIB} max_connections=768")):
+        for flags, expected in (
+            ((), f"memory={128 * MIB} write_buffer={16 * MIB} max_connections=512"),
+            (
+                ("--memory=192MiB", "--write-buffer=8MiB"),
+                f"memory={192 * MIB} write_buffer={8 * MIB} max_connections=768",
+            ),
+        ):
             with Cluster(1, *flags, wrapper=wrapper) as cluster:
                 node = cluster.wait_ready()
                 wait_for("the sizes are logged", lambda: "max_connections=" in node.log())
@@ -333,11 +376,17 @@ class PidNamespaces(unittest.TestCase):
         self.node.process.wait()
         with subprocess.Popen([*OWN_PIDS, "mdb_dump", "-a", f"{self.node.data}/log"], stdout=subprocess.PIPE) as reader:
             try:
-                self.assertTrue(reader.stdout.read(1)) # it blocks when the pipe is full
+                self.assertTrue(reader.stdout.read(1))  # it blocks when the pipe is full
                 self.node.start()
                 self.cluster.wait_ready()
-                wait_for("the log names the cause", lambda: self.node.put("key", bytes(500_000)) and
-                         "a process in another container is reading" in self.node.log(), every=0)
+                wait_for(
+                    "the log names the cause",
+                    lambda: (
+                        self.node.put("key", bytes(500_000))
+                        and "a process in another container is reading" in self.node.log()
+                    ),
+                    every=0,
+                )
                 self.assertNotIn("kill -9", self.node.log())
             finally:
                 reader.kill()

@@ -1,5 +1,6 @@
 """Discovery by DNS: all nodes have the same flags, bootstrap once the expected number see each other, and join
 afterwards. No node bootstraps alone by accident."""
+
 import http.client
 import json
 import os
@@ -17,8 +18,8 @@ from support.dns import Dns, packed_name
 from support.members import members, wait_members
 
 NAME = "holdfast.test"
-CNAME = 5 # a type of record
-SERVFAIL = b"\x85\x82" # the flags of a response
+CNAME = 5  # a type of record
+SERVFAIL = b"\x85\x82"  # the flags of a response
 
 
 class DiscoveringNode(Node):
@@ -27,10 +28,16 @@ class DiscoveringNode(Node):
     def __init__(self, cluster, name, host, dns, *extra, source=None, port=None, expect=3):
         super().__init__(cluster, name, cluster.ports.take(), port or cluster.raft_port)
         self.raft_host, self.raft_addr = host, f"{host}:{self.raft_port}"
-        self.words = [f"--id={name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
-                      f"--discover={source or f'dns:{NAME}:{cluster.raft_port}'}", dns.flag,
-                      *([f"--expect={expect}"] if expect else []),
-                      "--data-dir=" + cluster.directory + "/data", *extra]
+        self.words = [
+            f"--id={name}",
+            f"--raft-addr={self.raft_addr}",
+            f"--http-addr={self.http_addr}",
+            f"--discover={source or f'dns:{NAME}:{cluster.raft_port}'}",
+            dns.flag,
+            *([f"--expect={expect}"] if expect else []),
+            "--data-dir=" + cluster.directory + "/data",
+            *extra,
+        ]
         cluster.nodes.append(self)
 
     def flags(self):
@@ -145,6 +152,7 @@ class Discover(unittest.TestCase):
             def do_GET(self):
                 body = json.dumps({"raft_addr": "127.0.7.9:1", "cluster_id": "1" * 16, "first_members": []}).encode()
                 self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+
         with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME], folder = hosts(1, 2), cluster.directory
             for words in ["init", "."], ["issue", "node", *hosts(1, 2)]:
@@ -155,8 +163,15 @@ class Discover(unittest.TestCase):
             server.socket = context.wrap_socket(server.socket, server_side=True)
             threading.Thread(target=server.serve_forever, args=(0.05,)).start()
             self.addCleanup(server.shutdown)
-            node = DiscoveringNode(cluster, "node1", *hosts(1), dns, f"--peer-ca={folder}/ca.crt",
-                                   f"--peer-cert={folder}/node.crt", f"--peer-key={folder}/node.key").start()
+            node = DiscoveringNode(
+                cluster,
+                "node1",
+                *hosts(1),
+                dns,
+                f"--peer-ca={folder}/ca.crt",
+                f"--peer-cert={folder}/node.crt",
+                f"--peer-key={folder}/node.key",
+            ).start()
             wait_for("it refuses twice", lambda: node.log().count("does not name the host of its raft address") > 1)
             self.assertNotIn("asking to join", node.log())
 
@@ -181,9 +196,14 @@ class Discover(unittest.TestCase):
             node = DiscoveringNode(cluster, "node1", "127.0.7.1", dns).start()
             node.wait_logged("1 of 3 expected addresses found")
             post = b"POST /raft/whois HTTP/1.1\r\nHost: a\r\n"
-            for request in (b"nonsense\r\n\r\n", post + b"no colon\r\n\r\n", post + b"Content-Length: -1\r\n\r\n",
-                            post + b"Content-Length: 99999999\r\n\r\n", post + b"Long: " + b"x" * 5000 + b"\r\n\r\n",
-                            post + b"Transfer-Encoding: chunked\r\n\r\nzz\r\n"):
+            for request in (
+                b"nonsense\r\n\r\n",
+                post + b"no colon\r\n\r\n",
+                post + b"Content-Length: -1\r\n\r\n",
+                post + b"Content-Length: 99999999\r\n\r\n",
+                post + b"Long: " + b"x" * 5000 + b"\r\n\r\n",
+                post + b"Transfer-Encoding: chunked\r\n\r\nzz\r\n",
+            ):
                 with socket.create_connection((node.raft_host, node.raft_port), HANG_S) as connection:
                     connection.sendall(request)
                     self.assertRegex(connection.recv(100), rb"^HTTP/1\.1 4", request[:80])
@@ -214,8 +234,10 @@ class Discover(unittest.TestCase):
             self.assertEqual(clusters([one, two, three, four]), {None})
             # Once the views agree there is one cluster, which the fourth node joins.
             other.addresses[NAME] = hosts(1, 2, 3)
-            wait_for("node1 bootstraps", lambda: clusters([one, two, three]) not in ({None}, set()) and
-                     None not in clusters([one, two, three]))
+            wait_for(
+                "node1 bootstraps",
+                lambda: clusters([one, two, three]) not in ({None}, set()) and None not in clusters([one, two, three]),
+            )
             wait_members(cluster, ["node1", "node2", "node3", "node4"])
             self.assertEqual(len(clusters(cluster.nodes)), 1)
 
@@ -235,20 +257,23 @@ class Discover(unittest.TestCase):
             dns.addresses["one.test"] = hosts(1)
             dns.services["_raft._tcp.holdfast.test"] = [("one.test", port) for port in ports]
             for i, port in enumerate(ports):
-                DiscoveringNode(cluster, f"node{i + 1}", "127.0.7.1", dns, port=port,
-                       source="dns-srv:_raft._tcp.holdfast.test").start()
+                DiscoveringNode(
+                    cluster, f"node{i + 1}", "127.0.7.1", dns, port=port, source="dns-srv:_raft._tcp.holdfast.test"
+                ).start()
             wait_members(cluster, ["node1", "node2", "node3"])
 
     def test_a_late_initial_member_completes_the_bootstrap(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3, 4)
             nodes = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns) for i in (1, 2, 3)]
-            for node in nodes[:2]: # as if they had bootstrapped, and the third had died just before
+            for node in nodes[:2]:  # as if they had bootstrapped, and the third had died just before
                 node.words = [word for word in node.words if not word.startswith(("--disc", "--exp", "--dns"))]
                 node.words.append("--peers=" + ",".join(n.raft_addr for n in nodes))
                 node.start()
-            wait_for("two of three wait for the third", lambda: nodes[0].status() and
-                     nodes[0].status().get("waiting_for") == [nodes[2].raft_addr])
+            wait_for(
+                "two of three wait for the third",
+                lambda: nodes[0].status() and nodes[0].status().get("waiting_for") == [nodes[2].raft_addr],
+            )
             nodes[2].start()
             wait_members(cluster, ["node1", "node2", "node3"])
             nodes[2].wait_logged("all nodes are ready: creating the cluster")
@@ -260,7 +285,7 @@ class Discover(unittest.TestCase):
             wait_members(cluster, ["node1", "node2", "node3"])
             lost = nodes[2]
             self.assertEqual(lost.stop(), 0)
-            lost.words[0] = "--id=node5" # a new id means an empty directory
+            lost.words[0] = "--id=node5"  # a new id means an empty directory
             lost.start()
             self.assertNotEqual(lost.process.wait(HANG_S), 0)
             lost.wait_logged("the cluster refuses this node")

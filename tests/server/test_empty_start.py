@@ -1,4 +1,5 @@
 """A node creates a new, empty cluster only where nothing suggests that it was meant to have data."""
+
 import fcntl
 import os
 import pathlib
@@ -51,13 +52,21 @@ class EmptyStart(unittest.TestCase):
 
     def test_former_data_is_named_and_the_logged_command_gives_it_up(self):
         elsewhere = f"--raft-addr=127.0.0.1:{self.cluster.ports.take()}"
-        cases = [ # what is copied, where to, and the flags that have changed
-            (".", "data/node1.old", []), (".", "data/node1.old", [elsewhere]),
-            (".", "data/node1", ["--id=renamed"]), (".", "data/node1", ["--id=renamed", elsewhere]),
-            (".", "data/deeper/node1", []), (".", "data/node1/node1", []), (".", "data/node1", [f"--data-dir={self.data}/new"]),
-            (".", "data/node1/set-aside", []), (".", "data/node1/node.old", []), ("state", "data/node1.old/state", []),
-            ("state", "data/node1/state.old", []), ("state", "data/node1/snapshot.incoming", []),
-            ("state", "data/node1/state.damaged-0123456789abcdef", [])]
+        cases = [  # what is copied, where to, and the flags that have changed
+            (".", "data/node1.old", []),
+            (".", "data/node1.old", [elsewhere]),
+            (".", "data/node1", ["--id=renamed"]),
+            (".", "data/node1", ["--id=renamed", elsewhere]),
+            (".", "data/deeper/node1", []),
+            (".", "data/node1/node1", []),
+            (".", "data/node1", [f"--data-dir={self.data}/new"]),
+            (".", "data/node1/set-aside", []),
+            (".", "data/node1/node.old", []),
+            ("state", "data/node1.old/state", []),
+            ("state", "data/node1/state.old", []),
+            ("state", "data/node1/snapshot.incoming", []),
+            ("state", "data/node1/state.damaged-0123456789abcdef", []),
+        ]
         for part, place, flags in cases:
             with self.subTest(place, flags=flags):
                 shutil.rmtree(self.data)
@@ -99,7 +108,9 @@ class EmptyStart(unittest.TestCase):
 
     def test_other_nodes_may_share_the_data_dir(self):
         self.saved.rename(self.own)
-        second, third = (Node(self.cluster, name, self.cluster.ports.take(), self.cluster.ports.take()) for name in "ab")
+        second, third = (
+            Node(self.cluster, name, self.cluster.ports.take(), self.cluster.ports.take()) for name in "ab"
+        )
         self.cluster.nodes += second, third
         second.start(f"--peers={self.node.raft_addr}")
         wait_for("a peer of the stopped node starts", second.status)
@@ -120,8 +131,9 @@ class EmptyStart(unittest.TestCase):
         os.rename(self.file + ".sha256", self.top / "sum")
         pathlib.Path(self.file + ".sha256").write_text("0" * 64, "ascii")
         # The restore blocks when it reports that checksum.
-        restoring = self.enterContext(subprocess.Popen([PROGRAM, "restore", self.file, *self.node.flags()],
-                                                       stderr=self.full_pipe()))
+        restoring = self.enterContext(
+            subprocess.Popen([PROGRAM, "restore", self.file, *self.node.flags()], stderr=self.full_pipe())
+        )
         self.addCleanup(restoring.kill)
         wait_for("the restore has begun", (self.own / "RESTORING").exists)
         self.refused("has not finished", status=75)
@@ -141,7 +153,9 @@ class EmptyStart(unittest.TestCase):
         self.data.rmdir()
         self.assertEqual(run("restore", str(self.top / "missing"), *self.node.flags()).returncode, 2)
         self.assertFalse(self.data.exists())
-        self.assertEqual(run("restore", self.file, "--min-revision=1", *self.node.flags(), preexec_fn=limit_file_size).returncode, 2)
+        self.assertEqual(
+            run("restore", self.file, "--min-revision=1", *self.node.flags(), preexec_fn=limit_file_size).returncode, 2
+        )
         (command,) = self.refused("has not finished", status=75)
         self.assertEqual(advice.paste(command).returncode, 0)
         self.starts(has_data=False)
@@ -171,7 +185,9 @@ class Member(unittest.TestCase):
             os.rename(node.data, node.data + ".old")
             code, output = failed_start(*node.flags())
             self.assertEqual(code, 2, output)
-            self.assertRegex(output, "(?s)does not create.*holdfast restore.*--replace=.*give up", "the safe steps come first")
+            self.assertRegex(
+                output, "(?s)does not create.*holdfast restore.*--replace=.*give up", "the safe steps come first"
+            )
             node.launch(advice.shell(re.search('command="(holdfast server[^"]*)"', output)[1]))
             wait_for("it has the data", lambda: node.status() and node.get("precious").status == 200)
 

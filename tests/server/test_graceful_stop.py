@@ -1,4 +1,5 @@
 """Graceful shutdown: the leader hands over, requests in flight complete, and nothing is lost. Also SIGHUP."""
+
 import contextlib
 import signal
 import subprocess
@@ -45,7 +46,7 @@ class Stop(unittest.TestCase):
     def test_a_second_signal_exits_immediately(self):
         with Cluster(1, "--stop-timeout=1h", "--max-timeout=1h") as cluster:
             node = cluster.wait_ready()
-            with contextlib.closing(node.connect()) as connection: # a graceful stop waits for this read
+            with contextlib.closing(node.connect()) as connection:  # a graceful stop waits for this read
                 connection.http.request("GET", "/kv/key?min_revision=1000&timeout=1h")
                 wait_for("the read waits", lambda: series(metrics(node))["holdfast_reads_waiting"] > 0)
                 node.process.send_signal(signal.SIGTERM)
@@ -91,6 +92,7 @@ class Stop(unittest.TestCase):
             def configure(text):
                 with open(path, "w", encoding="utf-8") as file:
                     file.write(text)
+
             configure("log-level = warn\nmax-timeout = 1h\n")
             node = cluster.nodes[0]
             node.kill()
@@ -98,7 +100,7 @@ class Stop(unittest.TestCase):
                 pass
             node.start(f"--config={path}", "--slow-request=0")
             cluster.wait_ready()
-            self.assertNotIn(" info ", node.log()) # a slow machine may cause warnings
+            self.assertNotIn(" info ", node.log())  # a slow machine may cause warnings
             configure("log-level = info\nmax-timeout = 1h\n")
             node.process.send_signal(signal.SIGHUP)
             wait_for("it is logged", lambda: "reloaded the options changed=log-level" in node.log())
@@ -109,16 +111,34 @@ class Stop(unittest.TestCase):
             self.assertEqual((response.status, response.code()), (400, "bad_request"))
             self.assertIn(":1: log-level:", response.json()["error"]["message"])
             # Flags take precedence over the file; some options need a restart.
-            configure("log-level = info\ntimeout = 4s\nmax-timeout = 6s\nquota = 1GiB\nmax-connections = 99\nid = other\n")
-            self.assertEqual(node.request("POST", "/admin/reload").json(),
-                             {"changed": ["quota", "timeout", "max-timeout"], "needs_restart": ["max-connections"], "files": [], "refused": None})
-            wait_for("the quota is logged", lambda: node.request("GET", "/stats").json()["state"]["quota_bytes"] == 1 << 30)
+            configure(
+                "log-level = info\ntimeout = 4s\nmax-timeout = 6s\nquota = 1GiB\nmax-connections = 99\nid = other\n"
+            )
+            self.assertEqual(
+                node.request("POST", "/admin/reload").json(),
+                {
+                    "changed": ["quota", "timeout", "max-timeout"],
+                    "needs_restart": ["max-connections"],
+                    "files": [],
+                    "refused": None,
+                },
+            )
+            wait_for(
+                "the quota is logged", lambda: node.request("GET", "/stats").json()["state"]["quota_bytes"] == 1 << 30
+            )
             self.assertEqual(node.request("GET", "/kv/a?min_revision=1000&timeout=1h").status, 504)
-            self.assertEqual(node.request("POST", "/admin/reload").json(),
-                             {"changed": [], "needs_restart": ["max-connections"], "files": [], "refused": None})
+            self.assertEqual(
+                node.request("POST", "/admin/reload").json(),
+                {"changed": [], "needs_restart": ["max-connections"], "files": [], "refused": None},
+            )
             configure("log-level = info\nquota = 2GiB\n")
-            output = subprocess.run([PROGRAM, "reload", f"--endpoints={node.http_addr}"], stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, text=True, check=False).stdout
+            output = subprocess.run(
+                [PROGRAM, "reload", f"--endpoints={node.http_addr}"],
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+                check=False,
+            ).stdout
             self.assertEqual(output, f"{node.http_addr}: changed quota, timeout, max-timeout\n")
             self.assertEqual(node.put("k", b"v").status, 200)
 

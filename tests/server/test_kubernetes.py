@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""The example for Kubernetes: its own arguments start a cluster that grows and heals, on addresses that stand for its pods.
+"""The example for Kubernetes: its own arguments start a cluster that grows and heals, on addresses that stand for its
+pods.
 
 tests/kubernetes tests the chart on real pods.  This file tests the mechanisms that the chart relies on.
 HOLDFAST_ROUNDS repeats the race between restores."""
+
 import contextlib
 import http.client
 import http.server
@@ -45,9 +47,16 @@ class Pod(Node):
         self.url = f"http://{self.http_addr}"
         words = re.findall(r'^            - "?([^\s"]+)"?$', manifest(), re.MULTILINE)
         assert words[0] == "server" and len(words) > 8, words
-        replaced = {"$(POD_NAMESPACE)": "default", "$(POD_NAME)." + DOMAIN: self.host, "$(POD_NAME)": self.name,
-                    "[::]": self.host, "/etc/holdfast/cluster.key": cluster.key, "/data": cluster.directory + "/data",
-                    ":8001": f":{self.http_port}", ":9001": f":{self.raft_port}"}
+        replaced = {
+            "$(POD_NAMESPACE)": "default",
+            "$(POD_NAME)." + DOMAIN: self.host,
+            "$(POD_NAME)": self.name,
+            "[::]": self.host,
+            "/etc/holdfast/cluster.key": cluster.key,
+            "/data": cluster.directory + "/data",
+            ":8001": f":{self.http_port}",
+            ":9001": f":{self.raft_port}",
+        }
         self.words = [dns.flag]
         for word in words[1:]:
             for name, value in replaced.items():
@@ -108,7 +117,9 @@ class Kubernetes(PodTest):
         return pods
 
     def test_the_manifest_is_rendered_from_the_present_chart(self):
-        checked = subprocess.run([f"{TOP}/scripts/render-manifest", "--check"], capture_output=True, text=True, check=False)
+        checked = subprocess.run(
+            [f"{TOP}/scripts/render-manifest", "--check"], capture_output=True, text=True, check=False
+        )
         self.assertEqual(checked.returncode, 0, checked.stderr)
 
     def test_the_manifest_starts_a_cluster_and_pods_join_and_return(self):
@@ -122,8 +133,12 @@ class Kubernetes(PodTest):
         self.assertEqual(ask(pods[3], "GET", "/kv/a?raw").body, b"1")
         self.returns(pods[2], pods[2].kill, lambda: shutil.rmtree(pods[2].data))
         # This copy does not record a removal, so the node must keep it.
-        self.returns(pods[3], pods[3].stop, lambda: shutil.copytree(pods[3].data, pods[3].data + ".old"),
-                     lambda: self.remove(pods[0], pods[3]))
+        self.returns(
+            pods[3],
+            pods[3].stop,
+            lambda: shutil.copytree(pods[3].data, pods[3].data + ".old"),
+            lambda: self.remove(pods[0], pods[3]),
+        )
         wait_for("the data from before the removal is deleted", lambda: not os.path.exists(pods[3].data + ".old2"))
 
         def remove_while_running():
@@ -132,12 +147,24 @@ class Kubernetes(PodTest):
             self.assertEqual([pods[3].request("GET", path).status for path in ("/livez", "/readyz")], [200, 503])
             self.assertIn("kubectl delete pod", command("doctor", f"--endpoints={pods[3].url}").stdout)
             self.assertEqual(pods[3].stop(), 0)
+
         self.returns(pods[3], remove_while_running)
         wait_for_voters(pods)
-        wait_for("no pile has grown", lambda: sorted(os.listdir(os.path.dirname(pods[3].data)))[3:] == ["holdfast-3", "holdfast-3.old"])
+        wait_for(
+            "no pile has grown",
+            lambda: sorted(os.listdir(os.path.dirname(pods[3].data)))[3:] == ["holdfast-3", "holdfast-3.old"],
+        )
 
-        shrink = ["member", "remove", "--until-restart", "--if-present", "holdfast-4", "holdfast-3", "holdfast-2",
-                  f"--endpoints={pods[0].url}"]
+        shrink = [
+            "member",
+            "remove",
+            "--until-restart",
+            "--if-present",
+            "holdfast-4",
+            "holdfast-3",
+            "holdfast-2",
+            f"--endpoints={pods[0].url}",
+        ]
         wait_for("the surplus members are removed", lambda: command(*shrink).returncode == 0)
         wait_for_voters(pods[:2])
         self.assertEqual(command(*shrink).stdout, "")
@@ -158,11 +185,13 @@ class Kubernetes(PodTest):
         other_key = self.cluster.directory + "/other.key"
         command("keygen", other_key)
         pods[0].kill()
-        pods[0].start(f"--cluster-key-file={other_key}", "--election-timeout=600-1200ms") # so it pauses sooner
+        pods[0].start(f"--cluster-key-file={other_key}", "--election-timeout=600-1200ms")  # so it pauses sooner
         wait_for("the pod runs", pods[0].status)
         wait_for("the others have a leader", lambda: voters(pods[1]))
         answers = (command(*recover, "--yes").stderr for _ in range(10))
-        self.assertIn("only cut off", next((answer for answer in answers if "only just lost it" not in answer), "it never pauses"))
+        self.assertIn(
+            "only cut off", next((answer for answer in answers if "only just lost it" not in answer), "it never pauses")
+        )
         # Now no two pods reach each other.  A voter still counts while its certificate is about to expire.
         top = self.cluster.directory
         command("cert", "init", top).check_returncode()
@@ -190,17 +219,23 @@ class Kubernetes(PodTest):
             """A removal that timed out may have taken effect."""
             other.request("DELETE", f"/cluster/members/{pod.member_id}?until_restart")
             found = other.request("GET", "/cluster/members").json()
-            return found.get("from_leader") and not found["change_under_way"] and all(
-                member["id"] != pod.member_id for member in found["members"])
+            return (
+                found.get("from_leader")
+                and not found["change_under_way"]
+                and all(member["id"] != pod.member_id for member in found["members"])
+            )
+
         wait_for("it is removed", removed)
 
     def returns(self, pod, *steps):
         """After the steps, the pod is started with the same flags and becomes a new member."""
+
         def votes():
             try:
                 return pod.status()["id"] != pod.member_id and pod.votes() and pod.get("a").body == b"1"
-            except (OSError, TypeError, http.client.HTTPException): # it is restarting
+            except (OSError, TypeError, http.client.HTTPException):  # it is restarting
                 return False
+
         pod.member_id = wait_for("it has an id", pod.status)["id"]
         for step in steps:
             step()
@@ -229,11 +264,23 @@ class RestoreRunning(PodTest):
 
     def begin(self, pod, source="-", faults=None):
         """Starts the command with no more settings than kubectl exec gives it."""
-        variables = {**os.environ, "HOLDFAST_ID": pod.name, "HOLDFAST_DATA_DIR": os.path.dirname(pod.data),
-                     "TMPDIR": "/nonexistent", **(faults.environment() if faults else {})}
-        tool = self.enterContext(subprocess.Popen([PROGRAM, "restore", "--running", source], env=variables, bufsize=0,
-                                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                                  stderr=subprocess.STDOUT))
+        variables = {
+            **os.environ,
+            "HOLDFAST_ID": pod.name,
+            "HOLDFAST_DATA_DIR": os.path.dirname(pod.data),
+            "TMPDIR": "/nonexistent",
+            **(faults.environment() if faults else {}),
+        }
+        tool = self.enterContext(
+            subprocess.Popen(
+                [PROGRAM, "restore", "--running", source],
+                env=variables,
+                bufsize=0,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
+        )
         self.addCleanup(tool.kill)
         return tool
 
@@ -244,11 +291,13 @@ class RestoreRunning(PodTest):
 
     def wait_for_refusal(self, pod, reason, stream=None, status=2, faults=None):
         """Pods that are still starting may cause other refusals first."""
+
         def is_refused():
             found, output = self.finish(self.begin(pod, faults=faults), self.backups[0] if stream is None else stream)
             print(output, end="")
             self.assertIn(found, (2, status))
             return found == status and reason in output
+
         wait_for(f"the restore is refused with: {reason}", is_refused, every=0.1)
 
     def backup_file(self, number):
@@ -263,11 +312,13 @@ class RestoreRunning(PodTest):
 
     def begin_and_hold(self, pod, faults):
         """Returns a restore of the second backup that has stopped in the middle of writing the state."""
+
         def is_held():
             tool = self.begin(pod, self.backup_file(1), faults)
             wait_for("it writes or ends", lambda: faults.get(STATE_HOLD) == HOLD_WAITING or tool.poll() is not None)
             self.assertIn(tool.poll(), (None, 2))
             return tool.poll() is None and tool
+
         faults.hold_state()
         return wait_for("the node has agreed", is_held, every=0.1)
 
@@ -295,8 +346,10 @@ class RestoreRunning(PodTest):
         advice = "holdfast restore --running FILE"
         wait_for("the log gives the command", lambda: advice in first.log())
         self.assertIn(advice, command("doctor", f"--data-dir={first.data}").stdout)
-        wait_for("doctor gives the command",
-                 lambda: advice in command("doctor", f"--endpoints={first.url}", "--timeout=500ms").stdout)
+        wait_for(
+            "doctor gives the command",
+            lambda: advice in command("doctor", f"--endpoints={first.url}", "--timeout=500ms").stdout,
+        )
         self.assertEqual([first.request("GET", path).status for path in ("/livez", "/readyz")], [200, 503])
 
         stalled = self.begin(first)
@@ -410,6 +463,7 @@ class RestoreRunning(PodTest):
                 tools.append(self.begin(pod, file))
                 time.sleep(gap_s)
             return [file.stem for tool, file in zip(tools, files) if self.finish(tool)[0] == 0]
+
         for pod in self.pods:
             pod.start()
         for number in range(int(os.environ.get("HOLDFAST_ROUNDS", 1))):

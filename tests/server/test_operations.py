@@ -1,4 +1,5 @@
 """Operational details: addresses behind NAT, warnings, JSON logs, and the log lines for a lost quorum."""
+
 import contextlib
 import json
 import os
@@ -20,10 +21,12 @@ setUpModule = ram_disk.use_in_module
 
 def events(node):
     """The node's log, a dictionary a line; fails where a line is no object or names a member twice."""
+
     def unique(pairs):
         names = [name for name, _ in pairs]
         assert len(names) == len(set(names)), f"a member twice: {pairs}"
         return dict(pairs)
+
     with open(node.log_path, "rb") as file:
         return [json.loads(line.decode(), object_pairs_hook=unique) for line in file]
 
@@ -41,9 +44,13 @@ class Addresses(unittest.TestCase):
             moved = cluster.followers()[0]
             moved.stop()
             inside = cluster.ports.take()
-            outside = "192.0.2.7:8155" # no machine has it
-            moved.start(f"--http-addr={outside}", f"--http-listen=0.0.0.0:{inside}",
-                        f"--raft-listen=0.0.0.0:{moved.raft_port}", "--insecure")
+            outside = "192.0.2.7:8155"  # no machine has it
+            moved.start(
+                f"--http-addr={outside}",
+                f"--http-listen=0.0.0.0:{inside}",
+                f"--raft-listen=0.0.0.0:{moved.raft_port}",
+                "--insecure",
+            )
             moved.http_port = inside
             cluster.wait_ready()
             self.assertEqual(moved.put("k", b"v").status, 200)
@@ -64,8 +71,9 @@ class Addresses(unittest.TestCase):
 
     def test_a_non_local_address_gets_a_hint(self):
         with contextlib.closing(Ports()) as ports:
-            status, said = failed_start("--http-addr=192.0.2.7:8155", f"--raft-addr=127.0.0.1:{ports.take()}",
-                                        "--data-dir=/nonexistent")
+            status, said = failed_start(
+                "--http-addr=192.0.2.7:8155", f"--raft-addr=127.0.0.1:{ports.take()}", "--data-dir=/nonexistent"
+            )
         self.assertEqual(status, 75)
         self.assertIn("add --http-listen=0.0.0.0:8155", said)
 
@@ -87,8 +95,9 @@ class Addresses(unittest.TestCase):
 
 class Warnings(unittest.TestCase):
     def test_an_expired_certificate_for_another_host_is_logged(self):
-        cluster = SecureCluster(1, lambda _: [f"--tls-cert={cluster.path('a.crt')}",
-                                              f"--tls-key={cluster.path('a.key')}"])
+        cluster = SecureCluster(
+            1, lambda _: [f"--tls-cert={cluster.path('a.crt')}", f"--tls-key={cluster.path('a.key')}"]
+        )
         cluster.make("cert", "init", ".")
         cluster.make("cert", "issue", "a", "elsewhere.test", "--ttl=1s")
         time.sleep(1.1)
@@ -133,19 +142,23 @@ class Logs(unittest.TestCase):
             with open(config, "w", encoding="ascii") as file:
                 file.write("election-timout = 1s\nlog-format = json\n")
             for flags, environment, why in (
-                    (["--zzz", "--log-format", "json"], {}, "no flag --zzz"), ([f"--config={config}"], {}, "election-timout"),
-                    (["--initial-cluster=a"], {"HOLDFAST_LOG_FORMAT": "json"}, "etcd's"),
-                    ([*node.flags(), "--log-format=json"], {}, "in use"),
-                    ([*node.flags(), "--log-format=json", f"--data-dir={cluster.directory}/other"], {}, "in use")):
+                (["--zzz", "--log-format", "json"], {}, "no flag --zzz"),
+                ([f"--config={config}"], {}, "election-timout"),
+                (["--initial-cluster=a"], {"HOLDFAST_LOG_FORMAT": "json"}, "etcd's"),
+                ([*node.flags(), "--log-format=json"], {}, "in use"),
+                ([*node.flags(), "--log-format=json", f"--data-dir={cluster.directory}/other"], {}, "in use"),
+            ):
                 status, said = failed_start(*flags, environment=environment)
                 last = [json.loads(line) for line in said.splitlines()][-1]
-                self.assertEqual((status != 0, last["level"], last["message"]), (True, "error", "this node cannot start"))
+                self.assertEqual(
+                    (status != 0, last["level"], last["message"]), (True, "error", "this node cannot start")
+                )
                 self.assertIn(why, last["why"])
 
     def test_messages_of_libevent_are_json_too(self):
         with Cluster(1, "--log-format=json", "--log-level=debug", environment={"EVENT_SHOW_METHOD": "1"}) as cluster:
             node = cluster.wait_ready()
-            node.stop() # so its log is complete
+            node.stop()  # so its log is complete
             self.assertIn("libevent", [line["message"] for line in events(node)])
 
     def test_lines_for_the_journal_have_priorities(self):
@@ -153,7 +166,11 @@ class Logs(unittest.TestCase):
             node = cluster.wait_ready()
             node.stop()
             status = os.stat(node.log_path)
-            for log_format, stream in ("text", f"{status.st_dev}:{status.st_ino}"), ("json", f"{status.st_dev}:{status.st_ino}"), ("text", "1:1"):
+            for log_format, stream in (
+                ("text", f"{status.st_dev}:{status.st_ino}"),
+                ("json", f"{status.st_dev}:{status.st_ino}"),
+                ("text", "1:1"),
+            ):
                 os.truncate(node.log_path, 0)
                 cluster.environment = {"JOURNAL_STREAM": stream, "ETCD_NAME": "causes a warning"}
                 node.start(f"--log-format={log_format}").cluster.wait_ready()
@@ -162,15 +179,19 @@ class Logs(unittest.TestCase):
                 begins = {line[:3] for line in node.log().splitlines() if line.startswith("<")}
                 self.assertEqual(begins, {"<3>", "<4>", "<6>"} if stream != "1:1" else set(), node.log())
                 if log_format == "json":
-                    self.assertEqual({(line[:3], json.loads(line[3:])["level"]) for line in node.log().splitlines()},
-                                     {("<3>", "error"), ("<4>", "warn"), ("<6>", "info")})
+                    self.assertEqual(
+                        {(line[:3], json.loads(line[3:])["level"]) for line in node.log().splitlines()},
+                        {("<3>", "error"), ("<4>", "warn"), ("<6>", "info")},
+                    )
 
     def test_losing_and_regaining_quorum_is_logged_once_each(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             left, *others = cluster.nodes
+
             def logged(text):
                 return [line for line in left.log().splitlines() if text in line]
+
             for times in (1, 2):
                 for other in others:
                     other.kill()
@@ -193,8 +214,10 @@ class Logs(unittest.TestCase):
             impatient.stop()
             impatient.start("--election-timeout=1000-1100ms")
             cluster.wait_ready()
+
             def names_a_leader():
                 return re.findall("lost the leader|leader=", impatient.log())[-1:] == ["leader="]
+
             for _ in range(3):
                 wait_for("the log names a leader", names_a_leader)
                 losses = impatient.log().count("lost the leader")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A node with --rejoin returns by itself after a removal, unless a person has removed it."""
+
 import glob
 import os
 import pathlib
@@ -18,6 +19,7 @@ def wait_removed(cluster, *nodes):
     def is_done():
         found = members(cluster)
         return found and not any(node.name in found for node in nodes)
+
     wait_for("the members are removed", is_done, every=0.1)
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""A node reports to the service manager: ready, alive, stopping.  It is ready only once it can serve, it stays alive while it
-waits, and a loop that hangs stops reporting."""
+"""A node reports to the service manager: ready, alive, stopping.  It is ready only once it can serve, it stays alive
+while it waits, and a loop that hangs stops reporting."""
+
 import os
 import signal
 import socket
@@ -36,7 +37,9 @@ class Service(unittest.TestCase):
         """The node shows why it waits, stays alive for systemd and for Kubernetes, and serves nothing."""
         wait_for(f"the status is: {status}", lambda: self.received(f"STATUS={status}"))
         fed = self.reports.count("WATCHDOG=1")
-        wait_for("the watchdog is fed", lambda: self.received("WATCHDOG=1") and self.reports.count("WATCHDOG=1") > fed + 4)
+        wait_for(
+            "the watchdog is fed", lambda: self.received("WATCHDOG=1") and self.reports.count("WATCHDOG=1") > fed + 4
+        )
         self.assertEqual([node.request("GET", path).status for path in ("/livez", "/readyz")], [200, 503])
         if is_ready:
             wait_for("the node is ready", lambda: self.received("READY=1"))
@@ -66,7 +69,7 @@ class Service(unittest.TestCase):
                 self.reports.clear()
                 wait_for("the watchdog is fed", lambda: self.received("WATCHDOG=1"))
             node.pause()
-            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED) # a signal takes effect only when the process runs
+            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)  # a signal takes effect only when the process runs
             self.received("")
             self.reports.clear()
             time.sleep(1.5)
@@ -94,7 +97,10 @@ class Service(unittest.TestCase):
                 wait_for("all members run", lambda: first.status() and second.status())
 
     def test_first_members_can_be_started_one_after_the_other(self):
-        for index, status in (0, "this node waits for the other first members"), (2, "this node has not joined a cluster yet"):
+        for index, status in (
+            (0, "this node waits for the other first members"),
+            (2, "this node has not joined a cluster yet"),
+        ):
             cluster = Cluster(2, witness=True)
             self.addCleanup(cluster.close_and_check_logs)
             node = self.supervise(cluster.nodes[index]).start()
@@ -107,7 +113,11 @@ class Service(unittest.TestCase):
         node, absent = cluster.nodes
         flags = [flag for flag in node.flags() if not flag.startswith("--peers")]
         discover = f"--discover=dns:localhost:{absent.raft_port}"
-        for how, is_ready in ([f"--join={absent.raft_addr}"], False), ([discover], False), ([discover, "--expect=3"], True):
+        for how, is_ready in (
+            ([f"--join={absent.raft_addr}"], False),
+            ([discover], False),
+            ([discover, "--expect=3"], True),
+        ):
             self.supervise(node).launch([PROGRAM, "server", *flags, *how])
             self.expect_waiting(node, "this node has not joined a cluster yet", is_ready)
             refusal = node.put("key", b"x" * 1000000)

@@ -1,5 +1,6 @@
 """A node that cannot start prints one sentence and exits with status 2, or with 75 if time may cure the cause.
 Mismatched peer lists and wiped directories are detected on both sides."""
+
 import contextlib
 import os
 import shutil
@@ -50,17 +51,33 @@ class StartupErrors(unittest.TestCase):
         path = os.path.join(self.folder, "c.conf")
         with open(path, "w", encoding="utf-8") as file:
             file.write("# fine\nid = n1\nelection-timout = 1s\n")
-        self.refused(f"--config={path}", expected_text=f"{path}:3: there is no option election-timout; "
-                                              "did you mean election-timeout?")
+        self.refused(
+            f"--config={path}",
+            expected_text=f"{path}:3: there is no option election-timout; did you mean election-timeout?",
+        )
         self.refused(f"--config={self.folder}/none", expected_text="No such file")
-        self.refused(*self.free_addresses(), f"--data-dir={self.folder}",
-                     expected_text="HOLDFAST_LOG_LEVEL: log-level:", environment={"HOLDFAST_LOG_LEVEL": "shout"})
+        self.refused(
+            *self.free_addresses(),
+            f"--data-dir={self.folder}",
+            expected_text="HOLDFAST_LOG_LEVEL: log-level:",
+            environment={"HOLDFAST_LOG_LEVEL": "shout"},
+        )
 
     def test_a_non_local_address_is_reported(self):
-        self.refused(f"--data-dir={self.folder}", "--http-addr=192.0.2.1:8001",
-                     f"--raft-addr=127.0.0.1:{self.ports.take()}", expected_text="192.0.2.1:8001", status=75)
-        self.refused(f"--data-dir={self.folder}", *self.free_addresses(), "--http-plain=192.0.2.1:8002",
-                     expected_text="--http-plain: cannot listen on 192.0.2.1:8002", status=75)
+        self.refused(
+            f"--data-dir={self.folder}",
+            "--http-addr=192.0.2.1:8001",
+            f"--raft-addr=127.0.0.1:{self.ports.take()}",
+            expected_text="192.0.2.1:8001",
+            status=75,
+        )
+        self.refused(
+            f"--data-dir={self.folder}",
+            *self.free_addresses(),
+            "--http-plain=192.0.2.1:8002",
+            expected_text="--http-plain: cannot listen on 192.0.2.1:8002",
+            status=75,
+        )
 
     def test_an_address_in_use_is_reported(self):
         with socket.socket() as other:
@@ -70,8 +87,12 @@ class StartupErrors(unittest.TestCase):
             for flag in ("--http-addr", "--raft-addr"):
                 flags = dict.fromkeys(("--http-addr", "--raft-addr"), f"127.0.0.1:{self.ports.take()}")
                 flags[flag] = taken
-                self.refused(*(f"{name}={value}" for name, value in flags.items()),
-                             f"--data-dir={self.folder}", expected_text=f"{flag}: the address {taken} is in use", status=75)
+                self.refused(
+                    *(f"{name}={value}" for name, value in flags.items()),
+                    f"--data-dir={self.folder}",
+                    expected_text=f"{flag}: the address {taken} is in use",
+                    status=75,
+                )
             self.assertEqual(os.listdir(self.folder), [], "nothing was left behind")
 
     def free_addresses(self):
@@ -79,18 +100,29 @@ class StartupErrors(unittest.TestCase):
 
     def test_a_node_cannot_join_itself(self):
         http, raft = self.free_addresses()
-        self.refused(http, raft, raft.replace("--raft-addr", "--join"), f"--data-dir={self.folder}",
-                     expected_text="--join lists only this node")
+        self.refused(
+            http,
+            raft,
+            raft.replace("--raft-addr", "--join"),
+            f"--data-dir={self.folder}",
+            expected_text="--join lists only this node",
+        )
 
     def test_an_unprotected_joiner_is_told_to_copy_the_key_of_the_members(self):
-        self.refused(*self.free_addresses(), f"--raft-listen=0.0.0.0:{self.ports.take()}", "--join=127.0.0.1:1",
-                     f"--data-dir={self.folder}", expected_text="copy their key and add --cluster-key-file")
+        self.refused(
+            *self.free_addresses(),
+            f"--raft-listen=0.0.0.0:{self.ports.take()}",
+            "--join=127.0.0.1:1",
+            f"--data-dir={self.folder}",
+            expected_text="copy their key and add --cluster-key-file",
+        )
 
     def test_joining_a_web_server_is_refused(self):
         class Welcome(BaseHTTPRequestHandler):
             def do_POST(self):
                 self.rfile.read(int(self.headers["Content-Length"]))
                 self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+
         server = self.enterContext(socketserver.TCPServer(("127.0.0.1", 0), Welcome))
         threading.Thread(target=server.serve_forever, args=(0.05,)).start()
         self.addCleanup(server.shutdown)
@@ -123,10 +155,19 @@ class StartupErrors(unittest.TestCase):
         for closed in node, self.folder:
             os.chmod(closed, 0)
             self.addCleanup(os.chmod, closed, 0o700)
-            for command in (["inspect", "meta"], ["inspect", "meta", "--id=node1"], ["doctor"],
-                            ["server", *self.free_addresses()]):
-                ran = subprocess.run([*unprivileged, PROGRAM, *command, f"--data-dir={self.folder}"],
-                                     capture_output=True, text=True, timeout=HANG_S, check=False)
+            for command in (
+                ["inspect", "meta"],
+                ["inspect", "meta", "--id=node1"],
+                ["doctor"],
+                ["server", *self.free_addresses()],
+            ):
+                ran = subprocess.run(
+                    [*unprivileged, PROGRAM, *command, f"--data-dir={self.folder}"],
+                    capture_output=True,
+                    text=True,
+                    timeout=HANG_S,
+                    check=False,
+                )
                 self.assertIn("Permission denied; run as the user who owns it", ran.stderr, command)
                 self.assertNotIn("cannot create", ran.stderr)
 
@@ -137,8 +178,12 @@ class StartupErrors(unittest.TestCase):
         self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=self.folder)
 
     def test_a_full_or_read_only_disk_is_reported(self):
-        mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", self.folder],
-                                 capture_output=True, check=False).returncode == 0
+        mounted = (
+            subprocess.run(
+                ["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", self.folder], capture_output=True, check=False
+            ).returncode
+            == 0
+        )
         if not mounted:
             self.skipTest("needs root, to mount a small disk")
         try:
@@ -158,8 +203,12 @@ class Conflicts(unittest.TestCase):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
             http, raft = cluster.ports.take(), cluster.ports.take()
-            code, output = failed_start("--id=node1", f"--data-dir={cluster.directory}/data",
-                                       f"--http-addr=127.0.0.1:{http}", f"--raft-addr=127.0.0.1:{raft}")
+            code, output = failed_start(
+                "--id=node1",
+                f"--data-dir={cluster.directory}/data",
+                f"--http-addr=127.0.0.1:{http}",
+                f"--raft-addr=127.0.0.1:{raft}",
+            )
             self.assertEqual(code, 75, output)
             self.assertIn(f"{cluster.directory}/data/node1", output)
             self.assertIn("in use", output)
@@ -176,7 +225,7 @@ class Conflicts(unittest.TestCase):
             self.assertIn(node.raft_addr, output, "it names whose directory it is")
             self.assertIn(f"127.0.0.1:{other}", output, "and the address that was given")
             node.start(f"--peers=127.0.0.1:{other}")
-            cluster.wait_ready() # a node with data knows its members: the flag is ignored
+            cluster.wait_ready()  # a node with data knows its members: the flag is ignored
 
     def test_mismatched_peer_lists_are_logged_on_both_sides(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
@@ -186,12 +235,21 @@ class Conflicts(unittest.TestCase):
             outsider = Node(cluster, "node4", cluster.ports.take(), cluster.ports.take())
             cluster.nodes.append(outsider)
             odd = cluster.ports.take()
-            outsider.launch([PROGRAM, "server"] + [flag if not flag.startswith("--peers=") else
-                                                   f"--peers={first.raft_addr},127.0.0.1:{odd}"
-                                                   for flag in outsider.flags()])
-            wait_for("the outsider logs both peer lists", lambda:
-                     f"127.0.0.1:{odd}" in outsider.log() and second.raft_addr in outsider.log()
-                     and "another cluster" in outsider.log() + first.log())
+            outsider.launch(
+                [PROGRAM, "server"]
+                + [
+                    flag if not flag.startswith("--peers=") else f"--peers={first.raft_addr},127.0.0.1:{odd}"
+                    for flag in outsider.flags()
+                ]
+            )
+            wait_for(
+                "the outsider logs both peer lists",
+                lambda: (
+                    f"127.0.0.1:{odd}" in outsider.log()
+                    and second.raft_addr in outsider.log()
+                    and "another cluster" in outsider.log() + first.log()
+                ),
+            )
             wait_for("the members see it too", lambda: "another cluster" in first.log())
             self.assertEqual(first.put("k", b"v").status, 200, "the cluster goes on")
 
@@ -228,9 +286,12 @@ class InheritedState(unittest.TestCase):
         cluster.wrapper = ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *careless_parent]
         with cluster:
             node = cluster.wait_ready()
-            root = os.readlink(f"/proc/{node.process.pid}/root") # not "/" in scripts/check --static
-            self.assertEqual([os.readlink(f"/proc/{node.process.pid}/fd/{fd}") for fd in range(3)], [root] * 3,
-                             "no file of the node takes the place of standard error")
+            root = os.readlink(f"/proc/{node.process.pid}/root")  # not "/" in scripts/check --static
+            self.assertEqual(
+                [os.readlink(f"/proc/{node.process.pid}/fd/{fd}") for fd in range(3)],
+                [root] * 3,
+                "no file of the node takes the place of standard error",
+            )
             lock = [PROGRAM, "lock", "a", f"--endpoints=127.0.0.1:{node.http_port}", "--", "sh", "-c", "exit 3"]
             self.assertEqual(subprocess.run([*careless_parent, *lock], timeout=HANG_S, check=False).returncode, 3)
             self.assertEqual(node.stop(), 0)

@@ -4,11 +4,12 @@
     tests/sim/pin_seeds.py build/tests/sim/test_planted_bugs.log
 
 The argument is any output of `holdfast-sim --mutants`.  The script rewrites mutants.txt."""
+
 import pathlib
 import re
 import sys
 
-FEW_SEEDS = 10 # a bug that is found within so many seeds needs no new pin
+FEW_SEEDS = 10  # a bug that is found within so many seeds needs no new pin
 FOUND = re.compile(r"(?m)^([\w-]+) +tier \d +found after +(\d+) seeds .*\n +seed (\d+):")
 
 

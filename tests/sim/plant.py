@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """plant.py: puts the planted bugs of mutants.txt into a copy of one source.
 
-    plant.py mutants.txt SOURCE      SOURCE with its bugs, each behind its switch
-    plant.py mutants.txt             the table of all bugs, for mutants.c
+plant.py mutants.txt SOURCE      SOURCE with its bugs, each behind its switch
+plant.py mutants.txt             the table of all bugs, for mutants.c
 """
+
 import re
 import sys
 
@@ -40,12 +41,16 @@ def plant(bugs, path, source):
             count = len(wrapped_anywhere.findall(text)) if old else 0
             if count != 1 or f'mutant("{name}")' not in new:
                 why = f"occurs {count} times in {wanted}, not once" if count != 1 else "gets no switch"
-                sys.exit(f"{path}: the text that the planted bug \"{name}\" replaces {why}:\n{old}\n"
-                         f"Adapt the lines below \"{name}\" there to the source as it is now.")
+                sys.exit(
+                    f'{path}: the text that the planted bug "{name}" replaces {why}:\n{old}\n'
+                    f'Adapt the lines below "{name}" there to the source as it is now.'
+                )
             text = new.join(wrapped_anywhere.split(text))
-    return ('#include "tests/sim/mutants.h"\n'
-            '#pragma GCC diagnostic ignored "-Wmisleading-indentation"\n' # a replacement may join two lines
-            f'#line 1 "{source}"\n{text}')
+    return (
+        '#include "tests/sim/mutants.h"\n'
+        '#pragma GCC diagnostic ignored "-Wmisleading-indentation"\n'  # a replacement may join two lines
+        f'#line 1 "{source}"\n{text}'
+    )
 
 
 def main():
@@ -55,8 +60,10 @@ def main():
         return
     print('#include "tests/sim/mutants.h"\nconst struct planted planted[] = {')
     for name, tier, seeds, first, slow, what, _ in bugs:
-        print(f'    {{ "{name}", (enum sim_tier){tier}, {seeds}, {first or 1}, "{what}",'
-              f' {"true" if slow else "false"} }},')
+        print(
+            f'    {{ "{name}", (enum sim_tier){tier}, {seeds}, {first or 1}, "{what}",'
+            f" {'true' if slow else 'false'} }},"
+        )
     print("};\nconst uint32_t n_planted = sizeof planted / sizeof planted[0];")
 
 

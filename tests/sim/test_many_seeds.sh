@@ -26,8 +26,8 @@ traces=$(mktemp -d)
 trap 'rm -rf "$traces"' EXIT
 for tier in 1 2 3; do
     for seed in 1 7 1000000099; do
-        "$sim" --tier $tier --seed $seed --trace > "$traces/once"
-        "$sim" --tier $tier --seed $seed --trace > "$traces/twice"
+        "$sim" --tier $tier --seed $seed --trace >"$traces/once"
+        "$sim" --tier $tier --seed $seed --trace >"$traces/twice"
         cmp "$traces/once" "$traces/twice"
     done
 done

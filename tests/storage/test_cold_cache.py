@@ -1,5 +1,6 @@
 """Nodes whose files are not in the page cache: a leader that the disk holds up stays, and a dead one is replaced.
 A state that is too large for the cache is read without waste."""
+
 import contextlib
 import glob
 import mmap
@@ -35,14 +36,19 @@ def bytes_read(node, thread):
 
 
 def prefetched_bytes(node):
-    return sum(bytes_read(node, thread) for thread in os.listdir(f"/proc/{node.process.pid}/task")
-               if thread_file(node, thread, "comm") == "prefetcher\n")
+    return sum(
+        bytes_read(node, thread)
+        for thread in os.listdir(f"/proc/{node.process.pid}/task")
+        if thread_file(node, thread, "comm") == "prefetcher\n"
+    )
 
 
 def loop_reads(node):
     """The major page faults of the event loop, and the bytes that were read from the disk by it or for it."""
     loop = node.process.pid
-    return int(thread_file(node, loop, "stat").rpartition(")")[2].split()[9]), bytes_read(node, loop) + prefetched_bytes(node)
+    return int(thread_file(node, loop, "stat").rpartition(")")[2].split()[9]), bytes_read(
+        node, loop
+    ) + prefetched_bytes(node)
 
 
 def has_readahead(node):
@@ -96,13 +102,13 @@ class LargerThanMemory(unittest.TestCase):
             self.assertEqual(ask(node, "PUT", "/kv/large", {"value": VALUE}).status, 200)
             fill(range(60))
             self.assertTrue(has_readahead(node))
-            fill(range(60, 180)) # to more than half of the memory
+            fill(range(60, 180))  # to more than half of the memory
             wait_for("the kernel's readahead is off", lambda: get("large", VALUE) or not has_readahead(node))
             self.assertGreaterEqual(loop_metric(node, "pause_seconds"), 0.7)
             _, size = cost(lambda: [get(f"small/{batch:03}100", small) for batch in range(180)])
             self.assertLess(size, 180 * 8 * mmap.PAGESIZE)
             faults, fetched = loop_reads(node)[0], prefetched_bytes(node)
-            for batch in range(180): # other leaves under the same branches, for which the loop does not wait
+            for batch in range(180):  # other leaves under the same branches, for which the loop does not wait
                 get(f"small/{batch:03}150", small)
             self.assertLess(loop_reads(node)[0] - faults, 180 // 4)
             self.assertGreater(prefetched_bytes(node) - fetched, 180 // 2 * mmap.PAGESIZE)
@@ -111,8 +117,10 @@ class LargerThanMemory(unittest.TestCase):
             faults, _ = cost(list_page)
             self.assertLess(faults, 900 * len(small) // 4096 // 2)
             wait_for("the keys of a write are fetched ahead", lambda: cost(put_all) and prefetched_bytes(node) > 0)
-            sets = [{"type": "set", "key": f"small/{key // 200:03}{key % 200:03}", "value": small} for key in range(900)]
-            for i in range(90): # now the values of adjacent keys are far apart
+            sets = [
+                {"type": "set", "key": f"small/{key // 200:03}{key % 200:03}", "value": small} for key in range(900)
+            ]
+            for i in range(90):  # now the values of adjacent keys are far apart
                 self.assertEqual(ask(node, "POST", "/batch", {"operations": sets[i::90]}).status, 200)
             wait_for("the values of a list are fetched ahead", lambda: cost(list_page) and prefetched_bytes(node) > 0)
             cost(put_many)
@@ -130,20 +138,20 @@ class ColdCache(unittest.TestCase):
         leader = cluster.wait_ready()
         for i in range(KEYS):
             self.assertEqual(ask(leader, "GET", f"/kv/{i}?raw").body.decode(), VALUE)
-        if loop_reads(leader)[1] < KEYS // 8 * len(VALUE): # bytes, because readahead leaves few major faults
+        if loop_reads(leader)[1] < KEYS // 8 * len(VALUE):  # bytes, because readahead leaves few major faults
             self.skipTest("this file system keeps its files in memory")
         waited_s = loop_metric(leader, "page_wait_seconds_total")
         self.assertGreater(waited_s, 0)
-        if waited_s < 0.006: # the leader's pause is a hundred times its recent waits
+        if waited_s < 0.006:  # the leader's pause is a hundred times its recent waits
             self.skipTest("this disk is too fast to hold up a leader")
         return leader
 
     def test_a_leader_that_reads_from_disk_is_given_more_time(self):
-        def survives_a_hiccup(): # a busy test machine may cause an election of its own
+        def survives_a_hiccup():  # a busy test machine may cause an election of its own
             leader = self.read_from_disk(cluster)
             term, pause = leader.status()["term"], loop_metric(leader, "pause_seconds")
             leader.pause()
-            time.sleep(0.4) # longer than the election timeout
+            time.sleep(0.4)  # longer than the election timeout
             leader.resume()
             ask(leader, "PUT", "/kv/after", {"value": "1"})
             return pause >= 0.4 and leader.status()["term"] == term

@@ -1,4 +1,5 @@
 """While its file system is frozen, a node serves everything that needs no write to the disk."""
+
 import concurrent.futures
 import itertools
 import subprocess
@@ -11,8 +12,17 @@ from support.cluster import HANG_S, PATIENT, Cluster, ask, main, wait_for
 setUpModule = ram_disk.use_in_module
 
 TTL_S = 6
-READS = ("/kv/held", "/kv/held?consistency=stale", "/kv?prefix=", "/leases", "/status", "/stats", "/metrics", "/livez",
-         "/cluster/info")
+READS = (
+    "/kv/held",
+    "/kv/held?consistency=stale",
+    "/kv?prefix=",
+    "/leases",
+    "/status",
+    "/stats",
+    "/metrics",
+    "/livez",
+    "/cluster/info",
+)
 
 
 class Frozen(unittest.TestCase):
@@ -44,9 +54,9 @@ class Frozen(unittest.TestCase):
             reader = self.start_reader(leader)
             lease = ask(leader, "POST", "/leases", {"ttl": f"{TTL_S}s"}).json()["lease"]
             self.assertEqual(leader.put("held", b"", f"?lease={lease}").status, 200)
-            self.assertEqual(ask(leader, "POST", f"/leases/{lease}/keepalive").status, 200) # the first one is logged
+            self.assertEqual(ask(leader, "POST", f"/leases/{lease}/keepalive").status, 200)  # the first one is logged
             with cluster.volume.frozen(at_most_s=HANG_S):
-                reader.kill() # clearing its slot is a write, too
+                reader.kill()  # clearing its slot is a write, too
                 write = pool.submit(leader.put, "waits", b"", "?timeout=60s")
                 self.serve_for_longer_than_a_lease(cluster, lease)
                 self.assertFalse(write.done(), "the file system is not frozen")

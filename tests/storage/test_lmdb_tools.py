@@ -1,4 +1,5 @@
 """LMDB's own tools can read the files while the node runs."""
+
 import shutil
 import signal
 import subprocess
@@ -24,7 +25,7 @@ class LmdbTools(SharedCluster):
     def test_term_and_vote_are_readable_text(self):
         node = self.cluster.nodes[0]
         lines = self.tool("mdb_dump", "-p", "-s", "meta", node.data + "/log").splitlines()
-        words = [line.rsplit(" #", 1)[0].strip() for line in lines[lines.index("HEADER=END") + 1:-1]]
+        words = [line.rsplit(" #", 1)[0].strip() for line in lines[lines.index("HEADER=END") + 1 : -1]]
         meta = dict(zip(words[::2], words[1::2]))
         status = node.status()
         self.assertEqual(meta["term"], str(status["term"]))
@@ -45,11 +46,12 @@ class Readers(unittest.TestCase):
     """An external reader pins free pages. 64 MiB is the smallest map size."""
 
     def setUp(self):
-        self.cluster = Cluster(1, "--log-map-size=64MiB", "--state-map-size=64MiB", "--flush-interval=100ms",
-                               environment=PATIENT).start()
+        self.cluster = Cluster(
+            1, "--log-map-size=64MiB", "--state-map-size=64MiB", "--flush-interval=100ms", environment=PATIENT
+        ).start()
         self.addCleanup(self.cluster.close_and_check_logs)
         self.node = self.cluster.wait_ready()
-        for i in range(8): # more than a pipe holds, so that a tool blocks halfway
+        for i in range(8):  # more than a pipe holds, so that a tool blocks halfway
             self.write(i)
 
     def write(self, i):
@@ -88,7 +90,7 @@ class Readers(unittest.TestCase):
                 self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"))
                 self.assertIn(f"process {reader.pid} ", response.json()["error"]["message"])
                 wait_for("the log names it", lambda: f"pid={reader.pid}" in self.node.log())
-                for i in range(50): # the node keeps refusing, and serving
+                for i in range(50):  # the node keeps refusing, and serving
                     self.assertIn(self.node.put("small", b"%d" % i).status, (200, 503))
                 self.assertEqual(self.node.status()["pinned_by"], reader.pid)
                 self.assertEqual(self.node.request("GET", "/kv/key1").status, 200)

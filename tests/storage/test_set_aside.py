@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A snapshot never overwrites the only copy of acknowledged writes, and an ordinary follower keeps no copy."""
+
 import glob
 import os
 import shutil
@@ -25,6 +26,7 @@ def compact_past(cluster, index):
         leader = cluster.wait_leader()
         put(leader, "other", "history")
         return leader.status()["log_first_index"] > index + 20
+
     wait_for("the leader has compacted its log", compacted, every=0)
 
 
@@ -45,7 +47,7 @@ def set_aside(node):
 
 
 def advised_command(node):
-    line, = [line for line in run("doctor", f"--data-dir={node.data}").stdout.splitlines() if " set aside: " in line]
+    (line,) = [line for line in run("doctor", f"--data-dir={node.data}").stdout.splitlines() if " set aside: " in line]
     return advice.quoted(line)[0]
 
 
@@ -73,7 +75,9 @@ class SetAside(unittest.TestCase):
         for node in others:
             node.start()
         compact_past(cluster, before["log_last_index"])
-        restart(others) # drops queued entries: they would contradict `only`, which would then keep its data and not follow
+        restart(
+            others
+        )  # drops queued entries: they would contradict `only`, which would then keep its data and not follow
         while cluster.wait_leader().status()["term"] <= before["term"]:
             restart(others)
 
@@ -84,6 +88,7 @@ class SetAside(unittest.TestCase):
         def stop_after_a_flush():
             wait_for("it is flushed", lambda: "only copy" in run("inspect", "state", f"--data-dir={a.data}").stdout)
             a.kill()
+
         self.lose_write(cluster, a, [cluster.witness, b], stop_after_a_flush)
         taken = [f"{a.data}/set-aside{suffix}" for suffix in ("", *(f".{number}" for number in range(2, 9)))]
         for folder in taken:
@@ -99,7 +104,11 @@ class SetAside(unittest.TestCase):
         self.assertIn("may hold the only copy of acknowledged writes", a.log())
 
         recover = advised_command(a)
-        online, = [line for line in run("doctor", f"--endpoints={a.url}").stdout.splitlines() if "set aside 1 former state" in line]
+        (online,) = [
+            line
+            for line in run("doctor", f"--endpoints={a.url}").stdout.splitlines()
+            if "set aside 1 former state" in line
+        ]
         self.assertIn(recover, advice.paste(advice.quoted(online)[0]).stdout)
         self.assertIn(recover, advice.paste(documented_command(a, "doctor")).stdout)
         self.assertEqual(recover.replace("=", " "), documented_command(a, "recover").replace("=", " "))
@@ -107,10 +116,15 @@ class SetAside(unittest.TestCase):
         with Cluster(1) as spare:
             rescue = spare.nodes[0]
             rescue.kill()
-            rescue.launch(advice.shell(documented_command(a, "server") +
-                                       f" --raft-addr={rescue.raft_addr} --http-addr={rescue.http_addr}"))
+            rescue.launch(
+                advice.shell(
+                    documented_command(a, "server") + f" --raft-addr={rescue.raft_addr} --http-addr={rescue.http_addr}"
+                )
+            )
             spare.wait_leader()
-            copied = advice.paste(f"holdfast export --endpoints={rescue.url} --prefix=key | holdfast import --endpoints={a.url} -")
+            copied = advice.paste(
+                f"holdfast export --endpoints={rescue.url} --prefix=key | holdfast import --endpoints={a.url} -"
+            )
             self.assertEqual(copied.returncode, 0, copied.stderr)
         self.assertEqual(ask(b, "GET", "/kv/key?raw").body, b"only copy")
 
@@ -121,6 +135,7 @@ class SetAside(unittest.TestCase):
         def crash_before_a_flush():
             a.kill()
             shutil.move(a.data + ".state", a.data + "/state/data.mdb")
+
         a.pause()
         shutil.copy(a.data + "/state/data.mdb", a.data + ".state")
         a.resume()

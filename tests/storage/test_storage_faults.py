@@ -3,6 +3,7 @@
 A node may exit with a status from holdfast-server(8), but keeps acknowledged writes and never serves corrupt data.
 
 HOLDFAST_DISK_ROUNDS: how many of the kinds of failing writes (4; all in check-long)."""
+
 import contextlib
 import errno
 import itertools
@@ -21,8 +22,11 @@ CORRUPT, IO, REFUSED = 65, 74, 77
 CALLS = {"flush": disk.CALL_SYNC, "pages": disk.CALL_PAGES, "meta page": disk.CALL_META}
 FILES = {"log": disk.FILE_LOG, "state": disk.FILE_STATE}
 ERRORS = {"EIO": (errno.EIO, False), "ENOSPC": (errno.ENOSPC, False), "short write": (errno.EIO, True)}
-KINDS = [kind for kind in itertools.product(CALLS, FILES, ERRORS)
-         if kind[::2] not in (("flush", "short write"), ("pages", "ENOSPC"), ("pages", "short write"))]
+KINDS = [
+    kind
+    for kind in itertools.product(CALLS, FILES, ERRORS)
+    if kind[::2] not in (("flush", "short write"), ("pages", "ENOSPC"), ("pages", "short write"))
+]
 
 
 def ended(node):
@@ -49,8 +53,7 @@ class FailingWrites(unittest.TestCase):
                         self.assertEqual(ended(node), IO, node.log()[-500:])
                         # The loop may still log a line, or, when a state page has failed,
                         # find that it cannot be read before the writer can say so.
-                        words = [line for line in node.log().strip().split("\n")[-5:]
-                                 if f"exit={IO}" in line]
+                        words = [line for line in node.log().strip().split("\n")[-5:] if f"exit={IO}" in line]
                         self.assertTrue(words, node.log()[-500:])
                         if "the state cannot be read" not in words[-1]:
                             self.assertIn("nothing of this write was acknowledged", words[-1])
@@ -71,11 +74,16 @@ class FailingWrites(unittest.TestCase):
                 for blocked, (file, how) in enumerate(itertools.product(FILES, ("ENOSPC", "short write"))):
                     code, short = ERRORS[how]
                     node.faults.fail(disk.CALL_PAGES, FILES[file], code, 0, short)
-                    wait_for(f"the {file} waits", lambda before=blocked: node.log().count("a write is blocked") > before)
+                    wait_for(
+                        f"the {file} waits", lambda before=blocked: node.log().count("a write is blocked") > before
+                    )
                     node.faults.clear()
                     index = node.status()["log_last_index"]
                     wait_for("both are written again", lambda index=index: node.status()["durable_index"] > index)
-                    wait_for("the log says so", lambda: node.log().count("no longer blocked") == node.log().count("a write is blocked"))
+                    wait_for(
+                        "the log says so",
+                        lambda: node.log().count("no longer blocked") == node.log().count("a write is blocked"),
+                    )
                 node.kill()
                 node.lose_power(seeded(SEED, "disk"), 1.0)
                 node.start()
@@ -203,6 +211,7 @@ class Corruption(unittest.TestCase):
 
 class DiskFull(unittest.TestCase):
     """Out of space: writes are refused early, reads and deletes continue, and writes resume once there is space."""
+
     VALUE = b"v" * 500_000
 
     def fill(self, node, writes=2000):
@@ -213,15 +222,18 @@ class DiskFull(unittest.TestCase):
             if response.status == 200:
                 taken, refused = taken + 1, 0
                 continue
-            self.assertEqual((response.status, response.code(), response.outcome()),
-                             (503, "no_space", "not_applied"))
+            self.assertEqual((response.status, response.code(), response.outcome()), (503, "no_space", "not_applied"))
             self.assertIn("Retry-After", response.headers)
             refused += 1
             if refused == 3 and taken > 20:
                 return taken
-            wait_for("what waits in memory is stored", lambda: all(
-                (status := each.status()) and status["durable_index"] == status["applied_index"]
-                for each in node.cluster.nodes))
+            wait_for(
+                "what waits in memory is stored",
+                lambda: all(
+                    (status := each.status()) and status["durable_index"] == status["applied_index"]
+                    for each in node.cluster.nodes
+                ),
+            )
         raise AssertionError(f"{taken} of {writes} large writes were taken, and none was refused")
 
     def expect_reads_and_deletes(self, node):
@@ -256,7 +268,8 @@ class DiskFull(unittest.TestCase):
                 if response.status != 200:
                     self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"), response)
                 return response.status == 200
-            for i in range(400): # three times what the map holds, over the same few keys
+
+            for i in range(400):  # three times what the map holds, over the same few keys
                 wait_for("a full log frees space by itself", lambda i=i: takes(f"big{i % 8:04d}"))
             self.wait_writable(node)
             wait_for("the log is short", lambda: node.status()["log_first_index"] > 300)
@@ -281,7 +294,7 @@ class DiskFull(unittest.TestCase):
             self.assertIn("no_space", large.status()["alarms"])
             for node in cluster.nodes:
                 self.assertEqual(node.get("big0001").body, self.VALUE)
-            lead(cluster, small[0]) # and can be elected
+            lead(cluster, small[0])  # and can be elected
             self.assertEqual(small[1].get("big0001").body, self.VALUE)
             self.assertEqual(small[0].request("DELETE", "/kv?prefix=big").status, 200)
             self.wait_writable(cluster.wait_leader())
@@ -300,6 +313,7 @@ class DiskFull(unittest.TestCase):
                 response = small.put(key, self.VALUE)
                 self.assertTrue(response.status == 200 or response.outcome() == "not_applied", response)
                 return response.status == 200
+
             for i in range(250):
                 wait_for("a write is taken", lambda i=i: takes(f"big{i:04d}"))
             self.assertIsNot(cluster.wait_leader(), small)
@@ -316,8 +330,12 @@ class DiskFull(unittest.TestCase):
             data = os.path.dirname(node.data)
             shutil.rmtree(data)
             os.mkdir(data)
-            if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=96m", "none", data],
-                              stderr=subprocess.DEVNULL, check=False).returncode != 0:
+            if (
+                subprocess.run(
+                    ["mount", "-t", "tmpfs", "-o", "size=96m", "none", data], stderr=subprocess.DEVNULL, check=False
+                ).returncode
+                != 0
+            ):
                 self.skipTest("a small disk cannot be mounted: needs root")
             try:
                 node.start()
@@ -363,7 +381,7 @@ class Directories(unittest.TestCase):
             old.kill()
             shutil.rmtree(old.data)
             shutil.copytree(old.data + ".old", old.data)
-            for _ in range(2): # also when it is started again
+            for _ in range(2):  # also when it is started again
                 old.start()
                 self.assertEqual(ended(old), REFUSED, old.log()[-500:])
                 output = old.log().strip().split("\n")[-1]

@@ -1,4 +1,5 @@
 """Finds the commands that a node's log or a tool advises, and pastes them into a shell."""
+
 import os
 import re
 import shlex

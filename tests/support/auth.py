@@ -1,4 +1,5 @@
 """Creates roles and tokens through the REST API."""
+
 import json
 import os
 
@@ -17,7 +18,9 @@ def set_role(node, name, *permissions):
 
 
 def make_token(node, name, *roles, **more):
-    return expect_status(node.request("POST", "/auth/tokens", json.dumps({"name": name, "roles": roles, **more}), JSON), 201)
+    return expect_status(
+        node.request("POST", "/auth/tokens", json.dumps({"name": name, "roles": roles, **more}), JSON), 201
+    )
 
 
 def root_file(cluster):

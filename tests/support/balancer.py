@@ -1,4 +1,5 @@
 """Runs the configurations of deploy/load-balancers."""
+
 import base64
 import contextlib
 import http.client
@@ -33,15 +34,21 @@ class Balancer:
         ports = {"8000": self.port, "2379": self.grpc_port}
         text = re.sub(r"(bind :|listen |address=:)(8000|2379)", lambda found: f"{found[1]}{ports[found[2]]}", text)
         assert "example.net" not in text
-        folders = "".join(f"{kind}_temp_path {kind}; " # nginx's own belong to root
-                          for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        folders = "".join(
+            f"{kind}_temp_path {kind}; "  # nginx's own belong to root
+            for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+        )
         text = text.replace("\nhttp {", "\nhttp { access_log off; " + folders)
         path = os.path.join(cluster.directory, example)
         with open(path, "w", encoding="utf-8") as file:
             file.write(text)
         self.log = open(path + ".log", "wb")
-        self.process = subprocess.Popen([*command, path, *re.findall(r"--entrypoints\S+", text)],
-                                        stdout=self.log, stderr=self.log, cwd=cluster.directory)
+        self.process = subprocess.Popen(
+            [*command, path, *re.findall(r"--entrypoints\S+", text)],
+            stdout=self.log,
+            stderr=self.log,
+            cwd=cluster.directory,
+        )
 
     def connect(self, timeout=None):
         return Connection(self.port, timeout or HANG_S, tls=self.cluster.tls)
@@ -58,12 +65,17 @@ class Balancer:
         trust = {"cacert": self.cluster.path("ca.crt")} if self.cluster.tls else {}
         with holdfast.Client(f"127.0.0.1:{self.port}", follow_leader=False, timeout=HANG_S, **trust) as db:
             job = db.append("idle/", "")
-            db.put(f"claims/{job}", "", ttl=6) # hides the job for longer than one poll
+            db.put(f"claims/{job}", "", ttl=6)  # hides the job for longer than one poll
             test.assertEqual(db.pop("idle/", to="claims/", ttl=600, wait=math.inf).key, job)
 
     def abandon_a_waiting_pop(self):
         def waiting():
-            return sum(node.request("GET", "/stats").json()["state"]["waiting_requests"] for node in self.cluster.nodes if node.running)
+            return sum(
+                node.request("GET", "/stats").json()["state"]["waiting_requests"]
+                for node in self.cluster.nodes
+                if node.running
+            )
+
         with contextlib.closing(self.connect()) as connection:
             connection.http.request("POST", "/batch?wait=10m", '{"operations":[{"type":"pop","prefix":"abandoned/"}]}')
             wait_for("the pop waits", waiting)
@@ -83,29 +95,37 @@ class Balancer:
                 pass
             with Watch(self, key=prefix.decode()) as watch:
                 body = b'{"key":"%s"}' % base64.b64encode(prefix)
-                return watch.status == 200 and self.request("POST", "/v3/kv/put", body).status == 200 and (
-                    len(stream.receive()["events"]), len(watch.next()[1]))
+                return (
+                    watch.status == 200
+                    and self.request("POST", "/v3/kv/put", body).status == 200
+                    and (len(stream.receive()["events"]), len(watch.next()[1]))
+                )
         finally:
             channel.close()
 
     def check_all_protocols(self, test):
         def attempt(step):
             """The balancer starts, and takes nodes out of service when they are slow."""
+
             def once():
                 try:
                     return step()
                 except (OSError, http.client.HTTPException, g.Status):
                     return None
+
             return wait_for("the balancer passes the requests", once, every=0.1)
 
         def status(path, headers):
             found = self.request("PUT", path + "?raw", b"1", headers).status
             return found < 429 and found
+
         test.assertEqual(attempt(self.exchange), (1, 1))
         test.assertEqual(attempt(lambda: status("/kv/a//b", {})), 200)
         wait_for("the key arrives unchanged", lambda: self.cluster.nodes[0].get("a//b").status == 200)
         test.assertEqual(attempt(lambda: status("/kv/a", {"Origin": "http://evil.example.org"})), 403)
-        test.assertEqual(attempt(lambda: status("/kv/a", {"Host": "store.example.org"})), 200 if self.cluster.tls else 403)
+        test.assertEqual(
+            attempt(lambda: status("/kv/a", {"Host": "store.example.org"})), 200 if self.cluster.tls else 403
+        )
         self.pass_a_job_to_an_idle_worker(test)
         self.abandon_a_waiting_pop()
 
@@ -118,13 +138,16 @@ class Balancer:
 
 def serve_with_tls(test, example, command):
     """One node with TLS behind a balancer with TLS."""
-    cluster = SecureCluster(1, lambda node: [f"--tls-cert={node.cluster.path('node.crt')}",
-                                             f"--tls-key={node.cluster.path('node.key')}"])
+    cluster = SecureCluster(
+        1, lambda node: [f"--tls-cert={node.cluster.path('node.crt')}", f"--tls-key={node.cluster.path('node.key')}"]
+    )
     cluster.make("cert", "init", ".")
     for name in "node", "balancer":
         cluster.make("cert", "issue", name, "127.0.0.1")
     folder = pathlib.Path(cluster.directory)
-    (folder / "balancer.pem").write_bytes((folder / "balancer.crt").read_bytes() + (folder / "balancer.key").read_bytes())
+    (folder / "balancer.pem").write_bytes(
+        (folder / "balancer.crt").read_bytes() + (folder / "balancer.key").read_bytes()
+    )
     cluster.tls = ssl.create_default_context(cafile=cluster.path("ca.crt"))
     with cluster:
         cluster.wait_ready()

@@ -1,4 +1,5 @@
 """A real browser: Debian's chromium, driven through chromedriver by the WebDriver protocol."""
+
 import base64
 import json
 import os
@@ -26,18 +27,31 @@ class Browser:
             raise unittest.SkipTest("chromium is not installed (Debian: chromium, chromium-driver)")
         self.ports = Ports()
         self.port = self.ports.take()
-        self.folder = tempfile.mkdtemp(prefix="holdfast-test-") # chromium leaves files behind
-        self.process = subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"],
-                                        env={**os.environ, "TMPDIR": self.folder, "XDG_CONFIG_HOME": self.folder},
-                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.folder = tempfile.mkdtemp(prefix="holdfast-test-")  # chromium leaves files behind
+        self.process = subprocess.Popen(
+            ["chromedriver", f"--port={self.port}", "--silent"],
+            env={**os.environ, "TMPDIR": self.folder, "XDG_CONFIG_HOME": self.folder},
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
         self.session = ""
         try:
             wait_for("chromedriver answers", self.is_ready)
-            flags = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-                     "--force-prefers-reduced-motion", "--disable-features=BackForwardCache",
-                     f"--window-size={width},{height}", *(["--force-dark-mode"] if dark else [])]
-            capabilities = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
-                            "goog:loggingPrefs": {"browser": "ALL"}, "timeouts": {"script": HANG_S * 1000}}
+            flags = [
+                "--headless=new",
+                "--no-sandbox",
+                "--disable-gpu",
+                "--disable-dev-shm-usage",
+                "--force-prefers-reduced-motion",
+                "--disable-features=BackForwardCache",
+                f"--window-size={width},{height}",
+                *(["--force-dark-mode"] if dark else []),
+            ]
+            capabilities = {
+                "goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
+                "goog:loggingPrefs": {"browser": "ALL"},
+                "timeouts": {"script": HANG_S * 1000},
+            }
             made = self.command("POST", "session", {"capabilities": {"alwaysMatch": capabilities}})
             self.session = f"session/{made['sessionId']}"
         except BaseException:
@@ -59,8 +73,11 @@ class Browser:
     def command(self, method, path, body=None):
         connection = Connection(self.port)
         try:
-            response = connection.request(method, "/" + "/".join(part for part in (self.session, path) if part),
-                                        None if method == "GET" else json.dumps(body or {}).encode())
+            response = connection.request(
+                method,
+                "/" + "/".join(part for part in (self.session, path) if part),
+                None if method == "GET" else json.dumps(body or {}).encode(),
+            )
         finally:
             connection.close()
         value = response.json()["value"]
@@ -76,8 +93,11 @@ class Browser:
 
     def text(self, selector):
         """The element's visible text; None if it is absent or hidden."""
-        return self.run("const e = document.querySelector(arguments[0]);"
-                        "return e && e.checkVisibility() ? e.innerText ?? e.textContent : null", selector)
+        return self.run(
+            "const e = document.querySelector(arguments[0]);"
+            "return e && e.checkVisibility() ? e.innerText ?? e.textContent : null",
+            selector,
+        )
 
     def find(self, selector):
         return self.command("POST", "element", {"using": "css selector", "value": selector})[ELEMENT]
@@ -108,7 +128,9 @@ class Browser:
         self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
     def set_screen(self, width, height, scale=1):
-        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=scale, mobile=False)
+        self.devtools(
+            "Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=scale, mobile=False
+        )
 
     def console_messages(self):
         """The messages in the browser's console."""

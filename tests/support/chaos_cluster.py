@@ -1,4 +1,5 @@
 """A cluster with fault injection: faults.so for disks and clocks, and a proxy or network namespaces for the links."""
+
 import os
 import random
 import subprocess
@@ -13,25 +14,31 @@ from support.machine import Machine
 
 class ChaosNode(Node):
     number = 0
-    expected_status = None # exit statuses that an injected fault explains
+    expected_status = None  # exit statuses that an injected fault explains
     faults = None
     routes = None
     failed_before = 0
     line = ()
-    is_founder = False # it bootstrapped the cluster, and still has its original disk
+    is_founder = False  # it bootstrapped the cluster, and still has its original disk
     stays_down = False
 
     def flags(self):
         """The same flags at each start."""
-        return self.line or [*super().flags(), "--insecure"] # in namespaces, not on loopback
+        return self.line or [*super().flags(), "--insecure"]  # in namespaces, not on loopback
 
     def start_with(self, flags_to_add):
-        self.line = [f"--id={self.name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
-                     f"--data-dir={os.path.join(self.cluster.directory, 'data')}", "--insecure", *flags_to_add]
+        self.line = [
+            f"--id={self.name}",
+            f"--raft-addr={self.raft_addr}",
+            f"--http-addr={self.http_addr}",
+            f"--data-dir={os.path.join(self.cluster.directory, 'data')}",
+            "--insecure",
+            *flags_to_add,
+        ]
         return self.start()
 
     def launch(self, command):
-        self.failed_before = self.faults.get(disk_faults.FAILED) # earlier failures ended earlier processes
+        self.failed_before = self.faults.get(disk_faults.FAILED)  # earlier failures ended earlier processes
         return super().launch(command)
 
     def environment(self):
@@ -39,7 +46,7 @@ class ChaosNode(Node):
 
     def lose_power(self, rng, chance):
         """Simulates a power loss: kill -9, and each unflushed page is lost with this probability."""
-        with self.cluster.lock: # another fault must not restart it meanwhile
+        with self.cluster.lock:  # another fault must not restart it meanwhile
             if self.running():
                 self.kill()
             return self.faults.lose_unflushed(self.data, chance, rng)
@@ -47,13 +54,15 @@ class ChaosNode(Node):
 
 class Proxy:
     """Controls tests/faults/holdfast-proxy, which has a separate link for each ordered pair of nodes."""
+
     kind = "proxy"
-    distance_ms = 0 # one way, without faults
+    distance_ms = 0  # one way, without faults
 
     def __init__(self, nodes):
         self.lock, self.faulty = threading.RLock(), set()
-        self.process = subprocess.Popen([disk_faults.PROXY], stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE, text=True, bufsize=1)
+        self.process = subprocess.Popen(
+            [disk_faults.PROXY], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1
+        )
         for a in nodes:
             a.routes = {}
             for b in nodes:
@@ -61,7 +70,7 @@ class Proxy:
                     a.routes[b.raft_port] = int(self.command(f"link {a.number} {b.number} {b.raft_port}"))
 
     def command(self, line):
-        with self.lock: # membership faults call this from their own threads
+        with self.lock:  # membership faults call this from their own threads
             self.process.stdin.write(line + "\n")
             response = self.process.stdout.readline().strip()
         if response in ("", "what?"):
@@ -108,18 +117,18 @@ class ChaosCluster(Cluster):
     """`slots` are addresses that successive nodes use, each with its own name and disk. `nodes` should be members
     now (initially the first n). `leaving` are being removed but may still run. Those two lists are replaced, never
     modified, because other threads read them."""
+
     node_class = ChaosNode
-    client_headers = {} # for the load-generating clients: a token, if they need one
+    client_headers = {}  # for the load-generating clients: a token, if they need one
 
     def __init__(self, n, *extra, network=Proxy, slots=0, machine=None, witness=False, **more):
         n += witness
         self.machine = machine or Machine()
         super().__init__(max(n, slots), *extra, *self.machine.flags(), **more)
-        self.slots = [self.node_class(self, node.name, node.http_port, node.raft_port)
-                       for node in self.nodes]
+        self.slots = [self.node_class(self, node.name, node.http_port, node.raft_port) for node in self.nodes]
         self.unused_addrs = [f"127.0.0.1:{self.ports.take()}" for _ in range(2)]
         self.all_nodes, self.leaving = [], []
-        self.lock = threading.RLock() # protects the lists of nodes and their restarts
+        self.lock = threading.RLock()  # protects the lists of nodes and their restarts
         for number, node in enumerate(self.slots):
             self.add_faults(node, number)
         self.network = network(self.slots)

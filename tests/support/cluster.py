@@ -8,6 +8,7 @@
 Cluster(2, witness=True) has a third member, `cluster.witness`.  It is the last of `nodes`, and not in `data_nodes()`.
 Each cluster has a temporary directory, which is kept and printed if the test fails.
 """
+
 import contextlib
 import http.client
 import json
@@ -31,17 +32,19 @@ from support.volume import Volume
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "../.."))
 PYTHON_CLIENT = os.path.join(TOP, "clients", "python")
 sys.path.insert(0, PYTHON_CLIENT)
-import holdfast  # pylint: disable=wrong-import-position
+import holdfast  # noqa: E402
 
 PROGRAM = os.environ.get("HOLDFAST", os.path.join(os.environ.get("top_builddir", "."), "holdfast"))
 SEED = int(os.environ.get("HOLDFAST_SEED", random.randrange(1 << 32)))
 # A test fails if a node's log matches this.
 BUG = re.compile(r"assertion failed|Sanitizer|runtime error:|Segmentation fault")
-INSTRUMENTATION = set(re.findall(rb"__(asan|tsan|gcov)_init", pathlib.Path(PROGRAM).read_bytes())
-                      if os.path.isfile(PROGRAM) else ())
+INSTRUMENTATION = set(
+    re.findall(rb"__(asan|tsan|gcov)_init", pathlib.Path(PROGRAM).read_bytes()) if os.path.isfile(PROGRAM) else ()
+)
 # Whether the program has a sanitizer, which takes memory and address space of its own.
 SANITIZED = bool(INSTRUMENTATION & {b"asan", b"tsan"})
-# A test fails if nothing at all happens for this long.  It is the limit for one step, such as a request or a start, which
+# A test fails if nothing at all happens for this long.  It is the limit for one step, such as a request or a start,
+# which
 # takes a hundredth of it.  So it says that something hangs, and never that the machine is slow.
 HANG_S = 120
 
@@ -70,7 +73,8 @@ def env_int(name, default):
 def wait_for(what, condition, *, seconds=HANG_S, every=None, progress=lambda: None):
     """Returns the condition's first true value.  Fails with `what` if nothing happens for `seconds`.
 
-    If many steps lead to the condition, pass a function that counts them as `progress`.  Each new value restarts the time.
+    If many steps lead to the condition, pass a function that counts them as `progress`.  Each new value restarts the
+    time.
 
     Asking takes processor time from the nodes, so the pause between two tries grows with the wait.  To catch a brief
     state, pass a fixed pause as `every`."""
@@ -99,7 +103,7 @@ class Ports:
     def take(self):
         holder = socket.socket()
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("0.0.0.0", 0)) # a node may listen on all addresses, and other tests use some of them
+        holder.bind(("0.0.0.0", 0))  # a node may listen on all addresses, and other tests use some of them
         self.held.append(holder)
         return holder.getsockname()[1]
 
@@ -139,8 +143,11 @@ class Connection:
 
     def __init__(self, port, timeout=HANG_S, host="127.0.0.1", tls=None):
         """`tls`: an ssl.SSLContext, for https."""
-        self.http = (http.client.HTTPSConnection(host, port, timeout=timeout, context=tls) if tls else
-                     http.client.HTTPConnection(host, port, timeout=timeout))
+        self.http = (
+            http.client.HTTPSConnection(host, port, timeout=timeout, context=tls)
+            if tls
+            else http.client.HTTPConnection(host, port, timeout=timeout)
+        )
 
     def request(self, method, path, body=None, headers=None):
         self.http.request(method, path, body=body, headers=headers or {})
@@ -157,10 +164,10 @@ def path_of(key):
 
 
 class Process(subprocess.Popen):
-    ended_by_us = False # per process, because another thread may already be restarting the node
+    ended_by_us = False  # per process, because another thread may already be restarting the node
 
     def kill(self):
-        if b"gcov" in INSTRUMENTATION: # see coverage_dump.c
+        if b"gcov" in INSTRUMENTATION:  # see coverage_dump.c
             self.send_signal(signal.SIGPWR)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self.wait(3)
@@ -169,7 +176,7 @@ class Process(subprocess.Popen):
 
 class Node:
     host = "127.0.0.1"
-    inside = () # runs a command in the node's network namespace
+    inside = ()  # runs a command in the node's network namespace
     witness = False
 
     def __init__(self, cluster, name, http_port, raft_port):
@@ -186,9 +193,13 @@ class Node:
 
     def flags(self):
         others = [n.raft_addr for n in self.cluster.nodes if n is not self]
-        return [f"--id={self.name}", f"--raft-addr={self.raft_addr}",
-                f"--http-addr={self.http_addr}", f"--peers={','.join(others)}",
-                f"--data-dir={os.path.join(self.cluster.directory, 'data')}"] + ["--witness"] * self.witness
+        return [
+            f"--id={self.name}",
+            f"--raft-addr={self.raft_addr}",
+            f"--http-addr={self.http_addr}",
+            f"--peers={','.join(others)}",
+            f"--data-dir={os.path.join(self.cluster.directory, 'data')}",
+        ] + ["--witness"] * self.witness
 
     def start(self, *extra):
         return self.launch([PROGRAM, "server"] + self.flags() + list(self.cluster.extra) + list(extra))
@@ -202,8 +213,13 @@ class Node:
             earlier = [i for i, word in enumerate(command) if str(word).startswith(flag)][:-1]
             command = [word for i, word in enumerate(command) if i not in earlier]
         with open(self.log_path, "ab") as log:
-            self.process = Process([*self.inside, *self.cluster.wrapper, *command], stdout=log, stderr=log,
-                                   stdin=subprocess.DEVNULL, env={**os.environ, **self.environment()})
+            self.process = Process(
+                [*self.inside, *self.cluster.wrapper, *command],
+                stdout=log,
+                stderr=log,
+                stdin=subprocess.DEVNULL,
+                env={**os.environ, **self.environment()},
+            )
         return self
 
     def running(self):
@@ -223,13 +239,15 @@ class Node:
 
     def pause(self):
         """Returns when the signal has taken effect.  Until the main thread gets a processor, the others still serve."""
+
         def is_pending():
             try:
                 status = pathlib.Path(f"/proc/{pid}/status").read_text(encoding="utf-8")
-            except OSError: # it has ended
+            except OSError:  # it has ended
                 return False
             runnable = re.search(r"(?s)State:\s+[RS].*ShdPnd:\s+(\w+)", status)
             return runnable and int(runnable[1], 16) & 1 << (signal.SIGSTOP - 1)
+
         pid = self.process.pid
         self.process.send_signal(signal.SIGSTOP)
         wait_for(f"{self.name} is paused", lambda: not is_pending(), every=0.001)
@@ -244,7 +262,7 @@ class Node:
         try:
             with open(f"/proc/{self.process.pid}/stat", encoding="utf-8") as file:
                 return file.read().rpartition(")")[2].split()[0] == "T"
-        except (OSError, AttributeError): # not running, or not started by us
+        except (OSError, AttributeError):  # not running, or not started by us
             return True
 
     def log(self):
@@ -270,8 +288,7 @@ class Node:
             connection.close()
 
     def put(self, key, value, query="", timeout=None):
-        return self.request("PUT", path_of(key) + query, value,
-                            {"Content-Type": "application/octet-stream"}, timeout)
+        return self.request("PUT", path_of(key) + query, value, {"Content-Type": "application/octet-stream"}, timeout)
 
     def get(self, key, query="?raw", timeout=None):
         return self.request("GET", path_of(key) + query, timeout=timeout)
@@ -290,15 +307,19 @@ class Node:
         if status is None:
             return False
         found = self.request("GET", "/cluster/members").json()
-        return "members" in found and not found["change_under_way"] and any(
-            member["id"] == status["id"] and member["role"] != "learner" for member in found["members"])
+        return (
+            "members" in found
+            and not found["change_under_way"]
+            and any(member["id"] == status["id"] and member["role"] != "learner" for member in found["members"])
+        )
 
 
 class CatchUpProgress:
     """For wait_for: counts the entries that a cluster's nodes apply, and the bytes of the snapshots that they fetch.
 
     New entries and repeated transfers do not count, or a cluster that is stuck could seem to progress for ever."""
-    EVERY_S = 5 # most waits end sooner, and so cost no requests
+
+    EVERY_S = 5  # most waits end sooner, and so cost no requests
 
     def __init__(self, cluster):
         self.cluster, self.asked_at = cluster, time.monotonic()
@@ -321,10 +342,10 @@ class CatchUpProgress:
 
 
 class Cluster:
-    token = None # sent with every request that has no credential of its own
-    tls = None   # the clients' ssl.SSLContext, if the nodes speak https
-    commit_s = 0 # what slow disks and links add to a write
-    volume = None # see use_volume
+    token = None  # sent with every request that has no credential of its own
+    tls = None  # the clients' ssl.SSLContext, if the nodes speak https
+    commit_s = 0  # what slow disks and links add to a write
+    volume = None  # see use_volume
 
     def __init__(self, n, *extra, wrapper=(), keep=False, environment=None, witness=False):
         self.directory = tempfile.mkdtemp(prefix="holdfast-test-")
@@ -382,8 +403,13 @@ class Cluster:
 
     def close_and_check_logs(self):
         """Closes the cluster; fails if a node's log reports a bug."""
-        bugs = [f"{node.name}: {line}" for node in self.nodes if os.path.exists(node.log_path)
-                for line in node.log().splitlines() if BUG.search(line)]
+        bugs = [
+            f"{node.name}: {line}"
+            for node in self.nodes
+            if os.path.exists(node.log_path)
+            for line in node.log().splitlines()
+            if BUG.search(line)
+        ]
         if bugs:
             self.keep = True
             self.print_logs()
@@ -396,8 +422,7 @@ class Cluster:
         print(f"kept: {self.directory}", file=sys.stderr)
         for node in self.nodes:
             ended = node.process.poll() if node.process else "never started"
-            print(f"--- {node.name} ({'running' if node.running() else f'ended: {ended}'}):",
-                  file=sys.stderr)
+            print(f"--- {node.name} ({'running' if node.running() else f'ended: {ended}'}):", file=sys.stderr)
             if os.path.exists(node.log_path):
                 print("".join(node.log().splitlines(True)[-25:]), file=sys.stderr)
 
@@ -406,19 +431,22 @@ class Cluster:
 
     def client(self, nodes=None, kind=holdfast.Client, **options):
         """The Python client, for tests that are not about HTTP: it rides out leader changes."""
-        return kind([node.url for node in nodes or self.nodes],
-                    **{"token": self.token, "timeout": HANG_S, **options})
+        return kind([node.url for node in nodes or self.nodes], **{"token": self.token, "timeout": HANG_S, **options})
 
     def client_environment(self):
         """For a program that uses the Python client."""
-        return {**os.environ, "PYTHONPATH": PYTHON_CLIENT,
-                "HOLDFAST_ENDPOINTS": ",".join(node.url for node in self.nodes)}
+        return {
+            **os.environ,
+            "PYTHONPATH": PYTHON_CLIENT,
+            "HOLDFAST_ENDPOINTS": ",".join(node.url for node in self.nodes),
+        }
 
     def leader(self):
         """The node that claims leadership in the highest term, or None."""
         statuses = [(node.status(), node) for node in self.running()]
-        leaders = [(status["term"], node.name, node) for status, node in statuses
-                   if status and status["state"] == "leader"]
+        leaders = [
+            (status["term"], node.name, node) for status, node in statuses if status and status["state"] == "leader"
+        ]
         return max(leaders)[2] if leaders else None
 
     def wait_leader(self):
@@ -426,6 +454,7 @@ class Cluster:
 
     def wait_ready(self):
         """All running nodes know the same leader, and it takes writes; returns it."""
+
         def ready():
             for node in self.nodes:
                 if node.process and not node.running() and not node.process.ended_by_us:
@@ -436,21 +465,29 @@ class Cluster:
             term = leader.status()
             for node in self.running():
                 status = node.status()
-                if not status or not term or status["term"] != term["term"] or not status["leader"] or \
-                        status.get("catching_up"):
+                if (
+                    not status
+                    or not term
+                    or status["term"] != term["term"]
+                    or not status["leader"]
+                    or status.get("catching_up")
+                ):
                     return None
             try:
                 response = leader.put("ready", b"", timeout=2.0 + 4 * self.commit_s if leader.may_hang() else HANG_S)
             except (OSError, http.client.HTTPException):
                 return None
             return leader if response.status == 200 else None
+
         return wait_for("all nodes follow one leader that takes writes", ready, progress=CatchUpProgress(self))
 
     def wait_announced(self):
         """As wait_ready, and each node knows the names and client addresses of all.  These come through the log."""
+
         def announced(node):
             members = node.request("GET", "/cluster/members").json().get("members", [])
             return {each.name for each in self.running()} <= {member["name"] for member in members}
+
         leader = self.wait_ready()
         wait_for("each node knows the name of each", lambda: all(map(announced, self.running())))
         return leader
@@ -461,25 +498,30 @@ class Cluster:
 
     def wait_applied(self):
         """Every running node has applied what the leader has committed."""
+
         def applied():
             statuses = [node.status() for node in self.running() if not node.witness]
             if not all(statuses):
                 return False
             newest = max(status["commit_index"] for status in statuses)
             return all(status["applied_index"] >= newest and not status.get("catching_up") for status in statuses)
+
         wait_for("every node has applied what is committed", applied, progress=CatchUpProgress(self))
 
     def digests(self):
         """The set of the nodes' digests after one entry.  A leader's own entries change them at any time."""
+
         def at_one_index():
             statuses = [node.status() for node in self.data_nodes()]
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
+
         self.wait_applied()
         return {status["digest"] for status in wait_for("all nodes have applied the same entries", at_one_index)}
 
 
 class SharedCluster(unittest.TestCase):
     """Tests that share one running cluster; its files are kept if one of them failed."""
+
     NODES = 3
     WITNESS = False
     ENVIRONMENT = PATIENT
@@ -508,7 +550,7 @@ class SharedCluster(unittest.TestCase):
         failures = len(result.failures) + len(result.errors)
         try:
             super().run(result)
-        except KeyboardInterrupt: # unittest then omits tearDownClass
+        except KeyboardInterrupt:  # unittest then omits tearDownClass
             self.cluster.close()
             raise
         if len(result.failures) + len(result.errors) > failures:
@@ -517,8 +559,9 @@ class SharedCluster(unittest.TestCase):
 
 def series(text):
     """{name and labels: value}"""
-    return {line.rsplit(" ", 1)[0]: float(line.rsplit(" ", 1)[1])
-            for line in text.splitlines() if line and line[0] != "#"}
+    return {
+        line.rsplit(" ", 1)[0]: float(line.rsplit(" ", 1)[1]) for line in text.splitlines() if line and line[0] != "#"
+    }
 
 
 def metrics(node):
@@ -535,6 +578,7 @@ def ask(node, method, path, body=None, key=None, headers=None):
     def final():
         response = node.request(method, path, text, headers)
         return response if response.status not in (429, 503, 504) else None
+
     return wait_for(f"{method} {path} is answered", final)
 
 

@@ -1,4 +1,5 @@
 """Runs commands of the holdfast program."""
+
 import contextlib
 import os
 import pty
@@ -15,7 +16,9 @@ class Program(subprocess.Popen):
     """Runs in the background.  `lines` has its output and its errors."""
 
     def __init__(self, environment, *command, **options):
-        super().__init__(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **options)
+        super().__init__(
+            command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **options
+        )
         self.lines = []
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -33,6 +36,7 @@ class Program(subprocess.Popen):
         def found():
             assert self.poll() is None, f"{self.args} has ended: {self.lines[-5:]}"
             return next(filter(None, (re.fullmatch(pattern, line) for line in self.lines)), None)
+
         return wait_for(f"{self.args[1:]} prints {pattern}", found)
 
     @contextlib.contextmanager
@@ -53,15 +57,19 @@ class Program(subprocess.Popen):
 
 def failed_start(*flags, environment=None, preexec=None):
     """Runs a server that must fail to start; returns its exit status and stderr."""
-    ran = subprocess.run([PROGRAM, "server", *flags], capture_output=True, text=True,
-                         timeout=HANG_S, env={**os.environ, **(environment or {})},
-                         preexec_fn=preexec)
+    ran = subprocess.run(
+        [PROGRAM, "server", *flags],
+        capture_output=True,
+        text=True,
+        timeout=HANG_S,
+        env={**os.environ, **(environment or {})},
+        preexec_fn=preexec,
+    )
     return ran.returncode, ran.stderr
 
 
 def run(*words, **more):
-    return subprocess.run([PROGRAM, *words], capture_output=True, text=True,
-                          timeout=HANG_S, **more)
+    return subprocess.run([PROGRAM, *words], capture_output=True, text=True, timeout=HANG_S, **more)
 
 
 def run_on_terminal(*words, typed="", **more):
@@ -69,8 +77,7 @@ def run_on_terminal(*words, typed="", **more):
     ours, theirs = pty.openpty()
     try:
         os.write(ours, typed.encode())
-        status = subprocess.call([PROGRAM, *words], stdin=theirs, stdout=theirs, stderr=theirs,
-                                 timeout=HANG_S, **more)
+        status = subprocess.call([PROGRAM, *words], stdin=theirs, stdout=theirs, stderr=theirs, timeout=HANG_S, **more)
         os.write(theirs, b"\0")
         screen = b""
         while not screen.endswith(b"\0"):
@@ -88,8 +95,9 @@ def doctor_problems(node, severity="problem"):
 
 
 def backup(node, file, *flags):
-    return run("backup", file, f"--endpoints={node.http_addr}", "--only-endpoints",
-               "--output=json", "--timeout=60s", *flags)
+    return run(
+        "backup", file, f"--endpoints={node.http_addr}", "--only-endpoints", "--output=json", "--timeout=60s", *flags
+    )
 
 
 def restore(cluster, file, *flags):
@@ -97,7 +105,7 @@ def restore(cluster, file, *flags):
     outputs = []
     for node in cluster.data_nodes():
         first, *others = node.flags()
-        done = run("restore", *first.split("="), file, *others, *flags) # flags may stand on both sides
+        done = run("restore", *first.split("="), file, *others, *flags)  # flags may stand on both sides
         if done.returncode != 0:
             raise AssertionError(done.stderr)
         outputs.append(done.stdout)
@@ -105,5 +113,4 @@ def restore(cluster, file, *flags):
 
 
 def output_of(*arguments):
-    return subprocess.run([PROGRAM, *arguments], stdout=subprocess.PIPE, text=True, check=True,
-                          timeout=HANG_S).stdout
+    return subprocess.run([PROGRAM, *arguments], stdout=subprocess.PIPE, text=True, check=True, timeout=HANG_S).stdout

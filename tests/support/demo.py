@@ -1,4 +1,5 @@
 """Runs `holdfast demo`."""
+
 import re
 import signal
 import subprocess
@@ -11,8 +12,13 @@ class Demo:
     """A running demo and its output so far."""
 
     def __init__(self, *flags):
-        self.process = subprocess.Popen([PROGRAM, "demo", *flags], stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, text=True, stdin=subprocess.DEVNULL)
+        self.process = subprocess.Popen(
+            [PROGRAM, "demo", *flags],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            stdin=subprocess.DEVNULL,
+        )
         self.output = ""
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -42,8 +48,10 @@ class Demo:
         return status
 
     def nodes(self):
-        return {name: (url, int(pid)) for name, url, pid in
-                re.findall(r"(node\d)  (http://\S+)   process (\d+)", self.output)}
+        return {
+            name: (url, int(pid))
+            for name, url, pid in re.findall(r"(node\d)  (http://\S+)   process (\d+)", self.output)
+        }
 
     def directory(self):
         return re.search(r"the data is in (\S+)", self.output).group(1)

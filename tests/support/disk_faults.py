@@ -1,6 +1,7 @@
 """Controls tests/faults/faults.so: slow, failing and full disks, power loss, and jumps of the wall clock.
 
 The numbers of the slots are those of tests/faults/faults.h."""
+
 import errno
 import mmap
 import os
@@ -12,9 +13,30 @@ FAULTS = os.path.join(BUILD, "tests", "faults", ".libs", "faults.so")
 PROXY = os.path.join(BUILD, "tests", "faults", "holdfast-proxy")
 
 SLOTS = 32
-(SYNC_DELAY_MS, CALLS, FILES, ERRNO, SKIP, SHORT, SIZE_LIMIT, WALL_MS, UNDO, LIE,
- SYNCS, PAGE_WRITES, META_WRITES, FAILED, WALL_READS, CONNECTS, SUSPENDED_MS,
- FLUSH_US, HICCUPS, BYTES_PER_MS, STATE_HOLD, DISK_BYTES) = range(22)
+(
+    SYNC_DELAY_MS,
+    CALLS,
+    FILES,
+    ERRNO,
+    SKIP,
+    SHORT,
+    SIZE_LIMIT,
+    WALL_MS,
+    UNDO,
+    LIE,
+    SYNCS,
+    PAGE_WRITES,
+    META_WRITES,
+    FAILED,
+    WALL_READS,
+    CONNECTS,
+    SUSPENDED_MS,
+    FLUSH_US,
+    HICCUPS,
+    BYTES_PER_MS,
+    STATE_HOLD,
+    DISK_BYTES,
+) = range(22)
 CALL_SYNC, CALL_PAGES, CALL_META, CALL_READ, CALL_RANGE = 1, 2, 4, 8, 16
 FILE_LOG, FILE_STATE = 1, 2
 HOLD_NONE, HOLD_NEXT, HOLD_WAITING = range(3)
@@ -49,9 +71,13 @@ class Faults:
         # LD_PRELOAD splits at spaces, which the folder's path may contain.
         folder, name = os.path.split(os.path.abspath(FAULTS))
         libraries = ":".join(filter(None, [folder, os.environ.get("LD_LIBRARY_PATH")]))
-        variables = {"LD_PRELOAD": name, "LD_LIBRARY_PATH": libraries, "HOLDFAST_FAULTS": self.path,
-                "HOLDFAST_FAULTS_UNDO": self.folder,
-                "ASAN_OPTIONS": (asan + ":" if asan else "") + "verify_asan_link_order=0"}
+        variables = {
+            "LD_PRELOAD": name,
+            "LD_LIBRARY_PATH": libraries,
+            "HOLDFAST_FAULTS": self.path,
+            "HOLDFAST_FAULTS_UNDO": self.folder,
+            "ASAN_OPTIONS": (asan + ":" if asan else "") + "verify_asan_link_order=0",
+        }
         if routes:
             variables["HOLDFAST_FAULTS_ROUTES"] = ",".join(f"{a}={b}" for a, b in routes.items())
         return variables
@@ -115,7 +141,7 @@ class Faults:
         # A process that dies while it writes a record has not written the page yet.
         while at + 16 <= len(content):
             offset, size = struct.unpack_from("=QQ", content, at)
-            before = content[at + 16:at + 16 + size]
+            before = content[at + 16 : at + 16 + size]
             if len(before) == size:
                 records.append((offset, before))
             at += 16 + size

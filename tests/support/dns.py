@@ -1,9 +1,10 @@
 """A minimal DNS server that serves the records in `addresses` and `services`.
 
-    with Dns() as dns:
-        dns.addresses["holdfast.test"] = ["127.0.0.2", "127.0.0.3"]
-        dns.services["_raft._tcp.holdfast.test"] = [("one.test", 9001)]
+with Dns() as dns:
+    dns.addresses["holdfast.test"] = ["127.0.0.2", "127.0.0.3"]
+    dns.services["_raft._tcp.holdfast.test"] = [("one.test", 9001)]
 """
+
 import ipaddress
 import socket
 import struct
@@ -36,24 +37,31 @@ class Dns(threading.Thread):
 
     def records(self, name, kind):
         if kind == SRV:
-            return [struct.pack(">HHH", 0, 0, port) + packed_name(target)
-                    for target, port in self.services.get(name, [])]
+            return [
+                struct.pack(">HHH", 0, 0, port) + packed_name(target) for target, port in self.services.get(name, [])
+            ]
         version = 4 if kind == A else 6
-        return [ip.packed for ip in map(ipaddress.ip_address, self.addresses.get(name, []))
-                if ip.version == version] if kind in (A, AAAA) else []
+        return (
+            [ip.packed for ip in map(ipaddress.ip_address, self.addresses.get(name, [])) if ip.version == version]
+            if kind in (A, AAAA)
+            else []
+        )
 
     def respond(self, query):
         labels, at = [], 12
         while query[at]:
-            labels.append(query[at + 1:at + 1 + query[at]].decode())
+            labels.append(query[at + 1 : at + 1 + query[at]].decode())
             at += 1 + query[at]
-        question, (kind,) = query[12:at + 5], struct.unpack(">H", query[at + 1:at + 3])
+        question, (kind,) = query[12 : at + 5], struct.unpack(">H", query[at + 1 : at + 3])
         name = ".".join(labels).lower()
         records = self.records(name, kind)
         known = name in self.addresses or name in self.services
         head = query[:2] + struct.pack(">HHHHH", 0x8580 if known else 0x8583, 1, len(records), 0, 0)
-        return head + question + b"".join(
-            b"\xc0\x0c" + struct.pack(">HHIH", kind, 1, 0, len(data)) + data for data in records)
+        return (
+            head
+            + question
+            + b"".join(b"\xc0\x0c" + struct.pack(">HHIH", kind, 1, 0, len(data)) + data for data in records)
+        )
 
     def run(self):
         while True:

@@ -1,4 +1,5 @@
 """Calls any method of etcd's API with a credential, by gRPC or through the JSON gateway."""
+
 import base64
 import contextlib
 import json
@@ -46,8 +47,12 @@ def gateway(node, name, token, message):
     """The status, the first message, and the headers."""
     method, path = TABLE[name]
     with contextlib.closing(node.connect()) as connection:
-        connection.http.request("POST", "/v3" + path, json.dumps(as_json(method.request, message)),
-                                {"Authorization": token} if token else {})
+        connection.http.request(
+            "POST",
+            "/v3" + path,
+            json.dumps(as_json(method.request, message)),
+            {"Authorization": token} if token else {},
+        )
         response = connection.http.getresponse()
         reply = json.loads(response.readline())
         response.close()
@@ -75,9 +80,11 @@ def by_grpc(node, name, token, message, tls=None):
 
 def call(node, method, token=None, **message):
     """The response; raises Status.  Repeats the call while there is no leader."""
+
     def attempt():
         status, reply, _ = gateway(node, method, token, message)
         return status[0] != 14 and (status, reply)
+
     status, reply = wait_for(f"{method} is served", attempt)
     if status != OK:
         raise Status(*status)
@@ -93,7 +100,7 @@ def add_user(node, name, *permissions):
     for method, message in ("UserAdd", {"password": b"pw"}), ("RoleAdd", {}):
         try:
             call(node, method, ROOT, name=name, **message)
-        except Status as status: # it was repeated after a leader change
+        except Status as status:  # it was repeated after a leader change
             assert "already exists" in status.args[1], status
     call(node, "UserGrantRole", ROOT, user=name, role=name)
     for permission in permissions:

@@ -1,4 +1,5 @@
 """A base class for tests that call etcd's API by gRPC."""
+
 import unittest
 
 from support import grpc_client as g

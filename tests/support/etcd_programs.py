@@ -1,4 +1,5 @@
 """etcd's own programs, from Debian's packages."""
+
 import contextlib
 import json
 import os
@@ -28,16 +29,29 @@ def go_build(name, folder, *command):
     path = os.path.abspath(os.path.join(os.environ.get("top_builddir", "."), "tests/api/etcd", name))
     if not os.path.exists(path):
         os.makedirs(os.path.dirname(path), exist_ok=True)
-        subprocess.run(["go", *command, "-o", path], cwd=os.path.join(SOURCE, folder), check=True,
-                       env={**os.environ, "GO111MODULE": "off", "GOPATH": GOPATH})
+        subprocess.run(
+            ["go", *command, "-o", path],
+            cwd=os.path.join(SOURCE, folder),
+            check=True,
+            env={**os.environ, "GO111MODULE": "off", "GOPATH": GOPATH},
+        )
     return path
 
 
 def isolated(*command):
     """The command in namespaces of its own: it may use fixed ports, and leaves no process."""
     need("unshare", "ip")
-    unshare = ["unshare", *(["--map-root-user"] if os.getuid() != 0 else []), "--net", "--pid",
-               "--kill-child", "sh", "-c", 'ip link set lo up && "$@"', "sh"]
+    unshare = [
+        "unshare",
+        *(["--map-root-user"] if os.getuid() != 0 else []),
+        "--net",
+        "--pid",
+        "--kill-child",
+        "sh",
+        "-c",
+        'ip link set lo up && "$@"',
+        "sh",
+    ]
     tried = subprocess.run([*unshare, "true"], capture_output=True, text=True, check=False)
     if tried.returncode != 0:
         raise unittest.SkipTest(f"no namespaces: {tried.stderr.strip()}")
@@ -50,12 +64,19 @@ class Etcdctl:
     def __init__(self, url, *flags):
         need("etcdctl")
         self.url = url
-        self.command = ["etcdctl", f"--endpoints={url}", "--dial-timeout=60s",
-                        "--command-timeout=60s", "--keepalive-time=0", *flags]
+        self.command = [
+            "etcdctl",
+            f"--endpoints={url}",
+            "--dial-timeout=60s",
+            "--command-timeout=60s",
+            "--keepalive-time=0",
+            *flags,
+        ]
 
     def run(self, *words, stdin=""):
-        return subprocess.run([*self.command, *words], input=stdin, capture_output=True,
-                              errors="replace", timeout=HANG_S, check=False)
+        return subprocess.run(
+            [*self.command, *words], input=stdin, capture_output=True, errors="replace", timeout=HANG_S, check=False
+        )
 
     def __call__(self, *words, stdin=""):
         ran = self.run(*words, stdin=stdin)
@@ -85,11 +106,22 @@ def real_etcd(*flags, scheme="http"):
     need("etcd")
     with contextlib.closing(Ports()) as ports, tempfile.TemporaryDirectory() as folder:
         url, peer = f"{scheme}://127.0.0.1:{ports.take()}", f"http://127.0.0.1:{ports.take()}"
-        with running(["etcd", "--name=node1", f"--data-dir={folder}", "--unsafe-no-fsync",
-                      f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
-                      f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
-                      f"--initial-cluster=node1={peer}", "--bcrypt-cost=4", *flags],
-                     stderr=subprocess.DEVNULL):
+        with running(
+            [
+                "etcd",
+                "--name=node1",
+                f"--data-dir={folder}",
+                "--unsafe-no-fsync",
+                f"--listen-client-urls={url}",
+                f"--advertise-client-urls={url}",
+                f"--listen-peer-urls={peer}",
+                f"--initial-advertise-peer-urls={peer}",
+                f"--initial-cluster=node1={peer}",
+                "--bcrypt-cost=4",
+                *flags,
+            ],
+            stderr=subprocess.DEVNULL,
+        ):
             yield url
 
 

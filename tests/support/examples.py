@@ -1,4 +1,5 @@
 """Finds the commands that stand outside the guides' blocks: in sentences and tables, and in the manual pages."""
+
 import collections
 import glob
 import os
@@ -13,10 +14,13 @@ Example = collections.namedtuple("Example", "place command is_inline")
 
 COMMAND_START = r"(?:\w+=\S+ )?(?:holdfast |curl |scripts/)"
 ROFF_ESCAPES = {r"\(aq": "'", r"\(dq": '"', r"\&": "", r"\-": "-", r"\e": "\\"}
-ROFF_PART = re.compile(r"""
+ROFF_PART = re.compile(
+    r"""
     ^\.Bd\ -literal.*\n(?P<display>(?:.*\n)*?)\.Ed$
   | ^\.Dl\ (?P<line>.*)
-  | ^\.(?:Ql|Ic)\ (?P<inline>.*?)(?:\ [.,:;)])*$""", re.M | re.X)
+  | ^\.(?:Ql|Ic)\ (?P<inline>.*?)(?:\ [.,:;)])*$""",
+    re.M | re.X,
+)
 
 
 def read(path):
@@ -36,7 +40,7 @@ def is_complete(command):
     """Whether a shell would run this text, rather than wait for another line."""
     try:
         shlex.split(command, comments=True)
-    except ValueError: # a quote is still open
+    except ValueError:  # a quote is still open
         return False
     return not command.endswith(("\\\n", "|\n"))
 
@@ -65,7 +69,13 @@ def in_markdown(path, start=COMMAND_START):
 
 def inline_commands(start, pages="docs/**/*.md"):
     """The different commands that begin with the pattern `start`, in the sentences and tables of the pages."""
-    return sorted({example.command for path in glob.glob(pages, root_dir=TOP, recursive=True) for example in in_markdown(path, start)})
+    return sorted(
+        {
+            example.command
+            for path in glob.glob(pages, root_dir=TOP, recursive=True)
+            for example in in_markdown(path, start)
+        }
+    )
 
 
 def inline_command(page, start):

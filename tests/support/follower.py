@@ -1,4 +1,5 @@
 """Runs `holdfast backup --follow`, and reads the folder that it writes."""
+
 import base64
 import collections
 import json
@@ -33,9 +34,16 @@ def exported(path, *flags):
 
 class Follower(Program):
     def __init__(self, folder, nodes, *flags):
-        super().__init__(None, PROGRAM, "backup", str(folder), "--follow",
-                         "--endpoints=" + ",".join(node.url.replace("http:", "https:" if node.cluster.tls else "http:")
-                                                   for node in nodes), *flags)
+        super().__init__(
+            None,
+            PROGRAM,
+            "backup",
+            str(folder),
+            "--follow",
+            "--endpoints="
+            + ",".join(node.url.replace("http:", "https:" if node.cluster.tls else "http:") for node in nodes),
+            *flags,
+        )
         self.folder = pathlib.Path(folder)
 
     def __exit__(self, *_):
@@ -67,8 +75,9 @@ class Follower(Program):
         return self
 
     def wait_following(self, times=1):
-        return self.wait_until("the backup is verified",
-                               lambda: sum("following the cluster" in line for line in self.lines) >= times)
+        return self.wait_until(
+            "the backup is verified", lambda: sum("following the cluster" in line for line in self.lines) >= times
+        )
 
     def wait_saved(self, revision):
         self.wait_until(f"the backup has revision {revision}", lambda: self.head().revision >= revision)

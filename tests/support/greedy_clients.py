@@ -1,15 +1,16 @@
 """Many clients that request large responses and read them fast or never. They share one separate process.
 
-    with greedy_clients.readers(node, 400):
-        ...                         the clients are running"""
+with greedy_clients.readers(node, 400):
+    ...                         the clients are running"""
+
 import contextlib
+import http.client
 import json
 import multiprocessing
 import os
 import select
 import socket
 import time
-import http.client
 
 from support.cluster import HANG_S
 from support.hostile import affordable
@@ -29,6 +30,7 @@ def get(target):
 
 class Client:
     """One connection; opened again when it ends."""
+
     buffer = memoryview(bytearray(1 << 20))
 
     def __init__(self, pool, request, pipelined, reads):
@@ -38,7 +40,7 @@ class Client:
     def open(self):
         self.socket = socket.socket()
         self.socket.setblocking(False)
-        self.left = None # bytes of the response body; None until the headers arrive
+        self.left = None  # bytes of the response body; None until the headers arrive
         self.socket.connect_ex(("127.0.0.1", self.pool.port))
         self.pool.add(self, select.EPOLLOUT)
 
@@ -111,8 +113,9 @@ def run_pool(port, n, request, pipelined, reads, stopping):
 @contextlib.contextmanager
 def pool_of(node, n, request, pipelined=1, reads=True):
     stopping = multiprocessing.Event()
-    process = multiprocessing.Process(target=run_pool, daemon=True,
-                                      args=(node.http_port, n, request, pipelined, reads, stopping))
+    process = multiprocessing.Process(
+        target=run_pool, daemon=True, args=(node.http_port, n, request, pipelined, reads, stopping)
+    )
     process.start()
     try:
         yield
@@ -137,8 +140,9 @@ def batches(node, n):
     """Each sends a batch that returns 4 MiB, and never reads the response."""
     write_big(node)
     body = json.dumps({"operations": [{"type": "get", "key": BIG}] * 4})
-    return pool_of(node, n, f"POST /batch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode(),
-                    reads=False)
+    return pool_of(
+        node, n, f"POST /batch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode(), reads=False
+    )
 
 
 def waits(node, n):

@@ -5,6 +5,7 @@
 
 Messages are dicts without their zero values, encoded as src/api/etcd/etcd.proto says.  libnghttp2
 decodes the headers."""
+
 import collections
 import ctypes
 import os
@@ -50,7 +51,7 @@ def read_types():
         messages = file.read().split("\nmessage ")[1:]
     types = {}
     for text in messages:
-        fields = types[text.split()[0]] = {} # by name and by number
+        fields = types[text.split()[0]] = {}  # by name and by number
         for *words, number in re.findall(r"^  (repeated )?(\w+) (\w+) = (\d+);", text, re.M):
             fields[words[2]] = fields[int(number)] = Field(*words, int(number))
     return types
@@ -98,7 +99,7 @@ def decode(type_name, data):
         value, at = read_varint(data, at)
         field = TYPES[type_name][tag >> 3]
         if tag & 7 == 2:
-            value, at = data[at:at + value], at + value
+            value, at = data[at : at + value], at + value
             value = decode(field.type, value) if field.type in TYPES else value
         elif field.type == "int64" and value >> 63:
             value -= 1 << 64
@@ -130,8 +131,15 @@ def head(path, metadata=None):
     def text(word):
         size = bytes([len(word)]) if len(word) < 127 else b"\x7f" + varint(len(word) - 127)
         return size + word.encode()
-    headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost",
-               "content-type": "application/grpc", **(metadata or {})}
+
+    headers = {
+        ":method": "POST",
+        ":scheme": "http",
+        ":path": path,
+        ":authority": "localhost",
+        "content-type": "application/grpc",
+        **(metadata or {}),
+    }
     return b"".join(b"\0" + text(name) + text(value) for name, value in headers.items() if value is not None)
 
 
@@ -148,14 +156,14 @@ class Stream:
         self.channel, self.method, self.id = channel, method, number
         self.input, self.status = bytearray(), None
         self.headers = {}
-        self.credit = 0 # besides the server's initial window
+        self.credit = 0  # besides the server's initial window
 
     def send(self, **message):
         return self.send_bytes(prefixed(encode(self.method.request, message)))
 
     def send_bytes(self, data):
         for at in range(0, len(data), 16384):
-            part = data[at:at + 16384]
+            part = data[at : at + 16384]
             self.channel.take_credit(self, len(part))
             self.channel.write(DATA, 0, self.id, part)
         return self
@@ -189,13 +197,16 @@ class Channel:
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_hostname=address[0])
-        self.socket.sendall(PREFACE + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)) +
-                            frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", WIDE)))
+        self.socket.sendall(
+            PREFACE
+            + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window))
+            + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", WIDE))
+        )
         self.file = self.socket.makefile("rb")
         self.streams, self.next_id, self.going_away = {}, 1, False
         self.flow_control, self.credit, self.initial_window = flow_control, 65535, 65535
-        self.received = 0 # of the connection's window
-        self.streams_max = WIDE # the server's limit, which this client does not enforce
+        self.received = 0  # of the connection's window
+        self.streams_max = WIDE  # the server's limit, which this client does not enforce
         self.inflater = ctypes.c_void_p()
         NGHTTP2.nghttp2_hd_inflate_new(ctypes.byref(self.inflater))
 
@@ -209,7 +220,9 @@ class Channel:
         self.socket.sendall(frame(*parts))
 
     def take_credit(self, stream, size):
-        while self.flow_control and stream.status is None and min(self.credit, self.initial_window + stream.credit) < size:
+        while (
+            self.flow_control and stream.status is None and min(self.credit, self.initial_window + stream.credit) < size
+        ):
             self.read_frame()
         self.credit -= size
         stream.credit -= size
@@ -235,8 +248,9 @@ class Channel:
     def inflate(self, block):
         headers, header, flags = {}, Header(), ctypes.c_int()
         while not flags.value & 1:
-            used = NGHTTP2.nghttp2_hd_inflate_hd2(self.inflater, ctypes.byref(header), ctypes.byref(flags),
-                                                  block, ctypes.c_size_t(len(block)), 1)
+            used = NGHTTP2.nghttp2_hd_inflate_hd2(
+                self.inflater, ctypes.byref(header), ctypes.byref(flags), block, ctypes.c_size_t(len(block)), 1
+            )
             assert used >= 0, "the headers can be decoded"
             block = block[used:]
             if flags.value & 2:
@@ -256,7 +270,10 @@ class Channel:
             self.received = 0
         if kind == SETTINGS:
             settings = dict(struct.iter_unpack(">HI", payload))
-            self.streams_max, self.initial_window = settings.get(3, self.streams_max), settings.get(4, self.initial_window)
+            self.streams_max, self.initial_window = (
+                settings.get(3, self.streams_max),
+                settings.get(4, self.initial_window),
+            )
         if kind == WINDOW_UPDATE and (number == 0 or stream is not None):
             (stream or self).credit += int.from_bytes(payload, "big")
         if kind in (SETTINGS, PING) and not flags & ACK:
@@ -265,7 +282,7 @@ class Channel:
             self.going_away = True
         elif stream is not None and kind == DATA:
             stream.input += payload
-            if flags & END_STREAM: # not gRPC
+            if flags & END_STREAM:  # not gRPC
                 stream.status = Status(0, "")
         elif stream is not None and (kind == RST_STREAM or kind == HEADERS and flags & END_STREAM):
             text = headers.get("grpc-message", headers.get(":status", ""))

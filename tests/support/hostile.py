@@ -7,6 +7,7 @@ damage.
 
 After each attack this checks that the client's requests succeeded with about their usual latency, no node exited,
 the leader is unchanged, memory stayed within the limits of holdfast-server(8), and all descriptors were released."""
+
 import contextlib
 import math
 import multiprocessing
@@ -24,11 +25,13 @@ MIB = 1 << 20
 OWN_BYTES = 256 * MIB
 HTTP_BYTES = 128 * MIB
 CONNECTION_BYTES = 64 * 1024
-BODY_MAX = 1536 * 1024 # of the largest raw value
+BODY_MAX = 1536 * 1024  # of the largest raw value
 
 # The environment of an attacked cluster.  A long election timeout would hide a starved leader.  The plain build
 # checks that, because a sanitizer multiplies the time of each piece of work.
-ATTACKED = STABLE_LEADER if SANITIZED else {"HOLDFAST_ELECTION_TIMEOUT": "600-1000ms", "HOLDFAST_HEARTBEAT_INTERVAL": "50ms"}
+ATTACKED = (
+    STABLE_LEADER if SANITIZED else {"HOLDFAST_ELECTION_TIMEOUT": "600-1000ms", "HOLDFAST_HEARTBEAT_INTERVAL": "50ms"}
+)
 # An attack may add this much to the latency that the machine explains.
 DELAY_MAX_S = 1.0
 
@@ -46,7 +49,7 @@ def raise_descriptor_limit():
 def affordable(connections):
     """That many, or as many as the hard limit of file descriptors allows."""
     raise_descriptor_limit()
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1] - 200 # for files, pipes and other clients
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1] - 200  # for files, pipes and other clients
     if connections > most:
         print(f"ulimit -n allows only {most} of {connections} connections")
     return min(connections, most)
@@ -58,6 +61,7 @@ def with_descriptors(n):
 
 
 # ---- resource usage
+
 
 def private_bytes(pid):
     with open(f"/proc/{pid}/status", encoding="ascii") as file:
@@ -78,6 +82,7 @@ def cpu_seconds(pid):
 
 
 # ---- raw connections
+
 
 def dial(port):
     return socket.create_connection(("127.0.0.1", port), timeout=HANG_S)
@@ -143,7 +148,7 @@ def send_raw(port, data, heads=(), end=True):
             if end:
                 connection.shutdown(socket.SHUT_WR)
         except OSError:
-            pass # refused before it was all sent: the response may still be read
+            pass  # refused before it was all sent: the response may still be read
         return response_statuses(drain(connection), heads)
 
 
@@ -162,6 +167,7 @@ def drain(connection):
 
 
 # ---- the well-behaved client
+
 
 def percentile99(latencies):
     return sorted(latencies)[math.ceil(len(latencies) * 0.99) - 1]
@@ -191,14 +197,17 @@ def run_client(pipe, node, pids, pause_s):
         try:
             if connection is None:
                 connection = node.connect()
-            for response in (connection.request("PUT", path_of(key) + "?timeout=60s", value,
-                                              {"Content-Type": "application/octet-stream"}),
-                           connection.request("GET", path_of(key) + "?raw&timeout=60s")):
+            for response in (
+                connection.request(
+                    "PUT", path_of(key) + "?timeout=60s", value, {"Content-Type": "application/octet-stream"}
+                ),
+                connection.request("GET", path_of(key) + "?raw&timeout=60s"),
+            ):
                 if response.status != 200:
                     errors.append(str(response))
             if response.body != value:
                 errors.append(f"wrote {value!r}, read {response.body!r}")
-        except Exception as problem: # pylint: disable=broad-except
+        except Exception as problem:
             errors.append(repr(problem))
             if connection is not None:
                 connection.close()
@@ -246,12 +255,13 @@ class Bystander:
         latencies = []
 
         def sampled():
-            time.sleep(usual_s) # the length of a sample; a slow machine takes several
+            time.sleep(usual_s)  # the length of a sample; a slow machine takes several
             more, errors, _ = self.client.collect()
             latencies.extend(more)
             if errors:
                 raise AssertionError(f"requests fail before the attack: {errors[:3]}")
             return len(latencies) >= 20
+
         wait_for("the usual latency is known", sampled)
         self.usual = percentile99(latencies)
         self.own = private_bytes(self.node.process.pid)
@@ -277,21 +287,25 @@ class Bystander:
         latencies, errors, peak = self.client.collect()
         self.check(test, name, latencies, errors, peak, bound or memory_bound(connections))
         status = wait_for("the leader reports its state", self.leader.status)
-        test.assertEqual((status["state"], status["term"]), ("leader", term),
-                         f"{name}: the leader is unchanged\n{self.leader.log()[-2000:]}")
-        test.assertEqual([each.process.pid for each in self.cluster.running()], self.pids,
-                         f"{name}: no process ended")
+        test.assertEqual(
+            (status["state"], status["term"]),
+            ("leader", term),
+            f"{name}: the leader is unchanged\n{self.leader.log()[-2000:]}",
+        )
+        test.assertEqual([each.process.pid for each in self.cluster.running()], self.pids, f"{name}: no process ended")
         self.wait_released(name, ours)
 
     def check(self, test, name, latencies, errors, peak, bound):
-        test.assertEqual(errors[:3], [], f"{name}: {len(errors)} of {len(latencies)} requests of "
-                                           "the well-behaved client failed")
+        test.assertEqual(
+            errors[:3], [], f"{name}: {len(errors)} of {len(latencies)} requests of the well-behaved client failed"
+        )
         test.assertGreater(len(latencies), 0, name)
         now, stall = percentile99(latencies), max(self.control.collect()[0])
         self.figures.append(
             f"{name}: p99 {now * 1e3:.1f} ms ({now / self.usual:.1f} times the usual "
             f"{self.usual * 1e3:.1f} ms) of {len(latencies)}, control at most {stall * 1e3:.1f} ms, "
-            f"private memory at most {max(peak.values()) / MIB:.0f} MiB of {bound / MIB:.0f} MiB allowed")
+            f"private memory at most {max(peak.values()) / MIB:.0f} MiB of {bound / MIB:.0f} MiB allowed"
+        )
         test.assertLessEqual(now, max(10 * self.usual, 10 * stall + DELAY_MAX_S), self.figures[-1])
         if not SANITIZED:
             test.assertLessEqual(max(peak.values()), bound, self.figures[-1])
@@ -302,5 +316,4 @@ class Bystander:
             raise AssertionError(f"{name}: a new connection is not served afterwards")
         pid = self.node.process.pid
         wait_for(f"{name}: the attack's descriptors are released", lambda: descriptors(pid) <= ours + 4)
-        wait_for(f"{name}: its memory is released",
-                 lambda: private_bytes(pid) <= self.own + 64 * MIB or SANITIZED)
+        wait_for(f"{name}: its memory is released", lambda: private_bytes(pid) <= self.own + 64 * MIB or SANITIZED)

@@ -1,4 +1,5 @@
 """Writers that record the outcome of each write, and a check of those outcomes against the nodes."""
+
 import http.client
 import threading
 import time
@@ -31,8 +32,9 @@ class Writer(threading.Thread):
             try:
                 if node not in connections:
                     connections[node] = node.connect()
-                response = connections[node].request("PUT", path_of(self.key(i)), self.value(i),
-                                            {"Content-Type": "application/octet-stream"})
+                response = connections[node].request(
+                    "PUT", path_of(self.key(i)), self.value(i), {"Content-Type": "application/octet-stream"}
+                )
                 self.record(i, response)
             except (OSError, http.client.HTTPException) as problem:
                 never_sent = isinstance(problem, ConnectionRefusedError)
@@ -62,8 +64,7 @@ class Writer(threading.Thread):
         self.join()
 
     def summary(self):
-        return (f"{len(self.acknowledged)} acknowledged, {len(self.refused)} refused, "
-                f"{len(self.unknown)} unknown")
+        return f"{len(self.acknowledged)} acknowledged, {len(self.refused)} refused, {len(self.unknown)} unknown"
 
 
 class Load:
@@ -88,8 +89,9 @@ class Load:
     def wait_progress(self, writes=50):
         """Waits until `writes` more writes are acknowledged."""
         target = self.acknowledged() + writes
-        wait_for(f"{writes} more writes are acknowledged", lambda: self.acknowledged() >= target,
-                 progress=self.acknowledged)
+        wait_for(
+            f"{writes} more writes are acknowledged", lambda: self.acknowledged() >= target, progress=self.acknowledged
+        )
 
     def verify(self, test):
         """Every acknowledged write is readable from each node, no refused one is."""
@@ -99,14 +101,13 @@ class Load:
         for node in self.cluster.data_nodes():
             stored = read_all(node)
             for writer in self.writers:
-                lost = [i for i in writer.acknowledged
-                        if stored.get(writer.key(i)) != writer.value(i)]
+                lost = [i for i in writer.acknowledged if stored.get(writer.key(i)) != writer.value(i)]
                 test.assertEqual(lost[:5], [], f"{len(lost)} acknowledged writes are not at {node.name}")
                 present = [i for i in writer.refused if writer.key(i) in stored]
-                test.assertEqual(present[:5], [], f"{len(present)} writes were reported as not applied, "
-                                                f"but are at {node.name}")
-        print(f"all {self.acknowledged()} acknowledged writes are at each of "
-              f"{len(self.cluster.data_nodes())} node(s)")
+                test.assertEqual(
+                    present[:5], [], f"{len(present)} writes were reported as not applied, but are at {node.name}"
+                )
+        print(f"all {self.acknowledged()} acknowledged writes are at each of {len(self.cluster.data_nodes())} node(s)")
 
 
 def read_all(node, prefix="w"):

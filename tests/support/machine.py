@@ -1,4 +1,5 @@
 """The hardware of a cluster: all nodes have the same disks and links.  Faults come on top of it and end; it stays."""
+
 import dataclasses
 import math
 
@@ -10,11 +11,11 @@ MIB = 1 << 20
 @dataclasses.dataclass
 class Machine:
     flush_ms: float = 0
-    hiccups: int = 0        # per mille of the flushes take twice as long, and 100 ms more
-    disk_mib_s: int = 0     # 0: unlimited
+    hiccups: int = 0  # per mille of the flushes take twice as long, and 100 ms more
+    disk_mib_s: int = 0  # 0: unlimited
     round_trip_ms: int = 0
-    link_kb_s: int = 0      # 0: unlimited
-    disk_mib: int = 0       # 0: the default
+    link_kb_s: int = 0  # 0: unlimited
+    disk_mib: int = 0  # 0: the default
 
     @property
     def commit_s(self):
@@ -37,13 +38,18 @@ class Machine:
 
 def draw(rng, commit_s_max):
     """A flush takes 0.1 ms to 1 s and a round trip up to 300 ms, as far as a commit fits into `commit_s_max`."""
+
     def magnitude(low, high):
         return math.exp(rng.uniform(math.log(low), math.log(high)))
 
     while True:
-        machine = Machine(flush_ms=round(min(magnitude(0.1, 2000), 1000), 1), hiccups=rng.choice((0, 2, 20)),
-                          round_trip_ms=rng.choice((0, rng.randint(0, 30), rng.randint(0, 300))),
-                          link_kb_s=int(magnitude(2500, 125000)), disk_mib=256 << rng.randrange(8))
+        machine = Machine(
+            flush_ms=round(min(magnitude(0.1, 2000), 1000), 1),
+            hiccups=rng.choice((0, 2, 20)),
+            round_trip_ms=rng.choice((0, rng.randint(0, 30), rng.randint(0, 300))),
+            link_kb_s=int(magnitude(2500, 125000)),
+            disk_mib=256 << rng.randrange(8),
+        )
         if machine.commit_s <= max(commit_s_max, 0.001):
             return machine
 

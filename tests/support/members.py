@@ -1,4 +1,5 @@
 """Adds nodes to a running cluster, waits for its members, and chooses its leader."""
+
 import json
 import os
 
@@ -12,9 +13,14 @@ class Joiner(Node):
         super().__init__(cluster, name, cluster.ports.take(), cluster.ports.take())
         self.witness = "--witness" in extra
         # The flags name the current members, and stay the same across restarts.
-        self.line = [f"--id={name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
-                     f"--join={','.join(n.raft_addr for n in cluster.nodes)}",
-                     f"--data-dir={os.path.join(cluster.directory, 'data')}", *extra]
+        self.line = [
+            f"--id={name}",
+            f"--raft-addr={self.raft_addr}",
+            f"--http-addr={self.http_addr}",
+            f"--join={','.join(n.raft_addr for n in cluster.nodes)}",
+            f"--data-dir={os.path.join(cluster.directory, 'data')}",
+            *extra,
+        ]
 
     def flags(self):
         return self.line
@@ -34,11 +40,16 @@ def members(cluster):
 
 def wait_members(cluster, voters):
     """Waits until exactly these nodes are members, all of them voters, and those that run answer."""
+
     def as_wanted():
         found = members(cluster)
-        return found is not None and sorted(found) == sorted(voters) and \
-            all(role in ("leader", "voter", "witness") for role in found.values()) and \
-            all(node.status() for node in cluster.running() if node.name in voters)
+        return (
+            found is not None
+            and sorted(found) == sorted(voters)
+            and all(role in ("leader", "voter", "witness") for role in found.values())
+            and all(node.status() for node in cluster.running() if node.name in voters)
+        )
+
     try:
         wait_for(f"the members are {voters}", as_wanted, progress=CatchUpProgress(cluster))
     except AssertionError as problem:
@@ -54,7 +65,10 @@ def wait_stored(cluster):
         info = cluster.wait_leader().request("GET", "/cluster/info").json()
         return info.get("from_leader") and all(
             (member["match_index"] or 0) >= min(last, info["log_last_index"])
-            for member in info["members"] if member["raft_addr"] in addresses)
+            for member in info["members"]
+            if member["raft_addr"] in addresses
+        )
+
     wait_for("every node has stored the leader's log", stored)
 
 
@@ -71,17 +85,21 @@ def settle(cluster):
 
 def lead(cluster, node):
     """Makes this node the leader.  A transfer may time out."""
+
     def leads():
         leader = cluster.wait_leader()
         if leader is not node:
             leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
         return cluster.leader() is node
+
     wait_for(f"{node.name} leads", leads, every=0.1)
 
 
 def calls_back(node):
     """The raft addresses of the members that call this node back, each with the step at which its own dial fails."""
-    return {link["raft_addr"]: link["step"] for link in (node.status() or {}).get("unreachable", []) if link["calls_back"]}
+    return {
+        link["raft_addr"]: link["step"] for link in (node.status() or {}).get("unreachable", []) if link["calls_back"]
+    }
 
 
 def health_code(node):

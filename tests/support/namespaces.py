@@ -1,5 +1,6 @@
 """Runs each node in its own network namespace, routed by this process, so a partition drops real packets. Needs
 root."""
+
 import os
 import shutil
 import subprocess
@@ -16,8 +17,12 @@ def enter():
         with open("/proc/sys/net/ipv4/ip_forward", "w", encoding="ascii") as file:
             file.write("1")
         return None
-    tried = subprocess.run(["unshare", "--net", "ip", "rule", "add", "from", "10.0.0.1", "blackhole"],
-                           capture_output=True, text=True, check=False)
+    tried = subprocess.run(
+        ["unshare", "--net", "ip", "rule", "add", "from", "10.0.0.1", "blackhole"],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     if tried.returncode != 0:
         return f"they need root ({tried.stderr.strip()})"
     os.environ[INSIDE] = "1"
@@ -42,9 +47,11 @@ class Firewall:
 
     def __init__(self, clients=False):
         if INSIDE not in os.environ:
-            raise RuntimeError("this would change the machine's own firewall: call namespaces.enter() first, or use tests/run")
+            raise RuntimeError(
+                "this would change the machine's own firewall: call namespaces.enter() first, or use tests/run"
+            )
         self.hooks = ("prerouting", "output") if clients else ("forward",)
-        self.size_limits = {} # (from host, to host): larger packets vanish
+        self.size_limits = {}  # (from host, to host): larger packets vanish
         self.no_dial = set()  # (from host, to host, port)
         self.tracks, self.forgotten, self.generation = False, [], 1
 
@@ -52,20 +59,35 @@ class Firewall:
     def why_not():
         if not shutil.which("nft"):
             return "nft is not installed"
-        tried = subprocess.run(["unshare", "--net", "nft", "add table ip t; add chain ip t c; add rule ip t c ct mark 1 drop"],
-                               capture_output=True, text=True, check=False)
+        tried = subprocess.run(
+            ["unshare", "--net", "nft", "add table ip t; add chain ip t c; add rule ip t c ct mark 1 drop"],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         return f"the kernel cannot track connections: {tried.stderr}" if tried.returncode != 0 else None
 
     def apply(self):
         rules = [f"ip saddr {a} ip daddr {b} meta length gt {size} drop" for (a, b), size in self.size_limits.items()]
         for a, b, port in self.no_dial:
-            rules += [f"ip saddr {a} ip daddr {b} tcp dport {port} drop", f"ip saddr {b} ip daddr {a} tcp sport {port} drop"]
+            rules += [
+                f"ip saddr {a} ip daddr {b} tcp dport {port} drop",
+                f"ip saddr {b} ip daddr {a} tcp sport {port} drop",
+            ]
         if self.tracks:
             rules += ["ct state invalid drop", f"ct state new ct mark set {self.generation}"]
-            rules += [f"ip {end} {host} ct mark != {self.generation} drop" for host in self.forgotten for end in ("saddr", "daddr")]
-        chains = "".join(f"chain {hook} {{ type filter hook {hook} priority 0; {''.join(rule + '; ' for rule in rules)} }}\n"
-                         for hook in self.hooks)
-        subprocess.run(["nft", "-f", "-"], input=f"flush ruleset\ntable ip firewall {{\n{chains}}}\n", text=True, check=True)
+            rules += [
+                f"ip {end} {host} ct mark != {self.generation} drop"
+                for host in self.forgotten
+                for end in ("saddr", "daddr")
+            ]
+        chains = "".join(
+            f"chain {hook} {{ type filter hook {hook} priority 0; {''.join(rule + '; ' for rule in rules)} }}\n"
+            for hook in self.hooks
+        )
+        subprocess.run(
+            ["nft", "-f", "-"], input=f"flush ruleset\ntable ip firewall {{\n{chains}}}\n", text=True, check=True
+        )
 
     def limit_size(self, a, b, size):
         """In one direction, and without an ICMP message."""
@@ -98,6 +120,7 @@ class Firewall:
 
 class Namespaces:
     """Loses packets.  Unlike the proxy, it neither resets connections nor slows links: some kernels lack netem."""
+
     kind = "namespaces"
 
     def __init__(self, nodes):
@@ -121,7 +144,7 @@ class Namespaces:
         ip(f"link set hf{n} up")
         ip("link set lo up", node.inside)
         ip(f"addr add 10.77.{n}.2/24 dev node{n}", node.inside)
-        ip(f"link set node{n} gso_max_segs 1 up", node.inside) # the router sees packets as they are on a wire
+        ip(f"link set node{n} gso_max_segs 1 up", node.inside)  # the router sees packets as they are on a wire
         ip(f"route add default via 10.77.{n}.1", node.inside)
         node.host = f"10.77.{n}.2"
         node.raft_addr = f"{node.host}:{node.raft_port}"
@@ -145,11 +168,12 @@ class Namespaces:
     def carries_entries(self, a, b):
         """Packets of all sizes pass in both directions, and one of the two can dial."""
         ways = (a, b), (b, a)
-        return not any((x.number, y.number) in self.cuts or (x.host, y.host) in self.firewall.size_limits for x, y in ways) \
-            and not all((x.host, y.host, y.raft_port) in self.firewall.no_dial for x, y in ways)
+        return not any(
+            (x.number, y.number) in self.cuts or (x.host, y.host) in self.firewall.size_limits for x, y in ways
+        ) and not all((x.host, y.host, y.raft_port) in self.firewall.no_dial for x, y in ways)
 
     def close(self, nodes=()):
         for node in nodes:
-            ip(f"link del hf{node.number}") # at once, so that the next cluster can have this name
+            ip(f"link del hf{node.number}")  # at once, so that the next cluster can have this name
             node.holder.kill()
             node.holder.wait()

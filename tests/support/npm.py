@@ -1,4 +1,5 @@
 """Checkers that only npm has.  They are installed once, in the build folder."""
+
 import fcntl
 import os
 import shutil
@@ -8,8 +9,9 @@ import unittest
 
 def package(name, version):
     """The package's folder; skips the test if it cannot be installed."""
-    prefix = os.path.abspath(os.path.join(os.environ.get("top_builddir", "."), "tests", "npm",
-                                          f"{os.path.basename(name)}-{version}"))
+    prefix = os.path.abspath(
+        os.path.join(os.environ.get("top_builddir", "."), "tests", "npm", f"{os.path.basename(name)}-{version}")
+    )
     if shutil.which("npm") is None:
         raise unittest.SkipTest(f"npm is not installed, and {name} comes from there")
     os.makedirs(prefix, exist_ok=True)
@@ -17,10 +19,24 @@ def package(name, version):
         fcntl.flock(stamp, fcntl.LOCK_EX)
         if os.path.getsize(stamp.name) == 0:
             try:
-                subprocess.run(["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund",
-                                "--prefer-offline", "--fetch-retries=2", "--fetch-retry-maxtimeout=2000",
-                                "--fetch-retry-mintimeout=1000", f"--prefix={prefix}", f"{name}@{version}"],
-                               capture_output=True, timeout=600, check=True)
+                subprocess.run(
+                    [
+                        "npm",
+                        "install",
+                        "--ignore-scripts",
+                        "--no-audit",
+                        "--no-fund",
+                        "--prefer-offline",
+                        "--fetch-retries=2",
+                        "--fetch-retry-maxtimeout=2000",
+                        "--fetch-retry-mintimeout=1000",
+                        f"--prefix={prefix}",
+                        f"{name}@{version}",
+                    ],
+                    capture_output=True,
+                    timeout=600,
+                    check=True,
+                )
             except (OSError, subprocess.SubprocessError):
                 raise unittest.SkipTest(f"{name} is not installed: npm cannot fetch it") from None
             stamp.write("yes\n")

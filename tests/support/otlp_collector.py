@@ -1,10 +1,11 @@
 """A strict collector of traces in OTLP/HTTP JSON."""
+
 import copy
+import http.server
 import json
 import re
 import threading
 import time
-import http.server
 
 
 class Collector(http.server.ThreadingHTTPServer):
@@ -23,13 +24,14 @@ class Collector(http.server.ThreadingHTTPServer):
                     assert self.path == "/v1/traces" and self.headers["Content-Type"] == "application/json"
                     if collector.status == 200:
                         collector.take(json.loads(body))
-                except Exception as problem: # pylint: disable=broad-except
+                except Exception as problem:
                     collector.wrong.append(f"{problem!r}: {body.decode()}")
                 self.send_response(collector.status)
                 self.end_headers()
 
             def log_message(self, *_):
                 pass
+
         super().__init__(("127.0.0.1", 0), Handler)
         threading.Thread(target=self.serve_forever, daemon=True).start()
         self.url = f"http://127.0.0.1:{self.server_address[1]}/v1/traces"
@@ -37,7 +39,7 @@ class Collector(http.server.ThreadingHTTPServer):
     @staticmethod
     def attributes(rows):
         for row in rows:
-            (kind, value), = row["value"].items()
+            ((kind, value),) = row["value"].items()
             assert isinstance(value, str) and kind in ("stringValue", "intValue"), row
             assert kind != "intValue" or value.isdigit(), row
         return {row["key"]: next(iter(row["value"].values())) for row in rows}
@@ -51,9 +53,20 @@ class Collector(http.server.ThreadingHTTPServer):
             for scope in resource["scopeSpans"]:
                 assert set(scope) == {"scope", "spans"}
                 for span in scope["spans"]:
-                    assert set(span) <= {"traceId", "spanId", "parentSpanId", "name", "kind", "startTimeUnixNano",
-                                         "endTimeUnixNano", "attributes", "status"}, span
-                    assert re.fullmatch("[0-9a-f]{32}", span["traceId"]) and re.fullmatch("[0-9a-f]{16}", span["spanId"])
+                    assert set(span) <= {
+                        "traceId",
+                        "spanId",
+                        "parentSpanId",
+                        "name",
+                        "kind",
+                        "startTimeUnixNano",
+                        "endTimeUnixNano",
+                        "attributes",
+                        "status",
+                    }, span
+                    assert re.fullmatch("[0-9a-f]{32}", span["traceId"]) and re.fullmatch(
+                        "[0-9a-f]{16}", span["spanId"]
+                    )
                     begin, end = int(span["startTimeUnixNano"]), int(span["endTimeUnixNano"])
                     assert begin <= end and self.started_at - 10 < end / 1e9 < time.time() + 10, span
                     span["attributes"] = self.attributes(span.get("attributes", []))

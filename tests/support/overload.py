@@ -3,16 +3,17 @@
 Each attack is a context manager that takes a node and a number of connections and lasts as long as its `with`.
 `ATTACKS` lists them with their full number of connections, for test_overload.py and for the fault `overload` of
 chaos.py.  To add one: a function and a line in the table."""
+
 import base64
 import contextlib
+import http.client
 import json
 import threading
-import http.client
 
 from support import greedy_clients
 from support.cluster import HANG_S
 
-MANY = "many/"   # written before the attacks begin, see `fill`
+MANY = "many/"  # written before the attacks begin, see `fill`
 DOOMED = "doomed/"
 BATCH = 1000
 
@@ -20,8 +21,9 @@ BATCH = 1000
 def fill(connection, prefix, n):
     """Writes `n` small keys that begin with `prefix`."""
     for first in range(0, n, BATCH):
-        operations = [{"type": "set", "key": f"{prefix}{i:07d}", "value": "v"}
-                      for i in range(first, min(first + BATCH, n))]
+        operations = [
+            {"type": "set", "key": f"{prefix}{i:07d}", "value": "v"} for i in range(first, min(first + BATCH, n))
+        ]
         response = connection.request("POST", "/batch", json.dumps({"operations": operations}))
         if response.status != 200:
             raise AssertionError(f"a batch of {len(operations)} keys: {response}")
@@ -29,11 +31,16 @@ def fill(connection, prefix, n):
 
 def put_leased(node, keys, lease, value="v"):
     """Binds many keys to a lease, with transactions of etcd's API."""
-    coded = lambda text: base64.b64encode(text.encode()).decode()
+
+    def coded(text):
+        return base64.b64encode(text.encode()).decode()
+
     number = int.from_bytes(bytes.fromhex(lease), "big", signed=True)
     for first in range(0, len(keys), 500):
-        puts = [{"request_put": {"key": coded(key), "value": coded(value), "lease": str(number)}}
-                for key in keys[first:first + 500]]
+        puts = [
+            {"request_put": {"key": coded(key), "value": coded(value), "lease": str(number)}}
+            for key in keys[first : first + 500]
+        ]
         response = node.request("POST", "/v3/kv/txn", json.dumps({"success": puts}))
         if response.status != 200:
             raise AssertionError(f"a transaction of {len(puts)} keys: {response}")
@@ -50,7 +57,7 @@ def repeating(node, n, request):
             try:
                 request(connection, number)
             except (OSError, http.client.HTTPException, AssertionError):
-                connection.close() # refused or cut off: an attacker tries again
+                connection.close()  # refused or cut off: an attacker tries again
                 stopping.wait(0.05)
         connection.close()
 
@@ -75,24 +82,31 @@ def lists(node, n, _keys):
 
 def deletes(node, n, keys):
     """Each connection writes a tenth of `keys` below a prefix, then deletes them by one request."""
+
     def write_and_delete(connection, number):
         prefix = f"{DOOMED}{number}/"
         fill(connection, prefix, keys // 10)
         connection.request("DELETE", f"/kv?prefix={prefix}")
+
     return repeating(node, n, write_and_delete)
 
 
 def failing_deletes(node, n, _keys):
     """A batch that deletes all the keys, then fails."""
-    body = json.dumps({"operations": [{"type": "delete_prefix", "prefix": MANY},
-                                      {"type": "delete", "key": MANY, "if_revision": 1}]})
+    body = json.dumps(
+        {"operations": [{"type": "delete_prefix", "prefix": MANY}, {"type": "delete", "key": MANY, "if_revision": 1}]}
+    )
     return repeating(node, n, lambda connection, _: connection.request("POST", "/batch", body))
 
 
 def repeated_deletes(node, n, _keys):
     """A batch that deletes the same 100,000 keys 16 times, then fails."""
-    body = json.dumps({"operations": [{"type": "delete_prefix", "prefix": f"{MANY}00"}] * 16 +
-                                     [{"type": "delete", "key": MANY, "if_revision": 1}]})
+    body = json.dumps(
+        {
+            "operations": [{"type": "delete_prefix", "prefix": f"{MANY}00"}] * 16
+            + [{"type": "delete", "key": MANY, "if_revision": 1}]
+        }
+    )
     return repeating(node, n, lambda connection, _: connection.request("POST", "/batch", body))
 
 
@@ -104,6 +118,7 @@ def comparisons(node, n, _keys):
     def compare(connection, number):
         if not connection.request("POST", "/txn", body).json().get("succeeded", True) and number < 2:
             connection.request("PUT", f"/kv/compared/{number}?raw", bytes(1_000_000))
+
     return repeating(node, n, compare)
 
 

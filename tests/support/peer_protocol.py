@@ -1,9 +1,10 @@
 """Records, parses and forges messages between nodes. docs/internals/PROTOCOL.md has the format."""
+
 import ctypes
+import ctypes.util
 import os
 import random
 import struct
-import ctypes.util
 
 ENVELOPE, FRAME_HEADER = 64, 24
 FORMAT_VERSION, CLUSTER_VERSION = 9, 2
@@ -22,28 +23,44 @@ class Body:
     """An envelope and what follows it."""
 
     def __init__(self, data):
-        (self.magic, self.format, self.supports, self.n_frames, self.cluster, self.sender, self.receiver,
-         self.incarnation) = struct.unpack_from("<8sHHIQQQ16s", data)
+        (
+            self.magic,
+            self.format,
+            self.supports,
+            self.n_frames,
+            self.cluster,
+            self.sender,
+            self.receiver,
+            self.incarnation,
+        ) = struct.unpack_from("<8sHHIQQQ16s", data)
         self.frames = data[ENVELOPE:]
 
     def signed(self, **changes):
         """The encoded body with some fields changed, and a valid checksum."""
         fields = {**vars(self), **changes}
-        head = struct.pack("<8sHHIQQQ16s", *(fields[name] for name in (
-            "magic", "format", "supports", "n_frames", "cluster", "sender", "receiver", "incarnation")))
+        head = struct.pack(
+            "<8sHHIQQQ16s",
+            *(
+                fields[name]
+                for name in ("magic", "format", "supports", "n_frames", "cluster", "sender", "receiver", "incarnation")
+            ),
+        )
         return head + checksum(head) + fields["frames"]
 
 
 def envelope(cluster, sender, receiver, incarnation, format_version=FORMAT_VERSION):
     """A body without frames."""
-    head = struct.pack("<8sHHIQQQ16s", b"HOLDFAST", format_version, CLUSTER_VERSION, 0, cluster, sender, receiver,
-                       incarnation)
+    head = struct.pack(
+        "<8sHHIQQQ16s", b"HOLDFAST", format_version, CLUSTER_VERSION, 0, cluster, sender, receiver, incarnation
+    )
     return head + checksum(head)
 
 
 def exchange(path, body, length=None, headers=b""):
-    return (b"POST %s HTTP/1.1\r\nHost: a\r\nContent-Type: application/octet-stream\r\n%s"
-            b"Content-Length: %d\r\n\r\n" % (path, headers, len(body) if length is None else length)) + body
+    return (
+        b"POST %s HTTP/1.1\r\nHost: a\r\nContent-Type: application/octet-stream\r\n%s"
+        b"Content-Length: %d\r\n\r\n" % (path, headers, len(body) if length is None else length)
+    ) + body
 
 
 def handshake(path, body):
@@ -68,12 +85,12 @@ def recorded(folder, senders=None):
             head, _, data = file.read().partition(b"\r\n\r\n")
         if b"Upgrade: holdfast" not in head:
             continue
-        path, data = head.split(b" ")[1], data[ENVELOPE:] # after the handshake
+        path, data = head.split(b" ")[1], data[ENVELOPE:]  # after the handshake
         while len(data) >= 4:
             size = struct.unpack_from("<I", data)[0]
             if 0 < size <= len(data) - 4:
-                found.append((receiver, path, data[4:4 + size]))
-            data = data[4 + size:]
+                found.append((receiver, path, data[4 : 4 + size]))
+            data = data[4 + size :]
     return found
 
 
@@ -95,7 +112,7 @@ def damaged(bodies, rng):
         ("nothing", b""),
         ("a body cut short", good[:at]),
         ("bytes behind the last frame", good + rng.randbytes(50)),
-        ("a flipped bit", good[:at] + bytes([good[at] ^ 1 << rng.randrange(8)]) + good[at + 1:]),
+        ("a flipped bit", good[:at] + bytes([good[at] ^ 1 << rng.randrange(8)]) + good[at + 1 :]),
         ("another magic", body.signed(magic=b"HOLDSLOW")),
         ("another format version", body.signed(format=1)),
         ("too low a cluster version", body.signed(supports=0)),
@@ -106,8 +123,8 @@ def damaged(bodies, rng):
         ("another receiver", body.signed(receiver=body.sender)),
         ("sender 0", body.signed(sender=0)),
         ("more frames than there are", body.signed(n_frames=1000)),
-        ("more frames than there can be", body.signed(n_frames=0xffffffff)),
-        ("a huge frame", framed(size=0xffffffff)),
+        ("more frames than there can be", body.signed(n_frames=0xFFFFFFFF)),
+        ("a huge frame", framed(size=0xFFFFFFFF)),
         ("a tiny frame", framed(size=rng.randrange(FRAME_HEADER))),
         ("an unknown frame", framed(kind=rng.randrange(40, 256))),
         ("a frame of another kind", framed(kind=rng.randrange(1, 12))),

@@ -1,11 +1,12 @@
 """Temporary files in memory, for tests that are not about the disk.
 
-On a shared disk, one fsync may take seconds.  A node then gives up its leadership, raises an alarm and lets requests time
-out, all of it rightly.
+On a shared disk, one fsync may take seconds.  A node then gives up its leadership, raises an alarm and lets requests
+time out, all of it rightly.
 
     setUpModule = ram_disk.use_in_module
 
 With HOLDFAST_STRICT (check-long), or without enough shared memory, the files stay on the disk."""
+
 import contextlib
 import os
 import shutil

@@ -1,4 +1,6 @@
-"""Programs of two releases.  NEXT is this program with one more cluster version, whose command writes the keys under next/."""
+"""Programs of two releases.  NEXT is this program with one more cluster version, whose command writes the keys under
+next/."""
+
 import os
 import re
 import subprocess
@@ -12,8 +14,15 @@ with open(os.path.join(TOP, "src/wire/cluster_version.h"), encoding="utf-8") as 
 
 def run(*words, program=PROGRAM):
     """Exit status and output."""
-    done = subprocess.run([program, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
-                          text=True, timeout=HANG_S, check=False)
+    done = subprocess.run(
+        [program, *words],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        stdin=subprocess.DEVNULL,
+        text=True,
+        timeout=HANG_S,
+        check=False,
+    )
     return done.returncode, done.stdout
 
 

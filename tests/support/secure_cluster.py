@@ -1,4 +1,5 @@
 """A cluster whose nodes each have their own key and certificate files."""
+
 import os
 import shutil
 import signal
@@ -46,4 +47,4 @@ class SecureCluster(Cluster):
             node.process.send_signal(signal.SIGHUP)
             if wait:
                 wait_for(f"{node.name} has the new file", lambda n=node, b=before: n.log().count(RELOADED) > b)
-            time.sleep(0.3) # some traffic while the nodes have different files
+            time.sleep(0.3)  # some traffic while the nodes have different files

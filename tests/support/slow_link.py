@@ -1,4 +1,5 @@
 """A TCP relay with the latency and bandwidth of a long or thin link, in front of a node's raft port."""
+
 import contextlib
 import queue
 import socket
@@ -16,9 +17,9 @@ class SlowLink:
     """Takes over the node's raft address; start the node with `flag`. All connections share the bandwidth."""
 
     def __init__(self, node):
-        self.delay = 0.0             # seconds, each way
-        self.bytes_per_second = None # unlimited
-        self.size_limit = None       # a larger piece stalls its connection for good
+        self.delay = 0.0  # seconds, each way
+        self.bytes_per_second = None  # unlimited
+        self.size_limit = None  # a larger piece stalls its connection for good
         self.carried = 0
         self.wire, self.idle_at = threading.Lock(), 0.0
         self.target = ("127.0.0.1", node.cluster.ports.take())
@@ -37,7 +38,7 @@ class SlowLink:
                 spawn(self.relay, self.listener.accept()[0])
 
     def relay(self, near):
-        time.sleep(2 * self.delay) # TCP's handshake
+        time.sleep(2 * self.delay)  # TCP's handshake
         with near, contextlib.suppress(OSError), socket.create_connection(self.target) as far:
             for end in near, far:
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -1,5 +1,6 @@
 """Small disks with several file systems, and a large one that a test can freeze as backups of virtual machines do.
 Needs root."""
+
 import contextlib
 import os
 import re
@@ -23,9 +24,13 @@ def succeeds(*command):
 
 class Disk:
     """A file system at `path` with about `mib` MiB free.  Another program can fill it, and some take snapshots."""
+
     # The smallest size in MiB that each is made with.  A file takes up the surplus.
-    FORMATS = {"ext4": (128, "mkfs.ext4", "-q", "-b4096", "-m0"), "xfs": (320, "mkfs.xfs", "-q", "-mreflink=1"),
-               "btrfs": (320, "mkfs.btrfs", "-q")}
+    FORMATS = {
+        "ext4": (128, "mkfs.ext4", "-q", "-b4096", "-m0"),
+        "xfs": (320, "mkfs.xfs", "-q", "-mreflink=1"),
+        "btrfs": (320, "mkfs.btrfs", "-q"),
+    }
     KINDS = ("tmpfs", *FORMATS)
 
     def __init__(self, path, kind, mib):
@@ -41,9 +46,14 @@ class Disk:
         size, *mkfs = self.FORMATS[self.kind]
         if not shutil.which(mkfs[0]):
             raise unittest.SkipTest(f"{mkfs[0]} is not installed")
-        if not (succeeds("truncate", f"--size={size}M", self.image) and succeeds(*mkfs, self.image) and
-                succeeds("mount", "-o", "loop", self.image, self.path)):
-            raise unittest.SkipTest(f"{self.kind} cannot be mounted: needs root, loop devices, and a kernel that has it")
+        if not (
+            succeeds("truncate", f"--size={size}M", self.image)
+            and succeeds(*mkfs, self.image)
+            and succeeds("mount", "-o", "loop", self.image, self.path)
+        ):
+            raise unittest.SkipTest(
+                f"{self.kind} cannot be mounted: needs root, loop devices, and a kernel that has it"
+            )
         os.chmod(self.path, 0o700)
         self.take_space("surplus", self.mib << 20)
         return self
@@ -62,7 +72,9 @@ class Disk:
         if self.kind != "btrfs":
             return 0
         self.update_figures()
-        in_use = re.search(r"^Data.* used=(\d+)", subprocess.check_output(["btrfs", "filesystem", "df", "-b", self.path], text=True))
+        in_use = re.search(
+            r"^Data.* used=(\d+)", subprocess.check_output(["btrfs", "filesystem", "df", "-b", self.path], text=True)
+        )
         in_files = subprocess.check_output(["du", "-s", "-B1", self.path], text=True).split()[0]
         return int(in_use[1]) - int(in_files)
 
@@ -101,7 +113,9 @@ class Disk:
     def drop_snapshot(self):
         if self.kind != "btrfs":
             shutil.rmtree(self.path + "/snapshot", ignore_errors=True)
-        elif self.has_snapshot() and succeeds("btrfs", "subvolume", "delete", "--commit-after", self.path + "/snapshot"):
+        elif self.has_snapshot() and succeeds(
+            "btrfs", "subvolume", "delete", "--commit-after", self.path + "/snapshot"
+        ):
             self.update_figures()
 
 
@@ -144,9 +158,11 @@ class Volume:
     def mount(self):
         """False: that is not possible here."""
         os.makedirs(self.path, exist_ok=True)
-        commands = (["truncate", "--size=16G", self.image],
-                    ["mkfs.ext4", "-q", "-T", "largefile", "-J", "size=16", self.image],
-                    ["mount", "-o", "loop,noinit_itable", self.image, self.path])
+        commands = (
+            ["truncate", "--size=16G", self.image],
+            ["mkfs.ext4", "-q", "-T", "largefile", "-J", "size=16", self.image],
+            ["mount", "-o", "loop,noinit_itable", self.image, self.path],
+        )
         return all(succeeds(*command) for command in commands)
 
     def unmount(self):
@@ -156,7 +172,11 @@ class Volume:
     @contextlib.contextmanager
     def frozen(self, at_most_s):
         assert os.path.ismount(self.path), "this would freeze the machine's own file system"
-        with subprocess.Popen(["sh", "-c", "trap '' PIPE; " + FREEZE, self.path, f"{at_most_s:.3f}"],
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
+        with subprocess.Popen(
+            ["sh", "-c", "trap '' PIPE; " + FREEZE, self.path, f"{at_most_s:.3f}"],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        ) as shell:
             assert shell.stdout.readline() == b"frozen\n", f"{self.path} cannot be frozen"
             yield

@@ -1,4 +1,5 @@
 """A client of GET /watch, for tests: reads the lines of one response."""
+
 import json
 import socket
 import urllib.parse

@@ -1,6 +1,7 @@
 """The command line over TLS: where it sends credentials, and that each mistake gets useful advice.
 
 The servers here are fakes: they return one key for any GET, and record the tokens that they receive."""
+
 import http.server
 import json
 import os
@@ -14,8 +15,8 @@ import unittest
 
 from support.cluster import HANG_S, PROGRAM, main, wait_for
 
-PROBE_S = 0.5 # PROBE_MS in src/client/tls_errors.c
-NO_DEADLINE = "--timeout=1h" # so a command that retries a lasting error until its deadline hangs
+PROBE_S = 0.5  # PROBE_MS in src/client/tls_errors.c
+NO_DEADLINE = "--timeout=1h"  # so a command that retries a lasting error until its deadline hangs
 RESPONSE = {"key": "k", "value": "hello", "revision": 5, "create_revision": 5, "version": 1}
 
 
@@ -58,8 +59,7 @@ class Server:
             if demands:
                 context.load_verify_locations(f"{folder}/{demands}")
                 context.verify_mode = ssl.CERT_REQUIRED
-            self.http.socket = context.wrap_socket(self.http.socket, server_side=True,
-                                                   do_handshake_on_connect=False)
+            self.http.socket = context.wrap_socket(self.http.socket, server_side=True, do_handshake_on_connect=False)
         self.thread = threading.Thread(target=self.http.serve_forever, args=(0.05,), daemon=True)
         self.thread.start()
 
@@ -73,13 +73,21 @@ class ClientTls(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.dir = tempfile.mkdtemp(prefix="holdfast-test-")
-        for command in ("init", "init other", "issue node1 localhost", "issue elsewhere 10.9.9.9", "issue billing",
-                        "issue --dir=other untrusted localhost", "issue old localhost --ttl=1s"):
+        for command in (
+            "init",
+            "init other",
+            "issue node1 localhost",
+            "issue elsewhere 10.9.9.9",
+            "issue billing",
+            "issue --dir=other untrusted localhost",
+            "issue old localhost --ttl=1s",
+        ):
             cls.holdfast("cert", *command.split())
         for name in ("untrusted.crt", "untrusted.key"):
             shutil.move(f"{cls.dir}/other/{name}", f"{cls.dir}/{name}")
-        with open(f"{cls.dir}/app.token", "w", encoding="utf-8",
-                  opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+        with open(
+            f"{cls.dir}/app.token", "w", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o600)
+        ) as file:
             file.write("# of the application\n\nhf_token-of-app\n")
         cls.made = time.monotonic()
 
@@ -91,8 +99,14 @@ class ClientTls(unittest.TestCase):
     def holdfast(cls, *arguments, expect=0, **environment):
         kept = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
         kept.update({"HOME": cls.dir, "XDG_CONFIG_HOME": "", **environment})
-        ran = subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True,
-                             cwd=cls.dir, timeout=HANG_S, env=kept)
+        ran = subprocess.run(
+            [os.path.abspath(PROGRAM), *arguments],
+            capture_output=True,
+            text=True,
+            cwd=cls.dir,
+            timeout=HANG_S,
+            env=kept,
+        )
         if ran.returncode != expect:
             raise AssertionError(f"{arguments}: status {ran.returncode}, expected {expect}: {ran.stdout}{ran.stderr}")
         return ran.stderr if expect else ran.stdout
@@ -117,8 +131,11 @@ class ClientTls(unittest.TestCase):
         while time.monotonic() < self.made + 1.1:
             time.sleep(0.1)
         for name, flags, expected_text in (
-                ("untrusted", ["--cacert=ca.crt"], "another cluster"), ("node1", [], "--cacert=ca.crt"),
-                ("old", ["--cacert=ca.crt"], "has expired"), ("elsewhere", ["--cacert=ca.crt"], "other names")):
+            ("untrusted", ["--cacert=ca.crt"], "another cluster"),
+            ("node1", [], "--cacert=ca.crt"),
+            ("old", ["--cacert=ca.crt"], "has expired"),
+            ("elsewhere", ["--cacert=ca.crt"], "other names"),
+        ):
             with self.subTest(name=name):
                 node = self.serve(name)
                 self.assertIn(expected_text, self.get(node, *flags, "--token-file=app.token", expect=2))
@@ -137,16 +154,21 @@ class ClientTls(unittest.TestCase):
                 if "status 4," not in str(error) or time.monotonic() - began < PROBE_S:
                     raise
                 return None
+
         self.assertIn("expects TLS", wait_for("a probe is answered in time", put))
-        self.assertIn(f"write http://localhost:{plain.port}",
-                      self.get(f"https://localhost:{plain.port}", "--cacert=ca.crt", expect=2))
+        self.assertIn(
+            f"write http://localhost:{plain.port}",
+            self.get(f"https://localhost:{plain.port}", "--cacert=ca.crt", expect=2),
+        )
 
     def test_client_certificates_authenticate_the_client(self):
         node = self.serve("node1", demands="ca.crt")
         self.assertEqual(self.get(node, "--cacert=ca.crt", "--cert=billing.crt", "--key=billing.key"), "hello\n")
         self.assertIn("--cert=", self.get(node, "--cacert=ca.crt", expect=2))
-        self.assertIn("refuses the certificate in untrusted.crt",
-                      self.get(node, "--cacert=ca.crt", "--cert=untrusted.crt", "--key=untrusted.key", expect=2))
+        self.assertIn(
+            "refuses the certificate in untrusted.crt",
+            self.get(node, "--cacert=ca.crt", "--cert=untrusted.crt", "--key=untrusted.key", expect=2),
+        )
         self.assertIn("both cert and key", self.get(node, "--cacert=ca.crt", "--cert=billing.crt", expect=2))
         self.assertEqual(len(node.tokens), 1)
 
@@ -157,24 +179,42 @@ class ClientTls(unittest.TestCase):
     def test_a_leader_advertised_as_http_is_still_contacted_by_https(self):
         leader = self.serve("node1")
         node = self.serve("node1", headers={"Holdfast-Leader": f"http://localhost:{leader.port}"})
-        ran = subprocess.run([os.path.abspath(PROGRAM), "shell", f"--endpoints={node.url}", "--cacert=ca.crt",
-                              "--token-file=app.token", NO_DEADLINE], input="get k\nget k\nget k\n",
-                             capture_output=True, text=True, cwd=self.dir, timeout=HANG_S)
+        ran = subprocess.run(
+            [
+                os.path.abspath(PROGRAM),
+                "shell",
+                f"--endpoints={node.url}",
+                "--cacert=ca.crt",
+                "--token-file=app.token",
+                NO_DEADLINE,
+            ],
+            input="get k\nget k\nget k\n",
+            capture_output=True,
+            text=True,
+            cwd=self.dir,
+            timeout=HANG_S,
+        )
         self.assertEqual(ran.stdout.splitlines(), ["hello"] * 3, ran.stderr)
         self.assertIn("Bearer hf_token-of-app", leader.tokens)
 
     def test_secret_files_that_others_can_read_are_refused(self):
         node = self.serve("node1")
-        for name, flags in (("app.token", ["--token-file=app.token"]),
-                            ("billing.key", ["--cert=billing.crt", "--key=billing.key"])):
+        for name, flags in (
+            ("app.token", ["--token-file=app.token"]),
+            ("billing.key", ["--cert=billing.crt", "--key=billing.key"]),
+        ):
             os.chmod(f"{self.dir}/{name}", 0o640)
             self.assertIn(f"chmod 600 {name}", self.get(node, "--cacert=ca.crt", *flags, expect=2))
             os.chmod(f"{self.dir}/{name}", 0o600)
 
     def test_environment_variables_and_profiles_configure_the_client(self):
         node = self.serve("node1")
-        self.assertEqual(self.holdfast("get", "k", NO_DEADLINE, HOLDFAST_ENDPOINTS=node.url, HOLDFAST_CACERT="ca.crt",
-                                       HOLDFAST_TOKEN="hf_env"), "hello\n")
+        self.assertEqual(
+            self.holdfast(
+                "get", "k", NO_DEADLINE, HOLDFAST_ENDPOINTS=node.url, HOLDFAST_CACERT="ca.crt", HOLDFAST_TOKEN="hf_env"
+            ),
+            "hello\n",
+        )
         os.makedirs(f"{self.dir}/.config", exist_ok=True)
         self.addCleanup(shutil.rmtree, f"{self.dir}/.config")
         with open(f"{self.dir}/.config/holdfast", "w", encoding="utf-8") as file:
@@ -192,8 +232,13 @@ class ClientTls(unittest.TestCase):
     def test_status_and_doctor_explain_a_verification_failure(self):
         node = self.serve("untrusted")
         for command in ("status", "doctor"):
-            ran = subprocess.run([os.path.abspath(PROGRAM), command, f"--endpoints={node.url}", "--cacert=ca.crt",
-                                  NO_DEADLINE], capture_output=True, text=True, cwd=self.dir, timeout=HANG_S)
+            ran = subprocess.run(
+                [os.path.abspath(PROGRAM), command, f"--endpoints={node.url}", "--cacert=ca.crt", NO_DEADLINE],
+                capture_output=True,
+                text=True,
+                cwd=self.dir,
+                timeout=HANG_S,
+            )
             self.assertIn("ca.crt has not signed the certificate", ran.stdout + ran.stderr)
 
 

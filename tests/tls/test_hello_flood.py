@@ -1,4 +1,5 @@
 """A burst of TLS hellos from a stranger is served after the clients, and does not keep a member out."""
+
 import contextlib
 import os
 import socket
@@ -12,7 +13,7 @@ from support.hostile import descriptors, many, push
 from support.secure_cluster import SecureCluster
 
 HELLOS = 100
-SO_TIMESTAMP = 29 # Linux; Python does not export it
+SO_TIMESTAMP = 29  # Linux; Python does not export it
 
 setUpModule = ram_disk.use_in_module
 
@@ -39,8 +40,14 @@ def answered_at(connection):
 
 def certificates(node):
     path = node.cluster.path
-    return [f"--peer-cert={path('node.crt')}", f"--peer-key={path('node.key')}", f"--peer-ca={path('ca.crt')}",
-            f"--tls-cert={path('node.crt')}", f"--tls-key={path('node.key')}", "--optional=client-tls"]
+    return [
+        f"--peer-cert={path('node.crt')}",
+        f"--peer-key={path('node.key')}",
+        f"--peer-ca={path('ca.crt')}",
+        f"--tls-cert={path('node.crt')}",
+        f"--tls-key={path('node.key')}",
+        "--optional=client-tls",
+    ]
 
 
 class HelloFlood(unittest.TestCase):
@@ -63,7 +70,7 @@ class HelloFlood(unittest.TestCase):
             wait_for("the strangers are accepted", lambda: descriptors(node.process.pid) > HELLOS)
             for stranger in strangers:
                 stranger.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
-                stranger.sendall(hello[:1]) # where TLS is optional, the first byte starts the handshake
+                stranger.sendall(hello[:1])  # where TLS is optional, the first byte starts the handshake
             self.assertEqual(client.request("GET", "/livez").status, 200)
             node.pause()
             wait_for("it is paused", node.may_hang)
@@ -72,7 +79,7 @@ class HelloFlood(unittest.TestCase):
             client.http.request("GET", "/livez")
             node.resume()
             client_time = answered_at(client.http.sock)
-            times = list(filter(None, map(answered_at, strangers))) # the last ones may time out in the queue
+            times = list(filter(None, map(answered_at, strangers)))  # the last ones may time out in the queue
             self.assertTrue(times, "hellos are answered")
             earlier = sum(each < client_time for each in times)
             self.assertLess(earlier, HELLOS // 4, "hellos that were answered before the client's request")
@@ -101,11 +108,11 @@ class HelloFlood(unittest.TestCase):
 
     def test_a_member_connects_while_hellos_exceed_the_limit_of_connections(self):
         leader, hello = self.cluster.wait_ready(), expensive_hello()
-        follower, = self.cluster.followers()
+        (follower,) = self.cluster.followers()
         follower.kill()
         with many(leader.raft_port, 300) as strangers:
             for stranger in strangers:
-                push(stranger, hello) # it may have been evicted already
+                push(stranger, hello)  # it may have been evicted already
             follower.start()
             self.cluster.wait_ready()
             self.assertEqual(follower.put("after", b"1").status, 200)

@@ -1,4 +1,5 @@
 """HTTPS for clients: reloading certificates, client certificates, and the plain port for probes."""
+
 import contextlib
 import http.client
 import os
@@ -14,13 +15,16 @@ from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
 from support.commands import Program, failed_start
 from support.secure_cluster import RELOADED, SecureCluster
 
-PROBE_EVICT_AFTER_S = 0.05 # as in src/api/http_worker.c
+PROBE_EVICT_AFTER_S = 0.05  # as in src/api/http_worker.c
 
 
 def own(node):
-    return [f"--tls-cert={node.cluster.path('server.crt')}", f"--tls-key={node.cluster.path('server.key')}",
-            f"--tls-client-ca={node.cluster.path('ca.crt')}",
-            f"--http-plain=127.0.0.1:{node.cluster.plain_port}"]
+    return [
+        f"--tls-cert={node.cluster.path('server.crt')}",
+        f"--tls-key={node.cluster.path('server.key')}",
+        f"--tls-client-ca={node.cluster.path('ca.crt')}",
+        f"--http-plain=127.0.0.1:{node.cluster.plain_port}",
+    ]
 
 
 class Https(unittest.TestCase):
@@ -53,6 +57,7 @@ class Https(unittest.TestCase):
             with contextlib.suppress(ConnectionError):
                 connection.request("GET", path)
             return time.monotonic() - began < PROBE_EVICT_AFTER_S
+
         try:
             wait_for("the test sends a probe without stalling", send)
             response = connection.getresponse()
@@ -107,9 +112,17 @@ class Https(unittest.TestCase):
     def test_a_running_command_uses_a_replaced_client_certificate(self):
         path = self.cluster.path
         self.assertEqual(self.ask(self.connect(), "PUT", "/kv/early?raw", b"1")[0], 200)
-        watch = Program(None, PROGRAM, "watch", "--initial", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
-                        f"--cacert={path('ca.crt')}", f"--cert={path('alice.crt')}", f"--key={path('alice.key')}",
-                        f"--timeout={HANG_S}s")
+        watch = Program(
+            None,
+            PROGRAM,
+            "watch",
+            "--initial",
+            f"--endpoints=https://127.0.0.1:{self.node.http_port}",
+            f"--cacert={path('ca.crt')}",
+            f"--cert={path('alice.crt')}",
+            f"--key={path('alice.key')}",
+            f"--timeout={HANG_S}s",
+        )
         self.addCleanup(watch.end)
         watch.prints(".*early.*")
         self.cluster.make("cert", "revoke", "alice")
@@ -121,10 +134,17 @@ class Https(unittest.TestCase):
         watch.prints(".*replaced.*")
 
     def test_reload_reports_an_invalid_file(self):
-        command = [PROGRAM, "reload", "--timeout=60s", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
-                   f"--cacert={self.cluster.path('ca.crt')}"]
+        command = [
+            PROGRAM,
+            "reload",
+            "--timeout=60s",
+            f"--endpoints=https://127.0.0.1:{self.node.http_port}",
+            f"--cacert={self.cluster.path('ca.crt')}",
+        ]
         ran = subprocess.run(command, capture_output=True, text=True, check=False)
-        self.assertEqual((ran.returncode, ran.stdout), (0, f"127.0.0.1:{self.node.http_port}: read tls-cert\n"), ran.stderr)
+        self.assertEqual(
+            (ran.returncode, ran.stdout), (0, f"127.0.0.1:{self.node.http_port}: read tls-cert\n"), ran.stderr
+        )
         with open(self.cluster.path("server.crt"), "w", encoding="utf-8") as file:
             file.write("junk\n")
         ran = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -135,7 +155,7 @@ class Https(unittest.TestCase):
     def connect_with_expiring_certificate(self):
         """Returns a connection that has been served.  A slow machine needs a longer lifetime for that."""
         for seconds in 3, 12, HANG_S:
-            valid_until = time.monotonic() + seconds - 1 # certificates have whole seconds
+            valid_until = time.monotonic() + seconds - 1  # certificates have whole seconds
             self.issue("short", f"--ttl={seconds}s")
             with contextlib.suppress(http.client.HTTPException, OSError):
                 connection = self.connect("short")
@@ -152,15 +172,18 @@ class Https(unittest.TestCase):
                 return self.ask(short, "GET", "/kv/a")[0] not in (200, 404)
             except (http.client.HTTPException, OSError):
                 return True
+
         short.auto_open = 0
         wait_for("it ends", ended, every=0.5)
         self.assertEqual(self.ask(alice, "GET", "/kv/a")[0], 404)
 
     def test_idle_connections_do_not_block_probes(self):
-        idle_clients = [socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=HANG_S) for _ in range(300)]
+        idle_clients = [
+            socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=HANG_S) for _ in range(300)
+        ]
         self.assertEqual(self.plain("/livez").status, 200)
         for idle_client in idle_clients:
-            idle_client.settimeout(60) # less than the idle timeout of the ordinary client port
+            idle_client.settimeout(60)  # less than the idle timeout of the ordinary client port
             self.assertIn(idle_client.recv(1), (b"", b"H"))
             idle_client.close()
 
@@ -168,10 +191,11 @@ class Https(unittest.TestCase):
         def stalled_with_open_connection():
             self.node.resume()
             connection = self.enterContext(socket.create_connection(("127.0.0.1", self.cluster.plain_port), HANG_S))
-            self.plain("/livez") # it has accepted both
+            self.plain("/livez")  # it has accepted both
             self.node.pause()
             wait_for("it is paused", self.node.may_hang)
-            return not select.select([connection], [], [], 0.6)[0] and connection # beyond this port's timeout
+            return not select.select([connection], [], [], 0.6)[0] and connection  # beyond this port's timeout
+
         probe = wait_for("the node stalls before it closes the idle connection", stalled_with_open_connection)
         probe.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
         self.node.resume()
@@ -191,10 +215,13 @@ class HttpsOnThreads(Https):
 
 class Options(unittest.TestCase):
     def test_incomplete_or_conflicting_tls_flags_are_rejected(self):
-        for expected_text, flags in {"give both": ["--tls-cert=a"], "require tls-cert": ["--tls-client-ca=a"],
-                            "add tls-client-ca": ["--tls-cert=a", "--tls-key=b", "--tls-client-required"],
-                            "not both": ["--peer-cert=a", "--cluster-key-file=b"],
-                            "give all three": ["--peer-cert=a", "--peer-key=b"]}.items():
+        for expected_text, flags in {
+            "give both": ["--tls-cert=a"],
+            "require tls-cert": ["--tls-client-ca=a"],
+            "add tls-client-ca": ["--tls-cert=a", "--tls-key=b", "--tls-client-required"],
+            "not both": ["--peer-cert=a", "--cluster-key-file=b"],
+            "give all three": ["--peer-cert=a", "--peer-key=b"],
+        }.items():
             code, output = failed_start(*flags)
             self.assertEqual(code, 2)
             self.assertIn(expected_text, output)

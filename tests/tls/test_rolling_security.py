@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A running cluster turns on peer TLS, client TLS and authentication node by node, and off again, with the commands of
 docs/operations/secure-running-cluster.md.  No write fails meanwhile."""
+
 import concurrent.futures
 import contextlib
 import os
@@ -44,7 +45,9 @@ class Application:
 
     def wait_progress(self):
         target = self.written + 3
-        wait_for("the application writes", lambda: self.written >= target or self.writing.done() and self.writing.result())
+        wait_for(
+            "the application writes", lambda: self.written >= target or self.writing.done() and self.writing.result()
+        )
 
     def close(self):
         self.closing.set()
@@ -59,7 +62,7 @@ class Rolling(unittest.TestCase):
         cluster.wrapper = ["env", "-C", cluster.directory]
         self.paste("echo 'insecure = true' > holdfast.conf")
         self.enterContext(cluster).wait_announced()
-        cluster.keep = True # until the last check has passed
+        cluster.keep = True  # until the last check has passed
         self.move_clients(https=False)
 
     def path(self, name):
@@ -67,9 +70,19 @@ class Rolling(unittest.TestCase):
 
     def paste(self, script, check=True):
         endpoints = ",".join(node.http_addr for node in self.cluster.data_nodes())
-        script = script.replace("10.0.0.1,10.0.0.2,10.0.0.3", endpoints).replace("10.0.0.1 10.0.0.2 10.0.0.3", "127.0.0.1")
-        ran = subprocess.run(["bash", "-e"], input=script, capture_output=True, text=True, cwd=self.cluster.directory,
-                             env={**os.environ, "PATH": PATH, "HOLDFAST_ENDPOINTS": endpoints}, timeout=HANG_S, check=False)
+        script = script.replace("10.0.0.1,10.0.0.2,10.0.0.3", endpoints).replace(
+            "10.0.0.1 10.0.0.2 10.0.0.3", "127.0.0.1"
+        )
+        ran = subprocess.run(
+            ["bash", "-e"],
+            input=script,
+            capture_output=True,
+            text=True,
+            cwd=self.cluster.directory,
+            env={**os.environ, "PATH": PATH, "HOLDFAST_ENDPOINTS": endpoints},
+            timeout=HANG_S,
+            check=False,
+        )
         self.assertFalse(check and ran.returncode, f"{script}\n{ran.stdout}{ran.stderr}")
         return ran.stdout
 
@@ -88,7 +101,9 @@ class Rolling(unittest.TestCase):
         for node in cluster.nodes:
             node.url = f"{'https' if https else 'http'}://{node.http_addr}"
         options = {"token": self.token("app.token"), "cacert": self.path("ca.crt")} if https else {}
-        self.applications.append(Application(cluster.client(cluster.data_nodes(), **options), f"app/{len(self.applications)}/"))
+        self.applications.append(
+            Application(cluster.client(cluster.data_nodes(), **options), f"app/{len(self.applications)}/")
+        )
         self.addCleanup(self.applications[-1].close)
         self.applications[-1].wait_progress()
         for application in self.applications[:-1]:
@@ -109,7 +124,9 @@ class Rolling(unittest.TestCase):
 
     def check_nothing_is_lost(self):
         self.applications[-1].close()
-        with self.cluster.client(self.cluster.data_nodes(), cacert=self.path("ca.crt") if self.uses_https else None) as db:
+        with self.cluster.client(
+            self.cluster.data_nodes(), cacert=self.path("ca.crt") if self.uses_https else None
+        ) as db:
             for application in self.applications:
                 self.assertEqual([item.version for item in db.list(application.prefix)], [1] * application.written)
         self.assertEqual(len(self.cluster.digests()), 1)
@@ -129,8 +146,14 @@ class Rolling(unittest.TestCase):
     def compact_logs(self):
         leader = self.cluster.wait_ready()
         missed = leader.status()["log_last_index"]
-        wait_for("the logs are compacted", lambda: leader.put("small", b"") and all(
-            node.status()["log_first_index"] > missed + 10 for node in self.cluster.running()), every=0.01)
+        wait_for(
+            "the logs are compacted",
+            lambda: (
+                leader.put("small", b"")
+                and all(node.status()["log_first_index"] > missed + 10 for node in self.cluster.running())
+            ),
+            every=0.01,
+        )
 
     def restart_from_snapshot(self, node):
         installed = node.log().count("installed a snapshot")
@@ -139,22 +162,45 @@ class Rolling(unittest.TestCase):
 
     def check_both_ways_are_served(self, node):
         for https, scheme in (False, "http://"), (True, "https://"):
+
             def redirect(https=https):
-                return next(filter(None, (self.request(each, "/kv/direct?redirect", https).headers["Location"]
-                                          for each in self.cluster.nodes)), None)
+                return next(
+                    filter(
+                        None,
+                        (
+                            self.request(each, "/kv/direct?redirect", https).headers["Location"]
+                            for each in self.cluster.nodes
+                        ),
+                    ),
+                    None,
+                )
+
             self.assertRegex(wait_for("a follower redirects", redirect), f"^{scheme}")
-            self.assertRegex(wait_for("it has a leader", lambda https=https: self.request(node, "/status", https).json()["leader_url"]), f"^{scheme}")
+            self.assertRegex(
+                wait_for(
+                    "it has a leader", lambda https=https: self.request(node, "/status", https).json()["leader_url"]
+                ),
+                f"^{scheme}",
+            )
+
             def refusal(https=https):
                 return self.request(node, "/kv/k", https, {"Content-Length": str(1 << 30)}).headers["Holdfast-Leader"]
+
             self.assertRegex(wait_for("a refusal names the leader", refusal), f"^{scheme}")
             with self.channel(node, https) as channel:
                 self.assertEqual(channel.call(RANGE, key=b"direct", serializable=True)["count"], 1)
         stale = "/kv/direct?consistency=stale"
         limited = {"Authorization": f"Bearer {self.token('app.token')}"}
-        wait_for("a token's permissions are checked", lambda: self.request(node, stale, True, limited).status == 403, every=0.2)
+        wait_for(
+            "a token's permissions are checked",
+            lambda: self.request(node, stale, True, limited).status == 403,
+            every=0.2,
+        )
         self.assertIn("auth_open", node.status()["alarms"])
         self.assertEqual(self.request(node, stale, True, {"Authorization": "Bearer " + "x" * 40}).status, 401)
-        self.assertEqual(self.request(node, stale, False, {"Host": "rebound.example"}).status, 403, "as on an open node")
+        self.assertEqual(
+            self.request(node, stale, False, {"Host": "rebound.example"}).status, 403, "as on an open node"
+        )
 
     def check_old_clients_are_shown(self, node):
         with self.channel(node, https=False) as channel:
@@ -165,7 +211,9 @@ class Rolling(unittest.TestCase):
         before = node.status()["optional"]
         self.wait_doctor("accepts requests without TLS: the last came from 127.0.0.1, ")
         for name in "client-tls", "auth":
-            self.assertEqual(node.status()["optional"][name]["requests"], before[name]["requests"], "moved clients do not count")
+            self.assertEqual(
+                node.status()["optional"][name]["requests"], before[name]["requests"], "moved clients do not count"
+            )
 
     def check_old_ways_are_refused(self):
         for node in self.cluster.nodes:
@@ -191,13 +239,15 @@ class Rolling(unittest.TestCase):
         self.cluster.wait_ready()
 
     def test_three_nodes_of_which_one_cannot_be_dialled(self):
-        cluster = Cluster(3, "--config=holdfast.conf", "--log-keep=10", "--flush-interval=50ms", environment=STABLE_LEADER)
+        cluster = Cluster(
+            3, "--config=holdfast.conf", "--log-keep=10", "--flush-interval=50ms", environment=STABLE_LEADER
+        )
         first, hidden, last = cluster.nodes
         for node in first, last:
             block(node, [hidden], cluster.ports.take())
         self.start(cluster)
         self.paste(SECRETS + OFFER)
-        self.restart_from_snapshot(first) # from a plain node
+        self.restart_from_snapshot(first)  # from a plain node
         self.wait_doctor("accepts nodes without TLS; still without: node")
         self.restart(hidden)
         self.restart_from_snapshot(last)
@@ -221,7 +271,12 @@ class Rolling(unittest.TestCase):
     def test_two_nodes_and_a_witness_with_certificates(self):
         cluster = Cluster(2, "--config=holdfast.conf", witness=True, environment=STABLE_LEADER)
         self.start(cluster)
-        self.paste(SECRETS + OFFER.replace("cluster-key-file = cluster.key", "peer-cert = node.crt\npeer-key = node.key\npeer-ca = ca.crt"))
+        self.paste(
+            SECRETS
+            + OFFER.replace(
+                "cluster-key-file = cluster.key", "peer-cert = node.crt\npeer-key = node.key\npeer-ca = ca.crt"
+            )
+        )
         self.restart(*cluster.nodes)
         self.paste(MOVE_CLIENTS)
         self.move_clients(https=True)
@@ -238,6 +293,7 @@ class Rolling(unittest.TestCase):
             flags = [f"--cluster-key-file={self.path(key)}", "--optional=peer-tls"] if key else []
             cluster.nodes.append(Joiner(cluster, name, f"--join={member.raft_addr}", *flags).start())
             return cluster.nodes[-1]
+
         with cluster:
             keyed = join("keyed", cluster.wait_ready(), "right.key")
             wait_members(cluster, ["node1", "keyed"])
@@ -250,7 +306,11 @@ class Rolling(unittest.TestCase):
     def test_silent_sockets_do_not_keep_clients_out(self):
         self.cluster = cluster = Cluster(1, "--max-connections=16", environment=STABLE_LEADER)
         self.paste(SECRETS)
-        cluster.extra += (f"--tls-cert={self.path('node.crt')}", f"--tls-key={self.path('node.key')}", "--optional=client-tls")
+        cluster.extra += (
+            f"--tls-cert={self.path('node.crt')}",
+            f"--tls-key={self.path('node.key')}",
+            "--optional=client-tls",
+        )
         with cluster, contextlib.ExitStack() as sockets:
             node = cluster.wait_ready()
             for _ in range(40):
@@ -263,11 +323,18 @@ class Rolling(unittest.TestCase):
         self.cluster = Cluster(0)
         self.addCleanup(self.cluster.close)
         self.paste(SECRETS)
-        key, tls = f"--cluster-key-file={self.path('cluster.key')}", [f"--tls-cert={self.path('node.crt')}", f"--tls-key={self.path('node.key')}"]
-        for flags, message in (([key, "--optional=peer-tls", "--raft-listen=0.0.0.0:1"], "add --insecure"),
-                               ([*tls, "--auth", "--optional=client-tls", "--http-listen=0.0.0.0:1"], "add --insecure"),
-                               (["--optional=peer-tls"], "add cluster-key-file"), (["--optional=client-tls"], "add tls-cert"),
-                               (["--optional=auth"], "add the option auth"), (["--optional=tls"], "peer-tls,client-tls,auth")):
+        key, tls = (
+            f"--cluster-key-file={self.path('cluster.key')}",
+            [f"--tls-cert={self.path('node.crt')}", f"--tls-key={self.path('node.key')}"],
+        )
+        for flags, message in (
+            ([key, "--optional=peer-tls", "--raft-listen=0.0.0.0:1"], "add --insecure"),
+            ([*tls, "--auth", "--optional=client-tls", "--http-listen=0.0.0.0:1"], "add --insecure"),
+            (["--optional=peer-tls"], "add cluster-key-file"),
+            (["--optional=client-tls"], "add tls-cert"),
+            (["--optional=auth"], "add the option auth"),
+            (["--optional=tls"], "peer-tls,client-tls,auth"),
+        ):
             self.assertIn(message, str(failed_start("--id=a", f"--data-dir={self.path('data')}", *flags)))
 
 

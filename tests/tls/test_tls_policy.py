@@ -1,4 +1,5 @@
 """Nodes, the command line and the Python client keep to the system's TLS policy in openssl.cnf."""
+
 import ctypes
 import os
 import re
@@ -64,11 +65,13 @@ class Policy(unittest.TestCase):
             return False
 
     def test_the_lowest_version_is_the_flags_or_else_the_systems(self):
-        for setting, flags, accepts_1_2 in (("MinProtocol = None", [], True),
-                                            ("MinProtocol = TLSv1.3", [], False),
-                                            ("MinProtocol = TLSv1.2", ["--tls-min-version=1.3"], False),
-                                            ("MinProtocol = TLSv1.2", ["--tls-min-version=TLS1.3"], False),
-                                            ("MinProtocol = TLSv1.3", ["--tls-min-version=1.2"], True)):
+        for setting, flags, accepts_1_2 in (
+            ("MinProtocol = None", [], True),
+            ("MinProtocol = TLSv1.3", [], False),
+            ("MinProtocol = TLSv1.2", ["--tls-min-version=1.3"], False),
+            ("MinProtocol = TLSv1.2", ["--tls-min-version=TLS1.3"], False),
+            ("MinProtocol = TLSv1.3", ["--tls-min-version=1.2"], True),
+        ):
             with self.subTest(setting=setting, flags=flags):
                 self.start(setting, *flags)
                 self.assertEqual(self.accepts(TLS_1_2), accepts_1_2)
@@ -82,28 +85,43 @@ class Policy(unittest.TestCase):
     def test_finite_field_groups_are_refused(self):
         self.start("MinProtocol = TLSv1.2")
         for group, status in ("P-384", 0), ("ffdhe2048", 1), ("ffdhe8192", 1):
-            ran = subprocess.run(["openssl", "s_client", "-tls1_3", "-groups", group, "-connect",
-                                  f"127.0.0.1:{self.node.http_port}"], stdin=subprocess.DEVNULL,
-                                 capture_output=True, timeout=HANG_S, check=False)
+            ran = subprocess.run(
+                ["openssl", "s_client", "-tls1_3", "-groups", group, "-connect", f"127.0.0.1:{self.node.http_port}"],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                timeout=HANG_S,
+                check=False,
+            )
             self.assertEqual(ran.returncode, status, group)
 
     def test_impossible_versions_are_explained(self):
         code, output = failed_start("--tls-min-version=1.1")
         self.assertEqual(code, 2)
         self.assertIn("expected 1.2, 1.3, or system", output)
-        _, output = failed_start(*self.node.flags(), "--tls-min-version=1.3",
-                                 environment=self.policy("MaxProtocol = TLSv1.2"))
+        _, output = failed_start(
+            *self.node.flags(), "--tls-min-version=1.3", environment=self.policy("MaxProtocol = TLSv1.2")
+        )
         self.assertIn("need TLS 1.3, but MaxProtocol in openssl.cnf forbids it", output)
 
     def test_clients_keep_to_the_systems_lowest_version(self):
         self.start("MaxProtocol = TLSv1.2")
         address = f"127.0.0.1:{self.node.http_port}"
-        common = {**os.environ, "HOLDFAST_ENDPOINTS": f"https://{address}", "HOLDFAST_CACERT": self.ca,
-                  "PYTHONPATH": os.path.dirname(os.path.dirname(holdfast.__file__))}
+        common = {
+            **os.environ,
+            "HOLDFAST_ENDPOINTS": f"https://{address}",
+            "HOLDFAST_CACERT": self.ca,
+            "PYTHONPATH": os.path.dirname(os.path.dirname(holdfast.__file__)),
+        }
 
         def python(environment, seconds):
-            return subprocess.run([sys.executable, "-c", f"import holdfast; holdfast.Client(timeout={seconds}).get('k')"],
-                                  env=environment, capture_output=True, text=True, timeout=HANG_S, check=False)
+            return subprocess.run(
+                [sys.executable, "-c", f"import holdfast; holdfast.Client(timeout={seconds}).get('k')"],
+                env=environment,
+                capture_output=True,
+                text=True,
+                timeout=HANG_S,
+                check=False,
+            )
 
         lenient = {**common, **self.policy("MinProtocol = TLSv1.2")}
         self.assertEqual(run("put", "k", "v", "--timeout=60s", env=lenient).returncode, 0)
@@ -111,9 +129,11 @@ class Policy(unittest.TestCase):
         self.assertEqual(run("cert", "show", address, env=lenient).returncode, 0)
         strict = {**common, **self.policy("MinProtocol = TLSv1.3")}
         if libcurl_obeys_min_protocol():
-            self.assertIn("accepts no version of TLS that this machine allows",
-                          run("get", "k", "--timeout=60s", env=strict).stderr)
-        else: # docs/about/security.md names this exception
+            self.assertIn(
+                "accepts no version of TLS that this machine allows",
+                run("get", "k", "--timeout=60s", env=strict).stderr,
+            )
+        else:  # docs/about/security.md names this exception
             self.assertEqual(run("get", "k", "--timeout=60s", env=strict).returncode, 0)
         wait_for("Python reports the refusal", lambda: "PROTOCOL_VERSION" in python(strict, 0.5).stderr)
         self.assertIn("protocol version", run("cert", "show", address, env=strict).stderr)

@@ -1,4 +1,5 @@
 """holdfast keygen and holdfast cert: the files that a secure cluster needs, made without other tools."""
+
 import os
 import shutil
 import socket
@@ -19,8 +20,14 @@ class Files(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.dir)
 
     def run_command(self, *arguments, expect=0):
-        ran = subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True, cwd=self.dir,
-                             timeout=HANG_S, umask=0)
+        ran = subprocess.run(
+            [os.path.abspath(PROGRAM), *arguments],
+            capture_output=True,
+            text=True,
+            cwd=self.dir,
+            timeout=HANG_S,
+            umask=0,
+        )
         self.assertEqual(ran.returncode, expect, f"{arguments}: {ran.stdout}{ran.stderr}")
         return ran.stderr if expect == 2 else ran.stdout
 
@@ -96,6 +103,7 @@ class Certificates(Files):
                     tls.sendall(str(tls.getpeercert()["subject"]).encode())
             except OSError:
                 connection.close()
+
         thread = threading.Thread(target=accept, daemon=True)
         thread.start()
         self.addCleanup(thread.join, HANG_S)
@@ -144,8 +152,10 @@ class Certificates(Files):
         self.run_command("cert", "issue", "--renew", "node1", "--ttl=10d")
         self.assertEqual(self.read("node1.key"), before[0])
         self.assertNotEqual(self.read("node1.crt"), before[1])
-        self.assertRegex(self.run_command("cert", "show", "node1.crt"),
-                         r"for +node1 127\.0\.0\.1 localhost\n(?s:.*), (9|10) days left")
+        self.assertRegex(
+            self.run_command("cert", "show", "node1.crt"),
+            r"for +node1 127\.0\.0\.1 localhost\n(?s:.*), (9|10) days left",
+        )
         self.run_command("cert", "init", "--renew")
         self.assertIn("node1", self.connect(self.serve("node1"), "node1"))
 
@@ -162,7 +172,7 @@ class Certificates(Files):
         self.run_command("cert", "issue", "billing")
         self.run_command("cert", "issue", "stolen")
         self.assertIn("--tls-client-crl=ca.crl", self.run_command("cert", "revoke", "stolen"))
-        self.run_command("cert", "revoke", "stolen") # once more does no harm
+        self.run_command("cert", "revoke", "stolen")  # once more does no harm
         self.assertIn("there is no certificate", self.run_command("cert", "revoke", "other", expect=2))
         self.assertIn("billing", self.connect(self.serve("node1", revoked="ca.crl"), "billing"))
         with self.assertRaises(OSError):
@@ -184,14 +194,16 @@ class Certificates(Files):
     def test_a_refused_command_gives_its_reason_and_writes_nothing(self):
         os.mkdir(self.path("empty"))
         before = sorted(os.listdir(self.dir))
-        for words, reason in ((("init", "--renew", "empty"), "there is no authority in empty"),
-                              (("init", "a/b"), "cannot create the directory a/b"),
-                              (("issue", "--renew", "x"), "leave out --renew"),
-                              (("issue", "::1"), "addresses go after the name"),
-                              (("issue", "x", *(f"host{i}" for i in range(32))), "at most 32 names"),
-                              (("show", "x.crt"), "cannot read x.crt"),
-                              (("show", "localhost:x"), "port"),
-                              (("show", "https://127.0.0.1:1"), "cannot connect to 127.0.0.1:1")):
+        for words, reason in (
+            (("init", "--renew", "empty"), "there is no authority in empty"),
+            (("init", "a/b"), "cannot create the directory a/b"),
+            (("issue", "--renew", "x"), "leave out --renew"),
+            (("issue", "::1"), "addresses go after the name"),
+            (("issue", "x", *(f"host{i}" for i in range(32))), "at most 32 names"),
+            (("show", "x.crt"), "cannot read x.crt"),
+            (("show", "localhost:x"), "port"),
+            (("show", "https://127.0.0.1:1"), "cannot connect to 127.0.0.1:1"),
+        ):
             self.assertIn(reason, self.run_command("cert", *words, expect=2))
         self.assertEqual((sorted(os.listdir(self.dir)), os.listdir(self.path("empty"))), (before, []))
 
@@ -222,11 +234,13 @@ class Certificates(Files):
 
     def test_cert_show_reports_a_port_without_tls(self):
         with socket.create_server(("127.0.0.1", 0)) as listener:
+
             def response():
                 connection, _ = listener.accept()
                 with connection:
                     connection.recv(1000)
                     connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
             thread = threading.Thread(target=response, daemon=True)
             thread.start()
             port = listener.getsockname()[1]

@@ -1,5 +1,6 @@
 """holdfast doctor explains what is wrong with a data directory or a cluster, and reports no problem for a healthy
 one."""
+
 import json
 import os
 import shutil
@@ -15,7 +16,7 @@ from support.commands import run, run_on_terminal
 from support.disk_faults import flip
 from support.peer_protocol import xxhash
 
-NOOP = 0 # enum raft_kind
+NOOP = 0  # enum raft_kind
 ROWS = "VERSION=3\nformat=print\ntype=btree\nHEADER=END\n {}\n {}\nDATA=END\n"
 
 setUpModule = ram_disk.use_in_module
@@ -23,8 +24,9 @@ setUpModule = ram_disk.use_in_module
 
 def doctor(*arguments, expect=0):
     """Findings as (severity, about, sentence)."""
-    ran = subprocess.run([PROGRAM, "doctor", *arguments, "--output=json"], capture_output=True,
-                         text=True, timeout=HANG_S)
+    ran = subprocess.run(
+        [PROGRAM, "doctor", *arguments, "--output=json"], capture_output=True, text=True, timeout=HANG_S
+    )
     if ran.returncode != expect:
         raise AssertionError(f"{arguments}: status {ran.returncode}, expected {expect}:\n{ran.stdout}{ran.stderr}")
     found = [json.loads(line) for line in ran.stdout.splitlines()]
@@ -42,8 +44,7 @@ class Directory(unittest.TestCase):
         node = cls.cluster.wait_ready()
         for i in range(30):
             assert node.put(f"key{i}", b"value-%04d" % i).status == 200
-        wait_for("all is on the disk", lambda: node.status()["durable_index"]
-                 == node.status()["log_last_index"])
+        wait_for("all is on the disk", lambda: node.status()["durable_index"] == node.status()["log_last_index"])
         cls.running = doctor(f"--data-dir={node.data}")
         cls.data = node.data
         assert node.stop() == 0
@@ -63,15 +64,22 @@ class Directory(unittest.TestCase):
 
     def expect_problem(self, about, *words):
         found = problems(self.run_doctor())
-        self.assertTrue([f for f in found if f[1] == about and all(word in f[2] for word in words)],
-                        f"no problem of {about} with {words} in {found}")
+        self.assertTrue(
+            [f for f in found if f[1] == about and all(word in f[2] for word in words)],
+            f"no problem of {about} with {words} in {found}",
+        )
         return found
 
     def set_row(self, environment, key, value):
         seed = xxhash.XXH3_64bits_withSeed(key.encode(), len(key), 0)
         value += f" #{xxhash.XXH3_64bits_withSeed(value.encode(), len(value), seed):016x}"
-        subprocess.run(["mdb_load", "-f", "/dev/stdin", "-s", "meta", os.path.join(self.path, environment)],
-                       input=ROWS.format(key, value), text=True, check=True, timeout=HANG_S)
+        subprocess.run(
+            ["mdb_load", "-f", "/dev/stdin", "-s", "meta", os.path.join(self.path, environment)],
+            input=ROWS.format(key, value),
+            text=True,
+            check=True,
+            timeout=HANG_S,
+        )
 
     def test_a_healthy_directory_passes_whether_its_node_runs_or_not(self):
         stopped = doctor(f"--data-dir={os.path.dirname(self.data)}", "--id=node1")
@@ -83,9 +91,13 @@ class Directory(unittest.TestCase):
 
     def test_a_corrupt_log_entry_is_reported(self):
         flip(os.path.join(self.path, "log", "data.mdb"), b"value-0013")
-        shown = subprocess.run([PROGRAM, "inspect", "log", f"--data-dir={self.path}", "--output=json"],
-                               capture_output=True, text=True, timeout=HANG_S)
-        index, = [entry["index"] for entry in map(json.loads, shown.stdout.splitlines()) if entry.get("damaged")]
+        shown = subprocess.run(
+            [PROGRAM, "inspect", "log", f"--data-dir={self.path}", "--output=json"],
+            capture_output=True,
+            text=True,
+            timeout=HANG_S,
+        )
+        (index,) = [entry["index"] for entry in map(json.loads, shown.stdout.splitlines()) if entry.get("damaged")]
         found = self.expect_problem("log", f"entry {index} does not match its checksum", "holdfast recover")
         self.assertEqual(len(found), 1, "nothing else is wrong")
 
@@ -105,8 +117,9 @@ class Directory(unittest.TestCase):
     def test_a_corrupt_metadata_row_is_reported(self):
         flip(os.path.join(self.path, "log", "data.mdb"), b"vote")
         self.expect_problem("log", 'row "wote" of meta', "does not match its checksum")
-        shown = subprocess.run([PROGRAM, "inspect", "meta", f"--data-dir={self.path}"],
-                               capture_output=True, text=True, timeout=HANG_S)
+        shown = subprocess.run(
+            [PROGRAM, "inspect", "meta", f"--data-dir={self.path}"], capture_output=True, text=True, timeout=HANG_S
+        )
         self.assertEqual(shown.returncode, 1)
         self.assertIn('row "wote" of meta', shown.stderr)
         flip(os.path.join(self.path, "state", "data.mdb"), b" voter,incarnation=")
@@ -115,22 +128,27 @@ class Directory(unittest.TestCase):
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_inconsistent_metadata_is_reported(self):
         for environment, key, value, about, words in (
-                ("state", "digest", "0000000000000001", "state", ("0000000000000001", "data has changed")),
-                ("state", "keys", "30", "state", ("31 keys", "count is 30")),
-                ("state", "incarnation", "0" * 32, "identity", ("different incarnations",)),
-                ("state", "applied_index", "1000", "log", ("the state has reached 1000", "lost its tail")),
-                ("state", "divergence", "differs 12", "state", ("agree on different data (differs 12)",)),
-                ("state", "divergence", "undecided 12", "state", ("none has a majority (undecided 12)",)),
-                ("log", "removed", "nobody wants it", "membership", ("was removed", "nobody wants it")),
-                ("log", "lost_writes", "the log ends early", "log", ("has lost data that it acknowledged",)),
-                ("log", "install", "5000 2", "state", ("snapshot at entry 5000", "not in snapshot.incoming"))):
+            ("state", "digest", "0000000000000001", "state", ("0000000000000001", "data has changed")),
+            ("state", "keys", "30", "state", ("31 keys", "count is 30")),
+            ("state", "incarnation", "0" * 32, "identity", ("different incarnations",)),
+            ("state", "applied_index", "1000", "log", ("the state has reached 1000", "lost its tail")),
+            ("state", "divergence", "differs 12", "state", ("agree on different data (differs 12)",)),
+            ("state", "divergence", "undecided 12", "state", ("none has a majority (undecided 12)",)),
+            ("log", "removed", "nobody wants it", "membership", ("was removed", "nobody wants it")),
+            ("log", "lost_writes", "the log ends early", "log", ("has lost data that it acknowledged",)),
+            ("log", "install", "5000 2", "state", ("snapshot at entry 5000", "not in snapshot.incoming")),
+        ):
             with self.subTest(row=key):
                 shutil.rmtree(self.path)
                 shutil.copytree(self.data, self.path)
                 self.set_row(environment, key, value)
                 self.expect_problem(about, *words)
-                subprocess.run([PROGRAM, "recover", "--yes", f"--data-dir={self.copy}"], stdout=subprocess.DEVNULL,
-                               check=True, timeout=HANG_S)
+                subprocess.run(
+                    [PROGRAM, "recover", "--yes", f"--data-dir={self.copy}"],
+                    stdout=subprocess.DEVNULL,
+                    check=True,
+                    timeout=HANG_S,
+                )
                 self.run_doctor(expect=0)
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
@@ -145,10 +163,15 @@ class Directory(unittest.TestCase):
         record = header + struct.pack("<Q", xxhash.XXH3_64bits_withSeed(b"", 0, seed))
         table = "-s", "log", os.path.join(self.path, "log")
         last_row = subprocess.check_output(["mdb_dump", *table], text=True, timeout=HANG_S).split()[-2]
-        number, = struct.unpack_from("<I", bytes.fromhex(last_row))
+        (number,) = struct.unpack_from("<I", bytes.fromhex(last_row))
         row = struct.pack("<III", number + 1, 1, len(record)) + record
-        subprocess.run(["mdb_load", *table], text=True, check=True, timeout=HANG_S,
-                       input=ROWS.replace("print", "bytevalue").format(f"{index:016x}ffff", row.hex()))
+        subprocess.run(
+            ["mdb_load", *table],
+            text=True,
+            check=True,
+            timeout=HANG_S,
+            input=ROWS.replace("print", "bytevalue").format(f"{index:016x}ffff", row.hex()),
+        )
 
     def inspect_log(self, *flags, expect=0):
         ran = run("inspect", "log", f"--data-dir={self.path}", *flags)
@@ -167,8 +190,10 @@ class Directory(unittest.TestCase):
         one, several = self.expect_problem("log")
         self.assertIn(f"entry {last + 1} is missing; {last + 2} comes next", one[2])
         self.assertIn(f"entry {last + 3} is missing, and others; {last + 6} comes next", several[2])
-        self.assertEqual(json.loads(self.inspect_log("--output=json", expect=1)[-2]),
-                         {"index": last + 3, "kind": "missing", "up_to": last + 5, "damaged": True})
+        self.assertEqual(
+            json.loads(self.inspect_log("--output=json", expect=1)[-2]),
+            {"index": last + 3, "kind": "missing", "up_to": last + 5, "damaged": True},
+        )
         *_, entry, gap = self.inspect_log(f"--last={last + 4}", expect=1)
         self.assertRegex(entry, f"^{last + 2} .* a leader's first entry$")
         self.assertRegex(gap, f"^{last + 3} +missing up_to={last + 4} damaged$")
@@ -200,9 +225,9 @@ class Directory(unittest.TestCase):
             node = cluster.wait_ready()
             self.assertEqual(node.put("key", bytes(900_000)).status, 200)
             with subprocess.Popen(["mdb_dump", "-a", f"{node.data}/log"], stdout=subprocess.PIPE) as reader:
-                self.assertTrue(reader.stdout.read(1)) # it blocks when the pipe is full
+                self.assertTrue(reader.stdout.read(1))  # it blocks when the pipe is full
                 self.assertEqual(node.put("key", b"").status, 200)
-                warning, = [f[2] for f in doctor(f"--data-dir={node.data}") if f[:2] == ("warning", "log")]
+                (warning,) = [f[2] for f in doctor(f"--data-dir={node.data}") if f[:2] == ("warning", "log")]
                 self.assertIn(f"process {reader.pid} has been reading since transaction", warning)
                 reader.kill()
             self.assertNotIn("has been reading", str(doctor(f"--data-dir={node.data}")))
@@ -232,16 +257,18 @@ class Directory(unittest.TestCase):
         self.assertGreater(self.last_entry(), before)
 
     def test_the_tools_reject_flags_that_make_no_sense(self):
-        for words, reason in ((("doctor", "--backup=file"), "--backup checks only that backup"),
-                              (("doctor", "--bundle=file"), "--bundle is for a cluster"),
-                              (("doctor", "--id=../node1"), "--id: "),
-                              (("inspect", "state", "--first=1"), "are for inspect log"),
-                              (("inspect", "log", "--export"), "--export is for inspect state"),
-                              (("inspect", "state", "--percent", "--prefix=%f"), "two hexadecimal"),
-                              (("recover", "--yes", "--storage=memory"), "--storage=memory has none"),
-                              (("recover", "--yes", "--from-cluster=12"), "16 hexadecimal digits"),
-                              (("restore", "file", "--storage=memory"), "--storage=memory has none"),
-                              (("restore", "file", "--join=127.0.0.1:1"), "name its nodes with --peers")):
+        for words, reason in (
+            (("doctor", "--backup=file"), "--backup checks only that backup"),
+            (("doctor", "--bundle=file"), "--bundle is for a cluster"),
+            (("doctor", "--id=../node1"), "--id: "),
+            (("inspect", "state", "--first=1"), "are for inspect log"),
+            (("inspect", "log", "--export"), "--export is for inspect state"),
+            (("inspect", "state", "--percent", "--prefix=%f"), "two hexadecimal"),
+            (("recover", "--yes", "--storage=memory"), "--storage=memory has none"),
+            (("recover", "--yes", "--from-cluster=12"), "16 hexadecimal digits"),
+            (("restore", "file", "--storage=memory"), "--storage=memory has none"),
+            (("restore", "file", "--join=127.0.0.1:1"), "name its nodes with --peers"),
+        ):
             with self.subTest(words):
                 ran = run(*words, f"--data-dir={self.copy}")
                 self.assertIn(reason, ran.stderr)
@@ -259,9 +286,20 @@ class Directory(unittest.TestCase):
         """A copy of the state's file is a backup, too."""
         self.expect_problem("state", words)
         new = os.path.join(self.copy, "new")
-        ran = subprocess.run([PROGRAM, "restore", os.path.join(self.path, "state", "data.mdb"), "--id=x",
-                              f"--data-dir={new}", "--raft-addr=127.0.0.1:1", "--http-addr=127.0.0.1:2"],
-                             capture_output=True, text=True, timeout=HANG_S)
+        ran = subprocess.run(
+            [
+                PROGRAM,
+                "restore",
+                os.path.join(self.path, "state", "data.mdb"),
+                "--id=x",
+                f"--data-dir={new}",
+                "--raft-addr=127.0.0.1:1",
+                "--http-addr=127.0.0.1:2",
+            ],
+            capture_output=True,
+            text=True,
+            timeout=HANG_S,
+        )
         self.assertEqual(ran.returncode, 65, ran.stderr)
         self.assertIn(words, ran.stderr)
         self.assertFalse(os.path.exists(new))
@@ -348,8 +386,12 @@ class Online(unittest.TestCase):
         return doctor("--endpoints=" + ",".join(node.url for node in nodes or self.cluster.nodes), expect=expect)
 
     def is_healthy(self):
-        ran = subprocess.run([PROGRAM, "doctor", f"--endpoints={self.cluster.nodes[0].url}"],
-                             capture_output=True, text=True, timeout=HANG_S)
+        ran = subprocess.run(
+            [PROGRAM, "doctor", f"--endpoints={self.cluster.nodes[0].url}"],
+            capture_output=True,
+            text=True,
+            timeout=HANG_S,
+        )
         return ran.returncode == 0 and "nothing is wrong" in ran.stdout
 
     def test_quorum_is_reported_as_nodes_fail(self):
@@ -361,10 +403,12 @@ class Online(unittest.TestCase):
             self.assertIn(("ok", "quorum", "3 of 3 voters are up: 1 may fail; "), found)
 
             lone = Lone(cluster, "lone", cluster.ports.take(), cluster.ports.take()).start()
-            wait_for("a node that was to join has bootstrapped its own cluster", lambda: (lone.status() or {}).get("leader"))
-            found = self.ask(1, lone, *cluster.nodes) # though it is the first that answers
+            wait_for(
+                "a node that was to join has bootstrapped its own cluster", lambda: (lone.status() or {}).get("leader")
+            )
+            found = self.ask(1, lone, *cluster.nodes)  # though it is the first that answers
             self.assertIn(("ok", "quorum", "3 of 3 voters are up: 1 may fail; "), found)
-            (_, about, output), = problems(found)
+            ((_, about, output),) = problems(found)
             self.assertEqual(about, "lone")
             self.assertIn("to add it to this cluster, stop it, move its data directory away", output)
             lone.kill()
@@ -379,16 +423,19 @@ class Online(unittest.TestCase):
             cluster.wait_leader().kill()
             found = self.ask(1)
             self.assertIn(("problem", "leader"), [f[:2] for f in found])
-            self.assertIn("1 of 3 voters is up, and a majority is 2",
-                          "".join(f[2] for f in found if f[1] == "quorum"))
+            self.assertIn("1 of 3 voters is up, and a majority is 2", "".join(f[2] for f in found if f[1] == "quorum"))
             for node in cluster.running():
                 node.kill()
             self.ask(3)
 
     def when(self, name, words, *nodes):
         """All findings, once there is such a problem of that node."""
-        ran = subprocess.run([PROGRAM, "doctor", "--output=json", f"--endpoints={nodes[0].url}"],
-                             capture_output=True, text=True, timeout=HANG_S)
+        ran = subprocess.run(
+            [PROGRAM, "doctor", "--output=json", f"--endpoints={nodes[0].url}"],
+            capture_output=True,
+            text=True,
+            timeout=HANG_S,
+        )
         found = [json.loads(line) for line in ran.stdout.splitlines()]
         hit = [f for f in found if f["severity"] == "problem" and f["about"] == name and words in f["finding"]]
         return hit and [(f["severity"], f["about"], f["finding"] + "; " + f.get("todo", "")) for f in found]

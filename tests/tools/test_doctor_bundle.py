@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """holdfast doctor --bundle has what a bug report needs, and no key, value or secret."""
+
 import json
 import os
 import subprocess
@@ -24,10 +25,16 @@ class Bundle(unittest.TestCase):
             cluster.wait_announced().put("private-key", b"private-value")
             dead = cluster.followers()[0]
             dead.kill()
-            command = [PROGRAM, "doctor", "--bundle", path, f"--token-file={token}", "--timeout=60s",
-                       "--endpoints=" + ",".join(node.url for node in cluster.nodes)]
-            first, again = (subprocess.run(command, capture_output=True, text=True, check=False)
-                            for _ in range(2))
+            command = [
+                PROGRAM,
+                "doctor",
+                "--bundle",
+                path,
+                f"--token-file={token}",
+                "--timeout=60s",
+                "--endpoints=" + ",".join(node.url for node in cluster.nodes),
+            ]
+            first, again = (subprocess.run(command, capture_output=True, text=True, check=False) for _ in range(2))
         self.assertEqual(first.returncode, 1, first)
         self.assertIn("File exists", again.stderr)
         with open(path, encoding="utf-8") as file:

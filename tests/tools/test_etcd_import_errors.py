@@ -1,4 +1,5 @@
 """holdfast etcd-import explains wrong usage, and an endpoint that is not etcd."""
+
 import contextlib
 import socket
 import struct
@@ -11,7 +12,7 @@ from support.commands import run
 CLOSED = "127.0.0.1:1"
 DATA, HEADERS, SETTINGS = 0, 1, 4
 END_STREAM, END_HEADERS = 1, 4
-STATUS_200 = b"\x88" # in HPACK
+STATUS_200 = b"\x88"  # in HPACK
 
 
 def frame(kind, flags=0, payload=b""):
@@ -51,9 +52,11 @@ class Errors(unittest.TestCase):
     def test_answers_that_are_not_from_etcd_are_reported(self):
         empty = frame(HEADERS, END_HEADERS | END_STREAM, STATUS_200)
         not_protobuf = frame(HEADERS, END_HEADERS, STATUS_200) + frame(DATA, 0, b"\0\0\0\0\1\xff")
-        for answer, reason in ((b"HTTP/1.1 400 Bad Request\r\n\r\n", "the connection was closed"),
-                               (frame(SETTINGS) + empty, "it ended a call without a response"),
-                               (frame(SETTINGS) + not_protobuf, "it sent an invalid response")):
+        for answer, reason in (
+            (b"HTTP/1.1 400 Bad Request\r\n\r\n", "the connection was closed"),
+            (frame(SETTINGS) + empty, "it ended a call without a response"),
+            (frame(SETTINGS) + not_protobuf, "it sent an invalid response"),
+        ):
             with self.subTest(reason), socket.create_server(("127.0.0.1", 0)) as listener:
                 server = threading.Thread(target=answer_once, args=(listener, answer), daemon=True)
                 server.start()

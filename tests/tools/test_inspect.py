@@ -1,4 +1,5 @@
 """holdfast inspect shows the data directory of a running or stopped node, as text or JSON."""
+
 import base64
 import json
 import os
@@ -9,8 +10,8 @@ import unittest
 
 from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, wait_for
-from support.overload import put_leased
 from support.disk_faults import flip
+from support.overload import put_leased
 
 BINARY = b'\x00\xff"key'
 
@@ -19,11 +20,11 @@ setUpModule = ram_disk.use_in_module
 
 def holdfast(*arguments, expect=0):
     """Standard output; with another status than 0 expected, standard error too."""
-    ran = subprocess.run([PROGRAM, *arguments], capture_output=True, timeout=HANG_S,
-                         cwd=tempfile.gettempdir())
+    ran = subprocess.run([PROGRAM, *arguments], capture_output=True, timeout=HANG_S, cwd=tempfile.gettempdir())
     if ran.returncode != expect:
-        raise AssertionError(f"{arguments}: status {ran.returncode}, expected {expect}:\n"
-                             f"{ran.stdout.decode()}\n{ran.stderr.decode()}")
+        raise AssertionError(
+            f"{arguments}: status {ran.returncode}, expected {expect}:\n{ran.stdout.decode()}\n{ran.stderr.decode()}"
+        )
     return ran.stdout.decode() + (ran.stderr.decode() if expect else "")
 
 
@@ -61,7 +62,7 @@ class StoppedNode(NodeWithKeys):
         copy = os.path.join(self.cluster.directory, "copy")
         self.assertEqual(self.node.stop(), 0)
         try:
-            self.assertEqual(lines("inspect", "log", self.where)[:len(before)], before)
+            self.assertEqual(lines("inspect", "log", self.where)[: len(before)], before)
             shutil.copytree(self.node.data, copy)
         finally:
             self.node.start()
@@ -69,31 +70,32 @@ class StoppedNode(NodeWithKeys):
         flip(os.path.join(copy, "log", "data.mdb"), b"value-0002")
         flip(os.path.join(copy, "state", "data.mdb"), b"value-0003")
         entries = lines("inspect", "log", f"--data-dir={copy}", expect=1)
-        damaged, = [entry for entry in entries if entry.get("damaged")]
-        index, = [entry["index"] for entry in before if any(op.get("key") == "key2" for op in entry.get("ops", ()))]
+        (damaged,) = [entry for entry in entries if entry.get("damaged")]
+        (index,) = [entry["index"] for entry in before if any(op.get("key") == "key2" for op in entry.get("ops", ()))]
         self.assertEqual((damaged["index"], damaged["kind"]), (index, "damaged"))
         self.assertGreaterEqual(len(entries), len(before), "it goes on behind it")
         shown = holdfast("inspect", "state", f"--data-dir={copy}", expect=1)
         self.assertRegex(shown, r'key="key3" revision=\d+ damaged')
         self.assertRegex(shown, r'key="key4" revision=\d+ create_revision')
         self.assertIn("1 damaged", shown)
-        item, = lines("inspect", "state", f"--data-dir={copy}", "--prefix=key3", expect=1)
+        (item,) = lines("inspect", "state", f"--data-dir={copy}", "--prefix=key3", expect=1)
         self.assertEqual((item["damaged"], item.get("value")), (True, None))
         flip(os.path.join(copy, "state", "data.mdb"), self.node.http_addr.encode())
-        self.assertIn(" damaged\n",
-                      holdfast("inspect", "state", f"--data-dir={copy}", "--table=members", expect=1))
+        self.assertIn(" damaged\n", holdfast("inspect", "state", f"--data-dir={copy}", "--table=members", expect=1))
 
 
 class EmptyLog(unittest.TestCase):
     def test_no_range_is_suggested(self):
         cluster = Cluster(3)
         self.addCleanup(cluster.close_and_check_logs)
-        node = cluster.nodes[0] # it stores no entry until the other founders have started
+        node = cluster.nodes[0]  # it stores no entry until the other founders have started
         node.start()
         wait_for("it answers", node.status)
         self.assertEqual(lines("inspect", "log", f"--data-dir={node.data}"), [])
-        self.assertIn("the log is empty, so --first and --last select nothing",
-                      holdfast("inspect", "log", f"--data-dir={node.data}", "--first=1", expect=2))
+        self.assertIn(
+            "the log is empty, so --first and --last select nothing",
+            holdfast("inspect", "log", f"--data-dir={node.data}", "--first=1", expect=2),
+        )
 
 
 class Tables(NodeWithKeys):
@@ -105,18 +107,26 @@ class Tables(NodeWithKeys):
             put_leased(self.node, keys, lease, value)
             db.delete("key1")
         wait_for("all is on the disk", lambda: self.on_disk(self.node))
-        shown = lambda *flags: lines("inspect", "state", self.where, *flags)
-        self.assertEqual([(item["key"], item["value"], item["lease"]) for item in shown("--prefix=many/")],
-                         [(key, value, lease) for key in keys])
+
+        def shown(*flags):
+            return lines("inspect", "state", self.where, *flags)
+
+        self.assertEqual(
+            [(item["key"], item["value"], item["lease"]) for item in shown("--prefix=many/")],
+            [(key, value, lease) for key in keys],
+        )
         self.assertEqual([change["key"] for change in shown("--table=history", "--prefix=many/")], keys)
-        self.assertEqual([(change["type"], change.get("value")) for change in shown("--table=history", "--prefix=key1")],
-                         [("put", "value-0001"), ("delete", None)])
+        self.assertEqual(
+            [(change["type"], change.get("value")) for change in shown("--table=history", "--prefix=key1")],
+            [("put", "value-0001"), ("delete", None)],
+        )
         rows = shown("--table=leases")
         self.assertEqual([row["lease"] for row in rows if "ttl_ms" in row], sorted([lease, unused]))
         self.assertEqual([(row["lease"], row["key"]) for row in rows if "key" in row], [(lease, key) for key in keys])
         for table in ("kv", "history", "leases"):
-            self.assertEqual(len(holdfast("inspect", "state", self.where, f"--table={table}", "--limit=1500").splitlines()),
-                             1500)
+            self.assertEqual(
+                len(holdfast("inspect", "state", self.where, f"--table={table}", "--limit=1500").splitlines()), 1500
+            )
 
 
 class ExpiringRows(NodeWithKeys):
@@ -126,16 +136,20 @@ class ExpiringRows(NodeWithKeys):
         self.assertEqual(self.node.put("ttl/leased", b"a", f"?lease={lease}").status, 200)
         self.assertEqual(self.node.put("ttl/own", b"b", "?ttl=2h").status, 200)
         wait_for("all is on the disk", lambda: self.on_disk(self.node))
-        self.assertEqual(lines("inspect", "state", self.where, "--export", "--prefix=ttl/"),
-                         [{"key": "ttl/leased", "value": "a", "ttl_ms": 3600_000, "lease": lease},
-                          {"key": "ttl/own", "value": "b", "ttl_ms": 7200_000}])
+        self.assertEqual(
+            lines("inspect", "state", self.where, "--export", "--prefix=ttl/"),
+            [
+                {"key": "ttl/leased", "value": "a", "ttl_ms": 3600_000, "lease": lease},
+                {"key": "ttl/own", "value": "b", "ttl_ms": 7200_000},
+            ],
+        )
 
     def test_the_stored_answer_to_an_idempotent_write_is_shown(self):
         key = "order-0123456789abcdef"
         written = self.node.request("DELETE", "/kv/key0", headers={"Idempotency-Key": key}).json()
         wait_for("all is on the disk", lambda: self.on_disk(self.node))
         clock, *rows = lines("inspect", "state", self.where, "--table=idempotency")
-        row, = [row for row in rows if row["idempotency_key"] == key]
+        (row,) = [row for row in rows if row["idempotency_key"] == key]
         self.assertEqual((row["answer"], row["revision"]), ("ok", written["revision"]))
         self.assertGreater(row["until_ms"], clock["idempotency_clock_ms"])
 
@@ -143,8 +157,10 @@ class ExpiringRows(NodeWithKeys):
 class Inspect(NodeWithKeys):
     def test_every_entry_of_a_running_node_is_shown(self):
         entries = lines("inspect", "log", self.where)
-        self.assertEqual([entry["index"] for entry in entries],
-                         list(range(self.status["log_first_index"], self.status["log_last_index"] + 1)))
+        self.assertEqual(
+            [entry["index"] for entry in entries],
+            list(range(self.status["log_first_index"], self.status["log_last_index"] + 1)),
+        )
         self.assertEqual({entry["kind"] for entry in entries}, {"members", "announce", "limits", "program"})
         sets = {op.get("key", op.get("key_b64")): op for entry in entries for op in entry.get("ops", ())}
         self.assertEqual(sets["key3"], {"op": "set", "key": "key3", "value": "value-0003"})
@@ -160,13 +176,21 @@ class Inspect(NodeWithKeys):
 
     def test_index_ranges_select_entries(self):
         last = self.status["log_last_index"]
-        shown = lambda *flags: [entry["index"] for entry in lines("inspect", "log", self.where, *flags)]
+
+        def shown(*flags):
+            return [entry["index"] for entry in lines("inspect", "log", self.where, *flags)]
+
         self.assertEqual(shown("--first=2", "--last=4"), [2, 3, 4])
         self.assertEqual(shown("--first=2", "--limit=1"), [2])
         self.assertEqual(shown(f"--first={last}", f"--last={last + 100}"), [last])
-        for flags, expected_text in (((f"--first={last + 1}",), f"1 to {last}"), (("--first=4", "--last=3"), "is after"),
-                            (("--first=x",), "not a whole number"), (("--first=0",), "out of range"),
-                            (("--prefix=a",), "inspect state"), (("--frist=1",), "--first")):
+        for flags, expected_text in (
+            ((f"--first={last + 1}",), f"1 to {last}"),
+            (("--first=4", "--last=3"), "is after"),
+            (("--first=x",), "not a whole number"),
+            (("--first=0",), "out of range"),
+            (("--prefix=a",), "inspect state"),
+            (("--frist=1",), "--first"),
+        ):
             self.assertIn(expected_text, holdfast("inspect", "log", self.where, *flags, expect=2))
 
     def test_the_state_lists_keys_and_members(self):
@@ -174,16 +198,22 @@ class Inspect(NodeWithKeys):
         self.assertEqual(len(items), self.status["keys"])
         self.assertEqual(base64.b64decode(items[0]["key_b64"]), BINARY, "in the order of the bytes")
         found = lines("inspect", "state", self.where, "--prefix=key", "--limit=2")
-        self.assertEqual([(item["key"], item["value"], item["version"]) for item in found],
-                         [("key0", "value-0000", 1), ("key1", "value-0001", 1)])
+        self.assertEqual(
+            [(item["key"], item["value"], item["version"]) for item in found],
+            [("key0", "value-0000", 1), ("key1", "value-0001", 1)],
+        )
         self.assertEqual(found[0]["revision"], found[0]["create_revision"])
         self.assertEqual(len(lines("inspect", "state", self.where, "--prefix=%00%ff", "--percent")), 1)
-        member, = lines("inspect", "state", self.where, "--table=members")
+        (member,) = lines("inspect", "state", self.where, "--table=members")
         self.assertEqual((member["id"], member["name"]), (self.status["id"], self.node.name))
-        self.assertEqual(holdfast("inspect", "state", self.where, "--table=members"),
-                         f'id={member["id"]} name="node1" raft_addr="{self.node.raft_addr}" http_addr="{self.node.http_addr}"\n')
-        self.assertIn({"table": "meta", "key": "keys", "text": str(len(items))},
-                      lines("inspect", "state", self.where, "--table=meta"))
+        self.assertEqual(
+            holdfast("inspect", "state", self.where, "--table=members"),
+            f'id={member["id"]} name="node1" raft_addr="{self.node.raft_addr}" http_addr="{self.node.http_addr}"\n',
+        )
+        self.assertIn(
+            {"table": "meta", "key": "keys", "text": str(len(items))},
+            lines("inspect", "state", self.where, "--table=meta"),
+        )
         self.assertIn('key="key2" revision', holdfast("inspect", "state", self.where))
         self.assertIn("one of", holdfast("inspect", "state", self.where, "--table=x", expect=2))
 

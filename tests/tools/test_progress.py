@@ -1,11 +1,13 @@
 """Backups, restores, defragmentations and joining nodes show how far they have come, and the time that remains."""
+
 import contextlib
 import os
 import pty
 import re
 import subprocess
 
-from support import disk_faults as disk, ram_disk
+from support import disk_faults as disk
+from support import ram_disk
 from support.cluster import HANG_S, PROGRAM, SharedCluster, ask, main, wait_for
 from support.commands import run, run_on_terminal
 from support.members import Joiner
@@ -18,8 +20,11 @@ setUpModule = ram_disk.use_in_module
 
 
 def status_shows(node, pattern):
-    wait_for(f"holdfast status shows {pattern}",
-             lambda: re.search(pattern, run("status", f"--endpoints={node.url}", "--only-endpoints").stdout), every=0.1)
+    wait_for(
+        f"holdfast status shows {pattern}",
+        lambda: re.search(pattern, run("status", f"--endpoints={node.url}", "--only-endpoints").stdout),
+        every=0.1,
+    )
 
 
 class Progress(SharedCluster):
@@ -32,7 +37,7 @@ class Progress(SharedCluster):
         cls.node.environment = lambda: {**cls.ENVIRONMENT, **cls.faults.environment()}
         cls.node.start("--snapshot-rate=256KiB")
         cls.cluster.wait_ready()
-        for i in range(24): # more than a connection buffers
+        for i in range(24):  # more than a connection buffers
             ask(cls.node, "PUT", f"/kv/{i}", {"value": "x" * 1_000_000})
 
     @contextlib.contextmanager
@@ -47,8 +52,11 @@ class Progress(SharedCluster):
                 screen.extend(os.read(ours, 65536))
             return re.search(pattern, screen.decode())
 
-        with subprocess.Popen([PROGRAM, *words, f"--endpoints={self.node.url}", "--only-endpoints", "--timeout=60s"],
-                              stdout=subprocess.PIPE, stderr=theirs) as process:
+        with subprocess.Popen(
+            [PROGRAM, *words, f"--endpoints={self.node.url}", "--only-endpoints", "--timeout=60s"],
+            stdout=subprocess.PIPE,
+            stderr=theirs,
+        ) as process:
             try:
                 yield process, shows
                 process.communicate(timeout=HANG_S)
@@ -61,7 +69,9 @@ class Progress(SharedCluster):
 
     def test_a_backup(self):
         with self.on_terminal("backup", "-") as (process, shows):
-            wait_for("the terminal shows the time", lambda: process.stdout.read1(16384) and shows(f"downloading: {LEFT}"))
+            wait_for(
+                "the terminal shows the time", lambda: process.stdout.read1(16384) and shows(f"downloading: {LEFT}")
+            )
             status_shows(self.node, f"node1: sending a backup: {LEFT}")
 
     def test_a_defragmentation(self):
@@ -80,7 +90,7 @@ class Progress(SharedCluster):
         self.assertRegex(screen, f"verifying: {AMOUNT}.*restoring: {AMOUNT}.*{re.escape(CLEARED)}restored")
 
     def test_both_ends_of_a_join(self):
-        self.assertEqual(ask(self.node, "POST", "/defrag").status, 200) # empties the log
+        self.assertEqual(ask(self.node, "POST", "/defrag").status, 200)  # empties the log
         joiner = Joiner(self.cluster, "node2").start()
         self.cluster.nodes.append(joiner)
         status_shows(joiner, f"node2: fetching a snapshot: {LEFT}")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Traces: W3C contexts in and out, and spans as a collector for OTLP/HTTP JSON accepts them."""
+
 import json
 import re
 import subprocess
@@ -30,8 +31,11 @@ setUpModule = ram_disk.use_in_module
 
 class Tracing(unittest.TestCase):
     def test_a_callers_trace_is_continued(self):
-        environment = {**STABLE_LEADER, "http_proxy": "http://127.0.0.1:1"} # a collector on loopback needs no proxy
-        with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}", environment=environment) as cluster:
+        environment = {**STABLE_LEADER, "http_proxy": "http://127.0.0.1:1"}  # a collector on loopback needs no proxy
+        with (
+            Collector() as collector,
+            Cluster(1, f"--trace-collector={collector.url}", environment=environment) as cluster,
+        ):
             node = cluster.wait_ready()
             response = node.request("PUT", "/kv/secret?raw", b"value", {"traceparent": f"00-{TRACE}-{CALLER}-01"})
             context = re.fullmatch(f"00-{TRACE}-([0-9a-f]{{16}})-01", response.headers["traceparent"])
@@ -54,22 +58,23 @@ class Tracing(unittest.TestCase):
             self.assertEqual(collector.wrong, [])
 
     def test_a_forwarded_write_is_traced_at_the_leader(self):
-        with Collector() as collector, \
-                Cluster(3, f"--trace-collector={collector.url}", environment=STABLE_LEADER) as cluster:
+        with (
+            Collector() as collector,
+            Cluster(3, f"--trace-collector={collector.url}", environment=STABLE_LEADER) as cluster,
+        ):
             cluster.wait_ready()
 
             def children(parent):
-                return {span["name"]: span for span in collector.of(TRACE)
-                        if span["parentSpanId"] == parent["spanId"]}
+                return {span["name"]: span for span in collector.of(TRACE) if span["parentSpanId"] == parent["spanId"]}
 
             def whole_trace():
-                cluster.followers()[0].request("PUT", "/kv/a?raw", b"1",
-                                               {"traceparent": f"00-{TRACE}-{CALLER}-01"})
+                cluster.followers()[0].request("PUT", "/kv/a?raw", b"1", {"traceparent": f"00-{TRACE}-{CALLER}-01"})
                 for request in collector.of(TRACE):
                     forwarded = children(request).get("forwarded write")
                     if forwarded and set(children(forwarded)) == set(STAGES):
                         return request, forwarded
                 return None
+
             request, forwarded = wait_for("both nodes send their spans", whole_trace, every=0.3)
             self.assertEqual(request["parentSpanId"], CALLER)
             self.assertNotEqual(request["node"], forwarded["node"])
@@ -77,18 +82,31 @@ class Tracing(unittest.TestCase):
 
     def test_spans_match_the_published_schema(self):
         codec = npm.package("@opentelemetry/otlp-transformer", "0.57.2")
-        with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}",
-                                               "--trace-rate=1000000", environment=STABLE_LEADER) as cluster:
+        with (
+            Collector() as collector,
+            Cluster(
+                1, f"--trace-collector={collector.url}", "--trace-rate=1000000", environment=STABLE_LEADER
+            ) as cluster,
+        ):
             cluster.wait_ready().get("a", "?min_revision=99&timeout=10ms")
             wait_for("a failed read is traced", lambda: any("status" in s for s in collector.spans))
         sent = {"resourceSpans": collector.resources}
-        back = subprocess.run(["node", "-e", THROUGH_SCHEMA, codec], text=True, check=True,
-                              input=json.dumps({**sent, "unknown": 1}), stdout=subprocess.PIPE)
+        back = subprocess.run(
+            ["node", "-e", THROUGH_SCHEMA, codec],
+            text=True,
+            check=True,
+            input=json.dumps({**sent, "unknown": 1}),
+            stdout=subprocess.PIPE,
+        )
         self.assertEqual(json.loads(back.stdout), sent)
 
     def test_a_failing_collector_does_not_affect_requests(self):
-        with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}", "--trace-rate=1000000",
-                                               environment=STABLE_LEADER) as cluster:
+        with (
+            Collector() as collector,
+            Cluster(
+                1, f"--trace-collector={collector.url}", "--trace-rate=1000000", environment=STABLE_LEADER
+            ) as cluster,
+        ):
             node = cluster.wait_ready()
             wait_for("requests begin traces", lambda: collector.spans)
             collector.status = 503

@@ -5,7 +5,7 @@ import { toBytes } from "./bytes.js";
 /** @typedef {import("../index.js").Integer} Integer */
 
 /** @type {Record<string, number>} */
-const UNIT_MS = { ns: 1e-6, us: 1e-3, "µs": 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const UNIT_MS = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const DURATION_PART = /(\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h|d)/g;
 
 /**
@@ -31,7 +31,7 @@ export function integer(value) {
 }
 
 /** @param {Integer | undefined} value */
-export const optionalInteger = value => value === undefined ? undefined : integer(value);
+export const optionalInteger = value => (value === undefined ? undefined : integer(value));
 
 /**
  * Returns a duration in whole milliseconds, rounded up.  Infinity stays.
@@ -43,7 +43,9 @@ export function milliseconds(duration) {
     return Math.ceil(duration);
   }
   if (typeof duration !== "string" || duration === "" || duration.replace(DURATION_PART, "") !== "")
-    throw new TypeError(`invalid duration "${duration}"; give milliseconds as a number, or text such as "30s" or "1h30m"`);
+    throw new TypeError(
+      `invalid duration "${duration}"; give milliseconds as a number, or text such as "30s" or "1h30m"`,
+    );
   let sum = 0;
   for (const [, number, unit] of duration.matchAll(DURATION_PART)) sum += Number(number) * UNIT_MS[unit];
   // Rounding to nanoseconds first keeps "1.1h" from gaining a millisecond by the error of a float.
@@ -51,10 +53,10 @@ export function milliseconds(duration) {
 }
 
 /** @param {Duration | undefined} duration */
-export const optionalMilliseconds = duration => duration === undefined ? undefined : milliseconds(duration);
+export const optionalMilliseconds = duration => (duration === undefined ? undefined : milliseconds(duration));
 
 /** @param {Duration | undefined} duration */
-export const durationText = duration => duration === undefined ? undefined : `${milliseconds(duration)}ms`;
+export const durationText = duration => (duration === undefined ? undefined : `${milliseconds(duration)}ms`);
 
 /**
  * Returns the parameters `ttl` and `lease` of a write.

@@ -3,7 +3,13 @@ import { checkOptions } from "./arguments.js";
 import { BaseClient, CLIENT_OPTIONS } from "./client.js";
 
 export {
-  CompactedError, ConditionFailedError, HoldfastError, LeaseLostError, LockedError, OutOfRangeError, UnavailableError,
+  CompactedError,
+  ConditionFailedError,
+  HoldfastError,
+  LeaseLostError,
+  LockedError,
+  OutOfRangeError,
+  UnavailableError,
 } from "./errors.js";
 export { op } from "./op.js";
 
@@ -16,9 +22,13 @@ const transport = {
     // `fetch` does not reveal whether a request that failed has left.
     progress.maybeSent = true;
     const options = { method, headers, body: /** @type {BodyInit | undefined} */ (body), signal };
-    const response = await fetch(node + target, { ...options, cache: "no-store", redirect: "manual" }).catch(problem => {
-      throw new Error(`${problem.message} (if the node is running, its --allow-origin may lack the origin of this page)`);
-    });
+    const response = await fetch(node + target, { ...options, cache: "no-store", redirect: "manual" }).catch(
+      problem => {
+        throw new Error(
+          `${problem.message} (if the node is running, its --allow-origin may lack the origin of this page)`,
+        );
+      },
+    );
     const reader = response.body?.getReader();
     return {
       // A browser hides the status of a redirect.  Nodes redirect only with 307.
@@ -29,7 +39,8 @@ const transport = {
   },
 
   // crypto.randomUUID is missing on pages that were loaded over plain HTTP.
-  randomId: () => Array.from(crypto.getRandomValues(new Uint8Array(16)), byte => byte.toString(16).padStart(2, "0")).join(""),
+  randomId: () =>
+    Array.from(crypto.getRandomValues(new Uint8Array(16)), byte => byte.toString(16).padStart(2, "0")).join(""),
 
   close() {},
 };

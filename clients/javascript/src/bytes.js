@@ -11,12 +11,15 @@ const ESCAPE_BASE = 0xdc00;
 const LONE_SURROGATE = /([\ud800-\udfff])/u;
 const NEEDS_BASE64 = /[\0-\x1f\ud800-\udfff]/u;
 // In a binary string, matches one valid UTF-8 sequence of several bytes, or else one invalid byte.
-const NON_ASCII = new RegExp([
-  "[\xc2-\xdf][\x80-\xbf]",
-  "(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf])[\x80-\xbf]",
-  "(?:\xf0[\x90-\xbf]|\xf4[\x80-\x8f]|[\xf1-\xf3][\x80-\xbf])[\x80-\xbf]{2}",
-  "[\x80-\xff]",
-].join("|"), "g");
+const NON_ASCII = new RegExp(
+  [
+    "[\xc2-\xdf][\x80-\xbf]",
+    "(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf])[\x80-\xbf]",
+    "(?:\xf0[\x90-\xbf]|\xf4[\x80-\x8f]|[\xf1-\xf3][\x80-\xbf])[\x80-\xbf]{2}",
+    "[\x80-\xff]",
+  ].join("|"),
+  "g",
+);
 // Engines limit the number of arguments of a call.
 const ARGUMENTS_MAX = 8192;
 
@@ -75,7 +78,7 @@ export function toBytes(data) {
   if (!LONE_SURROGATE.test(data)) return encoder.encode(data);
   // Splitting by a pattern with a group puts the surrogates at the odd indexes.
   const parts = data.split(LONE_SURROGATE);
-  return fromBinary(parts.map((part, i) => i % 2 ? escapedByte(part) : toBinary(encoder.encode(part))).join(""));
+  return fromBinary(parts.map((part, i) => (i % 2 ? escapedByte(part) : toBinary(encoder.encode(part)))).join(""));
 }
 
 /** @param {Uint8Array} bytes */
@@ -83,9 +86,11 @@ export function toText(bytes) {
   try {
     return decoder.decode(bytes);
   } catch {
-    return toBinary(bytes).replace(NON_ASCII, sequence => sequence.length > 1
-      ? decoder.decode(fromBinary(sequence))
-      : String.fromCharCode(ESCAPE_BASE + sequence.charCodeAt(0)));
+    return toBinary(bytes).replace(NON_ASCII, sequence =>
+      sequence.length > 1
+        ? decoder.decode(fromBinary(sequence))
+        : String.fromCharCode(ESCAPE_BASE + sequence.charCodeAt(0)),
+    );
   }
 }
 
@@ -113,7 +118,7 @@ export const member = (name, data) =>
  * @param {string} name
  * @param {Data | undefined} data
  */
-export const optionalMember = (name, data) => data === undefined ? {} : member(name, data);
+export const optionalMember = (name, data) => (data === undefined ? {} : member(name, data));
 
 /**
  * Reads the member `name` or `name_b64` of a response as bytes.

@@ -65,27 +65,33 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  */
 
 // The limits of a node for the parameters `wait` and `poll`.
-const WAIT_MIN_MS = 100, WAIT_MAX_MS = 600_000;
+const WAIT_MIN_MS = 100,
+  WAIT_MAX_MS = 600_000;
 const POLL_MS = 5000;
 const STILL_WAITING = 202;
 const FIRST_ATTEMPT_MS = 2000;
 // A short timeout is divided so that it is enough to try three nodes.
 const ATTEMPTS_MIN = 3;
-const PAUSE_MIN_MS = 5, PAUSE_MAX_MS = 500;
-const DONE_PER_REQUEST = 16, DONE_MAX = 4096;
+const PAUSE_MIN_MS = 5,
+  PAUSE_MAX_MS = 500;
+const DONE_PER_REQUEST = 16,
+  DONE_MAX = 4096;
 // A short-lived program never acknowledges its keys, so the cluster is first asked to keep a key only
 // this much longer than the call lasts.  The node's own window limits the full one.
-const WINDOW_SLACK_MS = 300_000, WINDOW_FULL_MS = 7 * 24 * 3_600_000;
+const WINDOW_SLACK_MS = 300_000,
+  WINDOW_FULL_MS = 7 * 24 * 3_600_000;
 // The cluster stores errors with these statuses with the idempotency key, so they hold for all attempts.
 const STORED_STATUSES = [404, 409, 412];
 
 /** @param {Query} query */
 function queryText(query) {
   const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== false);
-  return given.map(([name, value], i) => {
-    const text = isData(value) ? value : String(value === true ? 1 : value);
-    return `${i === 0 ? "?" : "&"}${percentEncode(name)}=${percentEncode(text)}`;
-  }).join("");
+  return given
+    .map(([name, value], i) => {
+      const text = isData(value) ? value : String(value === true ? 1 : value);
+      return `${i === 0 ? "?" : "&"}${percentEncode(name)}=${percentEncode(text)}`;
+    })
+    .join("");
 }
 
 /**
@@ -120,7 +126,8 @@ function attemptQuery({ request, waitEnd, timeoutMs, pollMs, resume, maybeApplie
   const query = waitMs > 0 ? { wait: durationText(waitMs), poll: durationText(pollMs) } : {};
   if (resume !== undefined) query.resume = resume;
   if (request.kind === "keyed") {
-    const mayBeRepeatedLater = maybeApplied || request.claims || (request.idempotencyKey !== undefined && !request.isKeyBrief);
+    const mayBeRepeatedLater =
+      maybeApplied || request.claims || (request.idempotencyKey !== undefined && !request.isKeyBrief);
     const brief = waitEnd + timeoutMs - now() + WINDOW_SLACK_MS;
     query.idempotency_window = durationText(mayBeRepeatedLater ? WINDOW_FULL_MS : Math.min(brief, WINDOW_FULL_MS));
   }
@@ -169,7 +176,11 @@ export class Caller {
 
   /** Returns an open caller with the same settings. */
   copy() {
-    const caller = new Caller(this.#transport, this.nodes, { token: undefined, timeoutMs: this.timeoutMs, followLeader: this.#followLeader });
+    const caller = new Caller(this.#transport, this.nodes, {
+      token: undefined,
+      timeoutMs: this.timeoutMs,
+      followLeader: this.#followLeader,
+    });
     caller.#headers = this.#headers;
     return caller;
   }
@@ -195,16 +206,20 @@ export class Caller {
     const call = this.#prepare(request);
     const pool = request.waitMs || request.streams ? undefined : request.renews ? this.#renewals : this.#pool;
     // A request without the time for one attempt would only break its connection, and end in doubt.
-    if (pool && !await pool.enter(call.deadline - call.attemptMs, [request.signal, this.closed])) {
+    if (pool && !(await pool.enter(call.deadline - call.attemptMs, [request.signal, this.closed]))) {
       this.#throwIfStopped(call);
-      throw errorFrom({ code: "timeout", message: "the request timed out behind other requests of this client",
-        hint: "send fewer at once, or raise the timeout" });
+      throw errorFrom({
+        code: "timeout",
+        message: "the request timed out behind other requests of this client",
+        hint: "send fewer at once, or raise the timeout",
+      });
     }
     try {
       return await this.#send(call);
     } catch (error) {
       const { headers, resume, maybeApplied } = call;
-      if (maybeApplied || resume) request.onUnfinished?.({ idempotencyKey: headers["Idempotency-Key"], resume, maybeApplied });
+      if (maybeApplied || resume)
+        request.onUnfinished?.({ idempotencyKey: headers["Idempotency-Key"], resume, maybeApplied });
       throw error;
     } finally {
       pool?.leave();
@@ -248,10 +263,11 @@ export class Caller {
     const isUnsafe = call.maybeApplied && call.request.kind === "once";
     if (!isTransient || isUnsafe || now() + call.pauseMs >= call.deadline) {
       this.#finish(call);
-      const hidesEarlierAttempt = call.maybeApplied && error.outcome === "not_applied" && !STORED_STATUSES.includes(error.status);
+      const hidesEarlierAttempt =
+        call.maybeApplied && error.outcome === "not_applied" && !STORED_STATUSES.includes(error.status);
       throw hidesEarlierAttempt ? errorFrom({ ...error.details, outcome: "unknown" }, error.status) : error;
     }
-    await sleepUntil(now() + call.pauseMs * (1 + Math.random()) / 2, [call.request.signal, this.closed]);
+    await sleepUntil(now() + (call.pauseMs * (1 + Math.random())) / 2, [call.request.signal, this.closed]);
     call.pauseMs = Math.min(2 * call.pauseMs, PAUSE_MAX_MS);
   }
 
@@ -260,15 +276,25 @@ export class Caller {
    * @returns {Call}
    */
   #prepare(request) {
-    const headers = { ...this.#headers }, { body, timeoutMs = this.timeoutMs } = request;
+    const headers = { ...this.#headers },
+      { body, timeoutMs = this.timeoutMs } = request;
     if (body) headers["Content-Type"] = isBytes(body) ? "application/octet-stream" : "application/json";
     if (request.kind === "keyed")
-      headers["Idempotency-Key"] = visibleAscii("idempotency key", request.idempotencyKey ?? this.#transport.randomId());
-    const queryEntries = Object.entries(request.query ?? {}).map(([name, value]) => [name, isBytes(value) ? toBytes(value) : value]);
+      headers["Idempotency-Key"] = visibleAscii(
+        "idempotency key",
+        request.idempotencyKey ?? this.#transport.randomId(),
+      );
+    const queryEntries = Object.entries(request.query ?? {}).map(([name, value]) => [
+      name,
+      isBytes(value) ? toBytes(value) : value,
+    ]);
     const bytes = !body || isBytes(body) ? body : toBytes(stringifyJson(body));
     const waitEnd = now() + (request.waitMs ?? 0);
     return {
-      request, headers, waitEnd, timeoutMs,
+      request,
+      headers,
+      waitEnd,
+      timeoutMs,
       query: Object.fromEntries(queryEntries),
       body: bytes,
       resume: undefined,
@@ -276,7 +302,7 @@ export class Caller {
       ...freshTimes(request, waitEnd, timeoutMs),
       // A wait without a limit outlasts any outage, so it would hide a wrong address for ever.
       // It begins with a brief poll, which must be answered within the timeout.
-      ...waitEnd === Infinity ? { deadline: now() + timeoutMs, pollMs: WAIT_MIN_MS } : {},
+      ...(waitEnd === Infinity ? { deadline: now() + timeoutMs, pollMs: WAIT_MIN_MS } : {}),
     };
   }
 
@@ -284,7 +310,11 @@ export class Caller {
   #throwIfStopped({ request, maybeApplied }) {
     request.signal?.throwIfAborted();
     if (this.closed.aborted)
-      throw new HoldfastError({ code: "closed", message: "the client is closed", outcome: maybeApplied ? "unknown" : "not_applied" });
+      throw new HoldfastError({
+        code: "closed",
+        message: "the client is closed",
+        outcome: maybeApplied ? "unknown" : "not_applied",
+      });
   }
 
   /**
@@ -293,8 +323,13 @@ export class Caller {
    * @param {HoldfastError} error
    */
   #mayDropKey({ request, maybeApplied }, error) {
-    return error.code === "too_many_idempotency_keys" && request.kind === "keyed" &&
-      request.idempotencyKey === undefined && !maybeApplied && !this.#transport.mayResend;
+    return (
+      error.code === "too_many_idempotency_keys" &&
+      request.kind === "keyed" &&
+      request.idempotencyKey === undefined &&
+      !maybeApplied &&
+      !this.#transport.mayResend
+    );
   }
 
   /**
@@ -313,14 +348,18 @@ export class Caller {
    * @returns {Promise<Response>}
    */
   async #attempt(node, call) {
-    const { request, headers, body } = call, sinceSent = stopwatch(), waitMs = attemptWaitMs(call);
+    const { request, headers, body } = call,
+      sinceSent = stopwatch(),
+      waitMs = attemptWaitMs(call);
     const target = request.path + queryText({ ...call.query, ...attemptQuery(call, waitMs) });
     // A request that cannot be retried gets the whole timeout for its one attempt.
     const silenceMs = Math.min(waitMs, call.pollMs) + (request.kind === "once" ? call.timeoutMs : call.attemptMs);
     const answerBy = Math.min(now() + silenceMs, call.deadline);
-    const exchange = new Exchange(this.#transport,
+    const exchange = new Exchange(
+      this.#transport,
       { node, method: request.method, target, headers, body, needsNewConnection: request.kind === "once" },
-      [request.signal, this.closed]);
+      [request.signal, this.closed],
+    );
     const soon = () => Math.min(now() + call.attemptMs, call.deadline);
     let status, bytes, json;
     try {
@@ -343,7 +382,11 @@ export class Caller {
     }
     if (status < 300) return { node, status, exchange, json, sinceSent };
     if (typeof json?.error?.code === "string") throw errorFrom(json.error, status);
-    const details = unanswered(request, exchange.progress, `${node}: status ${status}: ${toText(bytes.subarray(0, 200))}`);
+    const details = unanswered(
+      request,
+      exchange.progress,
+      `${node}: status ${status}: ${toText(bytes.subarray(0, 200))}`,
+    );
     throw status >= 500 ? new UnavailableError(details, status) : new HoldfastError(details, status);
   }
 }

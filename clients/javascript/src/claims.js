@@ -26,6 +26,9 @@ export async function giveBackClaims(caller, request) {
   for (const result of readTxn(await post(request)).results) {
     const claim = result.type === "pop" && result.item?.claim;
     if (!claim) continue;
-    await post({ path: "/txn", body: { if: [op.compare(claim.key, { revision: claim.revision })], then: [op.delete(claim.key)] } });
+    await post({
+      path: "/txn",
+      body: { if: [op.compare(claim.key, { revision: claim.revision })], then: [op.delete(claim.key)] },
+    });
   }
 }

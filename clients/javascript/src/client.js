@@ -1,6 +1,13 @@
 // The requests of holdfast-api(7) as methods.  index.d.ts documents them.
 import {
-  changedPrefix, checkOptions, durationText, expiry, milliseconds, optionalInteger, optionalMilliseconds, whenText,
+  changedPrefix,
+  checkOptions,
+  durationText,
+  expiry,
+  milliseconds,
+  optionalInteger,
+  optionalMilliseconds,
+  whenText,
 } from "./arguments.js";
 import { isBytes, isData, member, percentEncode, toBytes } from "./bytes.js";
 import { Caller } from "./caller.js";
@@ -33,11 +40,15 @@ const RANGE = ["start", "end", "match", "delimiter"];
  * The members of a request that come from the options of any call.
  * @param {WaitOptions} options
  */
-const common = ({ signal, timeout, idempotencyKey, wait }) =>
-  ({ signal, idempotencyKey, timeoutMs: optionalMilliseconds(timeout), waitMs: optionalMilliseconds(wait) });
+const common = ({ signal, timeout, idempotencyKey, wait }) => ({
+  signal,
+  idempotencyKey,
+  timeoutMs: optionalMilliseconds(timeout),
+  waitMs: optionalMilliseconds(wait),
+});
 
 /** @param {Data | undefined} data */
-const optionalBytes = data => data === undefined ? undefined : toBytes(data);
+const optionalBytes = data => (data === undefined ? undefined : toBytes(data));
 
 /** @param {import("../index.js").ReadOptions} options */
 const readQuery = ({ at, revision, consistency, minRevision, maxStale }) => ({
@@ -49,8 +60,12 @@ const readQuery = ({ at, revision, consistency, minRevision, maxStale }) => ({
 });
 
 /** @param {import("../index.js").Filter & import("../index.js").Bounds} options */
-const rangeQuery = ({ start, end, match, delimiter }) =>
-  ({ start: optionalBytes(start), end: optionalBytes(end), match: optionalBytes(match), delimiter: optionalBytes(delimiter) });
+const rangeQuery = ({ start, end, match, delimiter }) => ({
+  start: optionalBytes(start),
+  end: optionalBytes(end),
+  match: optionalBytes(match),
+  delimiter: optionalBytes(delimiter),
+});
 
 /**
  * A handler for Promise.catch that turns the error for an absent key into undefined.
@@ -69,7 +84,8 @@ function revertedKeys(keys) {
   if (isData(keys)) return member("key", keys);
   checkOptions(keys, ["prefix", "allKeys"]);
   if (keys.allKeys === true && !("prefix" in keys)) return { prefix: "" };
-  if (keys.allKeys || keys.prefix === undefined) throw new TypeError("a revert takes a key, { prefix } or { allKeys: true }");
+  if (keys.allKeys || keys.prefix === undefined)
+    throw new TypeError("a revert takes a key, { prefix } or { allKeys: true }");
   return member("prefix", changedPrefix(keys.prefix, "to revert all keys, pass { allKeys: true }"));
 }
 
@@ -83,8 +99,16 @@ export class BaseClient {
    * @param {import("../index.js").ClientOptions} options
    */
   constructor(transport, endpoints, { token, timeout = "10s", followLeader, insecureToken, cacert, cert }) {
-    const nodes = new Nodes(endpoints ?? "localhost:8001,8002,8003", cacert || cert ? "https" : "http", !!token && !insecureToken);
-    this.#caller = new Caller(transport, nodes, { token, timeoutMs: milliseconds(timeout), followLeader: !!followLeader });
+    const nodes = new Nodes(
+      endpoints ?? "localhost:8001,8002,8003",
+      cacert || cert ? "https" : "http",
+      !!token && !insecureToken,
+    );
+    this.#caller = new Caller(transport, nodes, {
+      token,
+      timeoutMs: milliseconds(timeout),
+      followLeader: !!followLeader,
+    });
   }
 
   close() {
@@ -101,7 +125,9 @@ export class BaseClient {
   async get(key, options = {}) {
     checkOptions(options, READ);
     const query = { key: toBytes(key), ...readQuery(options) };
-    const json = await this.#caller.call({ kind: "read", method: "GET", path: "/kv", query, ...common(options) }).catch(ignoreAbsence);
+    const json = await this.#caller
+      .call({ kind: "read", method: "GET", path: "/kv", query, ...common(options) })
+      .catch(ignoreAbsence);
     return json && new Item(json);
   }
 
@@ -109,7 +135,14 @@ export class BaseClient {
   async put(key, value, options = {}) {
     checkOptions(options, [...WRITE, "ifRevision", "ttl", "lease"]);
     const query = { key: toBytes(key), if_revision: optionalInteger(options.ifRevision), ...expiry(options) };
-    const json = await this.#caller.call({ kind: "keyed", method: "PUT", path: "/kv", query, body: toBytes(value), ...common(options) });
+    const json = await this.#caller.call({
+      kind: "keyed",
+      method: "PUT",
+      path: "/kv",
+      query,
+      body: toBytes(value),
+      ...common(options),
+    });
     return BigInt(json.revision);
   }
 
@@ -117,14 +150,18 @@ export class BaseClient {
   async touch(key, ttl, options = {}) {
     checkOptions(options, [...WRITE, "ifRevision"]);
     const query = { key: toBytes(key), ttl: durationText(ttl), if_revision: optionalInteger(options.ifRevision) };
-    return !!await this.#caller.call({ kind: "keyed", method: "POST", path: "/touch", query, ...common(options) }).catch(ignoreAbsence);
+    return !!(await this.#caller
+      .call({ kind: "keyed", method: "POST", path: "/touch", query, ...common(options) })
+      .catch(ignoreAbsence));
   }
 
   /** @type {Api["delete"]} */
   async delete(key, options = {}) {
     checkOptions(options, [...WRITE, "ifRevision"]);
     const query = { key: toBytes(key), if_revision: optionalInteger(options.ifRevision) };
-    return !!await this.#caller.call({ kind: "keyed", method: "DELETE", path: "/kv", query, ...common(options) }).catch(ignoreAbsence);
+    return !!(await this.#caller
+      .call({ kind: "keyed", method: "DELETE", path: "/kv", query, ...common(options) })
+      .catch(ignoreAbsence));
   }
 
   // ---- ranges
@@ -147,7 +184,8 @@ export class BaseClient {
   async #deleteUnder(prefix, options) {
     checkOptions(options, WRITE);
     const query = { prefix: toBytes(prefix) };
-    return (await this.#caller.call({ kind: "keyed", method: "DELETE", path: "/kv", query, ...common(options) })).deleted;
+    return (await this.#caller.call({ kind: "keyed", method: "DELETE", path: "/kv", query, ...common(options) }))
+      .deleted;
   }
 
   /**
@@ -173,13 +211,18 @@ export class BaseClient {
   /** @type {Api["list"]} */
   async list(prefix = "", options = {}) {
     checkOptions(options, [...READ, ...RANGE, "limit", "reverse", "keysOnly"]);
-    const query = { prefix: toBytes(prefix), ...rangeQuery(options), ...readQuery(options), order: options.reverse ? "desc" : undefined };
+    const query = {
+      prefix: toBytes(prefix),
+      ...rangeQuery(options),
+      ...readQuery(options),
+      order: options.reverse ? "desc" : undefined,
+    };
     const pages = [];
     for await (const page of this.#pages("/kv", query, options)) pages.push(readPage(page));
     return {
       ...pages[pages.length - 1],
       items: pages.flatMap(page => page.items),
-      prefixes: pages.flatMap(page => options.reverse ? page.prefixes.reverse() : page.prefixes),
+      prefixes: pages.flatMap(page => (options.reverse ? page.prefixes.reverse() : page.prefixes)),
     };
   }
 
@@ -196,7 +239,10 @@ export class BaseClient {
   async history(keys, options = {}) {
     checkOptions(options, [...CALL, "match", "limit", "keysOnly"]);
     if (!isData(keys)) checkOptions(keys, ["prefix"]);
-    const query = { ...isData(keys) ? { key: toBytes(keys) } : { prefix: toBytes(keys.prefix) }, ...rangeQuery(options) };
+    const query = {
+      ...(isData(keys) ? { key: toBytes(keys) } : { prefix: toBytes(keys.prefix) }),
+      ...rangeQuery(options),
+    };
     const changes = [];
     for await (const page of this.#pages("/history", query, options))
       for (const json of page.changes) changes.push(new PastChange(json));
@@ -207,14 +253,28 @@ export class BaseClient {
   async revert(keys, options) {
     checkOptions(options, [...WRITE, "to", "dryRun", "ifUnchangedSince"]);
     const { to, dryRun, ifUnchangedSince } = options;
-    const body = { ...revertedKeys(keys), to: whenText(to), dry_run: dryRun, if_unchanged_since: optionalInteger(ifUnchangedSince) };
-    return readReverted(await this.#caller.call({ kind: dryRun ? "read" : "keyed", method: "POST", path: "/revert", body, ...common(options) }));
+    const body = {
+      ...revertedKeys(keys),
+      to: whenText(to),
+      dry_run: dryRun,
+      if_unchanged_since: optionalInteger(ifUnchangedSince),
+    };
+    return readReverted(
+      await this.#caller.call({
+        kind: dryRun ? "read" : "keyed",
+        method: "POST",
+        path: "/revert",
+        body,
+        ...common(options),
+      }),
+    );
   }
 
   /** @type {Api["compact"]} */
   async compact(to, options = {}) {
     checkOptions(options, [...CALL, "dryRun"]);
-    const body = { to: whenText(to), dry_run: options.dryRun }, kind = options.dryRun ? "read" : "repeatable";
+    const body = { to: whenText(to), dry_run: options.dryRun },
+      kind = options.dryRun ? "read" : "repeatable";
     return BigInt((await this.#caller.call({ kind, method: "POST", path: "/compact", body, ...common(options) })).to);
   }
 
@@ -231,7 +291,8 @@ export class BaseClient {
     checkOptions(options, [...WRITE, "wait"]);
     operations.forEach(checkOperation);
     // Without an idempotency key, a node serves a request that only reads without writing to its log.
-    const onlyReads = options.idempotencyKey === undefined && operations.every(({ type }) => type === "get" || type === "list");
+    const onlyReads =
+      options.idempotencyKey === undefined && operations.every(({ type }) => type === "get" || type === "list");
     const claims = operations.some(makesClaim);
     /** @param {import("./caller.js").Unfinished} state */
     const onUnfinished = ({ idempotencyKey, maybeApplied }) => {
@@ -239,7 +300,17 @@ export class BaseClient {
       if (claims && maybeApplied && idempotencyKey && options.idempotencyKey === undefined)
         this.#caller.chores.add(caller => giveBackClaims(caller, { path, body, idempotencyKey }));
     };
-    return readTxn(await this.#caller.call({ kind: onlyReads ? "read" : "keyed", method: "POST", path, body, claims, onUnfinished, ...common(options) }));
+    return readTxn(
+      await this.#caller.call({
+        kind: onlyReads ? "read" : "keyed",
+        method: "POST",
+        path,
+        body,
+        claims,
+        onUnfinished,
+        ...common(options),
+      }),
+    );
   }
 
   /**
@@ -260,7 +331,11 @@ export class BaseClient {
    */
   async txn(transaction, options = {}) {
     checkOptions(transaction, ["if", "then", "else"]);
-    const body = { if: [...transaction.if ?? []], then: [...transaction.then ?? []], else: [...transaction.else ?? []] };
+    const body = {
+      if: [...(transaction.if ?? [])],
+      then: [...(transaction.then ?? [])],
+      else: [...(transaction.else ?? [])],
+    };
     return this.#run("/txn", body, [...body.then, ...body.else], options);
   }
 
@@ -293,10 +368,24 @@ export class BaseClient {
 
   /** @type {Api["watch"]} */
   async watch(keys = "", options = {}) {
-    checkOptions(options, ["start", "end", "match", "initial", "fromRevision", "timeline", "previous", "heartbeat", "signal"]);
+    checkOptions(options, [
+      "start",
+      "end",
+      "match",
+      "initial",
+      "fromRevision",
+      "timeline",
+      "previous",
+      "heartbeat",
+      "signal",
+    ]);
     if (!isData(keys)) checkOptions(keys, ["key"]);
     const { initial = false, fromRevision, timeline, previous, heartbeat = "3s", signal } = options;
-    const query = { ...isData(keys) ? { prefix: toBytes(keys) } : { key: toBytes(keys.key) }, ...rangeQuery(options), previous };
+    const query = {
+      ...(isData(keys) ? { prefix: toBytes(keys) } : { key: toBytes(keys.key) }),
+      ...rangeQuery(options),
+      previous,
+    };
     const position = { initial, timeline, fromRevision: optionalInteger(fromRevision) };
     return Watch.begin(new Watch(this.#caller, query, { ...position, heartbeatMs: milliseconds(heartbeat), signal }));
   }
@@ -304,7 +393,10 @@ export class BaseClient {
   /** @type {Api["lease"]} */
   async lease(options = {}) {
     checkOptions(options, ["ttl", "signal"]);
-    return acquireLease(this.#caller, { ttlMs: milliseconds(options.ttl ?? DEFAULT_LEASE_TTL), signal: options.signal });
+    return acquireLease(this.#caller, {
+      ttlMs: milliseconds(options.ttl ?? DEFAULT_LEASE_TTL),
+      signal: options.signal,
+    });
   }
 
   /** @type {Api["lock"]} */
@@ -312,7 +404,12 @@ export class BaseClient {
     checkOptions(options, ["ttl", "wait", "limit", "value", "signal"]);
     const { ttl = DEFAULT_LEASE_TTL, wait = Infinity, limit, value = "", signal } = options;
     const times = { ttlMs: milliseconds(ttl), waitMs: milliseconds(wait) };
-    return acquireLock(this.#caller, name, { ...times, limit: optionalInteger(limit), body: member("value", value), signal });
+    return acquireLock(this.#caller, name, {
+      ...times,
+      limit: optionalInteger(limit),
+      body: member("value", value),
+      signal,
+    });
   }
 
   /** @type {Api["withLease"]} */
@@ -348,7 +445,9 @@ export class BaseClient {
       throw new TypeError('write a request like request("GET", "/usage", { query: { prefix: "app/" } })');
     const { query, body } = options;
     return this.#caller.call({
-      kind: method === "GET" ? "read" : "once", method, query,
+      kind: method === "GET" ? "read" : "once",
+      method,
+      query,
       path: path.split("/").map(percentEncode).join("/"),
       body: isBytes(body) ? toBytes(body) : body,
       ...common(options),

@@ -4,7 +4,7 @@ import { readText } from "./bytes.js";
 /** @typedef {import("../index.js").ErrorDetails} ErrorDetails */
 
 /** @param {number | bigint | undefined} number */
-const optionalBigInt = number => number === undefined ? undefined : BigInt(number);
+const optionalBigInt = number => (number === undefined ? undefined : BigInt(number));
 
 export class HoldfastError extends Error {
   name = "HoldfastError";
@@ -52,8 +52,20 @@ export class LeaseLostError extends HoldfastError {
 }
 
 // After these errors, another node or a later attempt may succeed.  The client itself reports the last two.
-const TRANSIENT_CODES = ["importing", "no_leader", "overloaded", "request_timeout", "shutting_down", "state_differs",
-  "timeout", "too_many_idempotency_keys", "too_stale", "witness", "tls", "unreachable"];
+const TRANSIENT_CODES = [
+  "importing",
+  "no_leader",
+  "overloaded",
+  "request_timeout",
+  "shutting_down",
+  "state_differs",
+  "timeout",
+  "too_many_idempotency_keys",
+  "too_stale",
+  "witness",
+  "tls",
+  "unreachable",
+];
 
 /** @type {Record<string, typeof HoldfastError | undefined>} */
 const CLASSES = {
@@ -72,7 +84,9 @@ export const errorFrom = (details, status = 0) => new (CLASSES[details.code] ?? 
  * Returns a handler for Promise.catch that turns errors of these classes into undefined.
  * @param {Array<typeof HoldfastError>} classes
  */
-export const ignore = (...classes) => (/** @type {unknown} */ error) => {
-  if (!classes.some(each => error instanceof each)) throw error;
-  return undefined;
-};
+export const ignore =
+  (...classes) =>
+  (/** @type {unknown} */ error) => {
+    if (!classes.some(each => error instanceof each)) throw error;
+    return undefined;
+  };

@@ -99,14 +99,16 @@ export class Exchange {
    * @param {number} sendDeadline An earlier deadline, which holds only while nothing has been sent.
    */
   async readHead(deadline, sendDeadline) {
-    const isLate = sendDeadline < deadline && !await settlesBefore(this.head, sendDeadline) && !this.progress.maybeSent;
+    const isLate =
+      sendDeadline < deadline && !(await settlesBefore(this.head, sendDeadline)) && !this.progress.maybeSent;
     return this.#before(this.head, isLate ? sendDeadline : deadline);
   }
 
   /** @param {() => number} nextDeadline Returns the deadline for the next piece of the body. */
   async readBody(nextDeadline) {
-    const { read } = await this.head, pieces = [];
-    for (let size = 0, piece; (piece = await this.#before(read(), nextDeadline()));) {
+    const { read } = await this.head,
+      pieces = [];
+    for (let size = 0, piece; (piece = await this.#before(read(), nextDeadline())); ) {
       if ((size += piece.length) > SIZE_MAX) throw new Error("the response is larger than 128 MiB");
       pieces.push(piece);
     }
@@ -119,9 +121,10 @@ export class Exchange {
    * @param {() => number} nextDeadline As for `readBody`.
    */
   async readLine(nextDeadline) {
-    const { read } = await this.head, pieces = [];
-    for (let size = 0; size <= SIZE_MAX;) {
-      const piece = this.#rest ?? await this.#before(read(), nextDeadline());
+    const { read } = await this.head,
+      pieces = [];
+    for (let size = 0; size <= SIZE_MAX; ) {
+      const piece = this.#rest ?? (await this.#before(read(), nextDeadline()));
       if (!piece) throw new Error("the response has ended");
       const end = piece.indexOf(NEWLINE);
       this.#rest = end < 0 ? undefined : piece.subarray(end + 1);

@@ -20,7 +20,9 @@ export function parseJson(text) {
     const isLarge = !inString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
     return isLarge ? `"\\u0000${token}"` : token;
   });
-  return JSON.parse(marked, (_, value) => typeof value === "string" && value[0] === "\0" ? BigInt(value.slice(1)) : value);
+  return JSON.parse(marked, (_, value) =>
+    typeof value === "string" && value[0] === "\0" ? BigInt(value.slice(1)) : value,
+  );
 }
 
 /**

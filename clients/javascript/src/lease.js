@@ -32,7 +32,8 @@ const lost = message => new LeaseLostError({ code: "no_such_lease", message });
  */
 async function revoke(caller, id, ttlMs) {
   if (caller.closed.aborted) return;
-  await caller.call({ kind: "keyed", method: "DELETE", path: `/leases/${id}`, timeoutMs: Math.min(ttlMs, caller.timeoutMs) })
+  await caller
+    .call({ kind: "keyed", method: "DELETE", path: `/leases/${id}`, timeoutMs: Math.min(ttlMs, caller.timeoutMs) })
     .catch(ignore(LeaseLostError, UnavailableError));
 }
 
@@ -44,12 +45,21 @@ async function revoke(caller, id, ttlMs) {
  * @param {{ timeoutMs?: number, signal?: AbortSignal }} limits
  */
 async function renew(caller, grant, { timeoutMs = caller.timeoutMs, signal }) {
-  const deadline = now() + timeoutMs, limits = () => ({ renews: true, timeoutMs: deadline - now(), signal });
-  const { sinceSent } = await caller.send({ kind: "repeatable", method: "POST", path: `/leases/${grant.id}/keepalive`, ...limits() });
+  const deadline = now() + timeoutMs,
+    limits = () => ({ renews: true, timeoutMs: deadline - now(), signal });
+  const { sinceSent } = await caller.send({
+    kind: "repeatable",
+    method: "POST",
+    path: `/leases/${grant.id}/keepalive`,
+    ...limits(),
+  });
   if (grant.lock) {
     const query = { prefix: grant.lock.key, limit: 1, keys_only: true };
-    const { kvs: [item] } = await caller.call({ kind: "read", method: "GET", path: "/kv", query, ...limits() });
-    if (item?.lease !== grant.id || BigInt(item.create_revision) !== grant.lock.token) throw lost("the key of the lock is gone");
+    const {
+      kvs: [item],
+    } = await caller.call({ kind: "read", method: "GET", path: "/kv", query, ...limits() });
+    if (item?.lease !== grant.id || BigInt(item.create_revision) !== grant.lock.token)
+      throw lost("the key of the lock is gone");
   }
   return sinceSent;
 }
@@ -71,7 +81,10 @@ class Lease {
     this.id = grant.id;
     this.ttl = grant.ttlMs;
     this.signal = this.#ending.signal;
-    onAbort([this.signal], onAbort([caller.closed], () => this.#ending.abort(lost("the client is closed"))));
+    onAbort(
+      [this.signal],
+      onAbort([caller.closed], () => this.#ending.abort(lost("the client is closed"))),
+    );
     void this.#keepRenewing();
   }
 
@@ -87,7 +100,7 @@ class Lease {
 
   release() {
     this.#ending.abort(lost("the lease was released"));
-    return this.#release ??= revoke(this.#caller, this.id, this.ttl);
+    return (this.#release ??= revoke(this.#caller, this.id, this.ttl));
   }
 
   async [symbols.asyncDispose]() {
@@ -107,7 +120,8 @@ class Lease {
   }
 
   async #keepRenewing() {
-    const grant = this.#grant, { signal } = this;
+    const grant = this.#grant,
+      { signal } = this;
     const intervalMs = Math.min(this.ttl / RENEWALS_PER_TTL, grant.lock ? LOCK_RENEWAL_MAX_MS : Infinity);
     while (this.held) {
       await sleepUntil(now() + intervalMs - grant.sinceRenewed(), [signal]);
@@ -152,7 +166,8 @@ async function acquire(caller, signal, obtain) {
     const grant = await obtain().catch(ignore(LeaseLostError));
     if (!grant) continue;
     try {
-      if (grant.sinceRenewed() > grant.ttlMs / RENEWALS_PER_TTL) grant.sinceRenewed = await renew(caller, grant, { signal });
+      if (grant.sinceRenewed() > grant.ttlMs / RENEWALS_PER_TTL)
+        grant.sinceRenewed = await renew(caller, grant, { signal });
       return grant;
     } catch (error) {
       caller.chores.add(other => revoke(other, grant.id, grant.ttlMs));
@@ -166,11 +181,20 @@ async function acquire(caller, signal, obtain) {
  * @param {{ ttlMs: number, signal?: AbortSignal }} options
  */
 export async function acquireLease(caller, { ttlMs, signal }) {
-  return new Lease(caller, await acquire(caller, signal, async () => {
-    // Each attempt that is answered has granted the lease, or has renewed it.
-    const { json, sinceSent } = await caller.send({ kind: "keyed", method: "POST", path: "/leases", body: { ttl: durationText(ttlMs) }, signal });
-    return { id: json.lease, ttlMs, sinceRenewed: sinceSent };
-  }));
+  return new Lease(
+    caller,
+    await acquire(caller, signal, async () => {
+      // Each attempt that is answered has granted the lease, or has renewed it.
+      const { json, sinceSent } = await caller.send({
+        kind: "keyed",
+        method: "POST",
+        path: "/leases",
+        body: { ttl: durationText(ttlMs) },
+        signal,
+      });
+      return { id: json.lease, ttlMs, sinceRenewed: sinceSent };
+    }),
+  );
 }
 
 /**
@@ -182,31 +206,58 @@ export async function acquireLock(caller, name, { ttlMs, waitMs, limit, body, si
   if (name === "." || name === "..") throw new RangeError(`a URL cannot name the lock "${name}"; choose another name`);
   const waitEnd = now() + waitMs;
   /** @type {import("./caller.js").Request} */
-  const request = { kind: "keyed", method: "POST", path: `/locks/${percentEncode(name)}`, query: { ttl: durationText(ttlMs), limit }, body };
+  const request = {
+    kind: "keyed",
+    method: "POST",
+    path: `/locks/${percentEncode(name)}`,
+    query: { ttl: durationText(ttlMs), limit },
+    body,
+  };
 
   // A copy of the request that does not wait leaves the queue, or gets the lock, which is then released.
-  const withdraw = (/** @type {import("./caller.js").Unfinished} */ { idempotencyKey, resume }) => caller.chores.add(async other => {
-    const { lease } = await other.call({ ...request, query: { ...request.query, resume }, idempotencyKey, isKeyBrief: true });
-    await revoke(other, lease, ttlMs);
-  });
+  const withdraw = (/** @type {import("./caller.js").Unfinished} */ { idempotencyKey, resume }) =>
+    caller.chores.add(async other => {
+      const { lease } = await other.call({
+        ...request,
+        query: { ...request.query, resume },
+        idempotencyKey,
+        isKeyBrief: true,
+      });
+      await revoke(other, lease, ttlMs);
+    });
 
   let hasWaited = false;
-  return new Lock(caller, await acquire(caller, signal, async () => {
-    /** @type {import("./caller.js").Unfinished | undefined} */
-    let unfinished;
-    try {
-      // Each poll renews the lease, so a process that hangs keeps its place for only one ttl.
-      const times = { waitMs: Math.max(waitEnd - now(), 0), pollMs: ttlMs / RENEWALS_PER_TTL };
-      const { json, sinceSent } = await caller.send({ ...request, ...times, signal, onUnfinished: state => { unfinished = state; } });
-      return { id: json.lease, ttlMs, sinceRenewed: sinceSent, lock: { key: readText(json, "key") ?? "", token: BigInt(json.token) } };
-    } catch (error) {
-      if ((signal?.aborted || caller.closed.aborted) && unfinished) withdraw(unfinished);
-      hasWaited ||= error instanceof LockedError; // It has lost its place.
-      const mayQueueAgain = hasWaited && (error instanceof LockedError || error instanceof UnavailableError);
-      if (!mayQueueAgain || now() >= waitEnd) throw error;
-      return undefined;
-    }
-  }));
+  return new Lock(
+    caller,
+    await acquire(caller, signal, async () => {
+      /** @type {import("./caller.js").Unfinished | undefined} */
+      let unfinished;
+      try {
+        // Each poll renews the lease, so a process that hangs keeps its place for only one ttl.
+        const times = { waitMs: Math.max(waitEnd - now(), 0), pollMs: ttlMs / RENEWALS_PER_TTL };
+        const { json, sinceSent } = await caller.send({
+          ...request,
+          ...times,
+          signal,
+          onUnfinished: state => {
+            unfinished = state;
+          },
+        });
+        return {
+          id: json.lease,
+          ttlMs,
+          sinceRenewed: sinceSent,
+          lock: { key: readText(json, "key") ?? "", token: BigInt(json.token) },
+        };
+      } catch (error) {
+        if ((signal?.aborted || caller.closed.aborted) && unfinished) withdraw(unfinished);
+        hasWaited ||= error instanceof LockedError; // It has lost its place.
+        const mayQueueAgain = hasWaited && (error instanceof LockedError || error instanceof UnavailableError);
+        if (!mayQueueAgain || now() >= waitEnd) throw error;
+        return undefined;
+      }
+    }),
+  );
 }
 
 /**
@@ -217,7 +268,8 @@ export async function acquireLock(caller, name, { ttlMs, waitMs, limit, body, si
  * @param {(lease: L) => T | Promise<T>} work
  */
 export async function whileHolding(obtain, work) {
-  if (typeof work !== "function") throw new TypeError("the last argument must be a function, which follows the options");
+  if (typeof work !== "function")
+    throw new TypeError("the last argument must be a function, which follows the options");
   const lease = await obtain();
   let result;
   try {

@@ -11,7 +11,13 @@ import { BaseClient, CLIENT_OPTIONS } from "./client.js";
 import { POOL_SIZE } from "./pool.js";
 
 export {
-  CompactedError, ConditionFailedError, HoldfastError, LeaseLostError, LockedError, OutOfRangeError, UnavailableError,
+  CompactedError,
+  ConditionFailedError,
+  HoldfastError,
+  LeaseLostError,
+  LockedError,
+  OutOfRangeError,
+  UnavailableError,
 } from "./errors.js";
 export { op } from "./op.js";
 
@@ -23,35 +29,57 @@ const POOL = { keepAlive: true, maxFreeSockets: 2 * POOL_SIZE, timeout: 5000 };
  * @returns {import("./exchange.js").Transport}
  */
 function newTransport(tls) {
-  const plainAgent = new http.Agent(POOL), secureAgent = new https.Agent({ ...POOL, ...tls });
+  const plainAgent = new http.Agent(POOL),
+    secureAgent = new https.Agent({ ...POOL, ...tls });
   return {
     mayResend: false,
     randomId: randomUUID,
 
-    send: ({ node, method, target, headers, body, needsNewConnection }, signal, progress) => new Promise((resolve, reject) => {
-      signal.throwIfAborted();
-      const isSecure = node.startsWith("https:"), pool = isSecure ? secureAgent : plainAgent;
-      const length = body || method === "PUT" || method === "POST" ? { "Content-Length": body?.length ?? 0 } : {};
-      const options = { method, path: target, headers: { ...headers, ...length }, agent: needsNewConnection ? false : pool };
-      const request = isSecure ? https.request(node, { ...options, ...tls }) : http.request(node, options);
-      // `destroy` gets no error.  If the response has just ended, Node.js would emit it on a socket that has no listener.
-      signal.addEventListener("abort", () => { reject(signal.reason); request.destroy(); }, { once: true });
-      request.on("socket", (/** @type {any} */ socket) => {
-        if (socket.connecting) socket.once(isSecure ? "secureConnect" : "connect", () => { progress.maybeSent = true; });
-        else progress.maybeSent ||= request.reusedSocket || !socket.destroyed;
-      });
-      request.on("error", (/** @type {Error} */ problem) => {
-        progress.untrusted = Boolean(request.socket?.authorizationError);
-        reject(problem);
-      });
-      request.on("response", (/** @type {any} */ response) => {
-        const pieces = response[Symbol.asyncIterator]();
-        // `read` reports the error.  Without a listener, an error before the first read would end the process.
-        response.on("error", () => {});
-        resolve({ status: response.statusCode, header: name => response.headers[name], read: async () => (await pieces.next()).value });
-      });
-      request.end(body);
-    }),
+    send: ({ node, method, target, headers, body, needsNewConnection }, signal, progress) =>
+      new Promise((resolve, reject) => {
+        signal.throwIfAborted();
+        const isSecure = node.startsWith("https:"),
+          pool = isSecure ? secureAgent : plainAgent;
+        const length = body || method === "PUT" || method === "POST" ? { "Content-Length": body?.length ?? 0 } : {};
+        const options = {
+          method,
+          path: target,
+          headers: { ...headers, ...length },
+          agent: needsNewConnection ? false : pool,
+        };
+        const request = isSecure ? https.request(node, { ...options, ...tls }) : http.request(node, options);
+        // `destroy` gets no error.  If the response has just ended, Node.js would emit it on a socket that has no listener.
+        signal.addEventListener(
+          "abort",
+          () => {
+            reject(signal.reason);
+            request.destroy();
+          },
+          { once: true },
+        );
+        request.on("socket", (/** @type {any} */ socket) => {
+          if (socket.connecting)
+            socket.once(isSecure ? "secureConnect" : "connect", () => {
+              progress.maybeSent = true;
+            });
+          else progress.maybeSent ||= request.reusedSocket || !socket.destroyed;
+        });
+        request.on("error", (/** @type {Error} */ problem) => {
+          progress.untrusted = Boolean(request.socket?.authorizationError);
+          reject(problem);
+        });
+        request.on("response", (/** @type {any} */ response) => {
+          const pieces = response[Symbol.asyncIterator]();
+          // `read` reports the error.  Without a listener, an error before the first read would end the process.
+          response.on("error", () => {});
+          resolve({
+            status: response.statusCode,
+            header: name => response.headers[name],
+            read: async () => (await pieces.next()).value,
+          });
+        });
+        request.end(body);
+      }),
 
     close() {
       plainAgent.destroy();
@@ -88,9 +116,14 @@ export class Client extends BaseClient {
   constructor(endpoints = setting("ENDPOINTS"), options = {}) {
     checkOptions(options, [...CLIENT_OPTIONS, "cacert", "cert", "key"]);
     const { cacert = setting("CACERT"), cert = setting("CERT"), key = setting("KEY"), followLeader = true } = options;
-    const token = options.token ?? setting("TOKEN") ?? readIfNamed("HOLDFAST_TOKEN_FILE", setting("TOKEN_FILE"))?.toString();
+    const token =
+      options.token ?? setting("TOKEN") ?? readIfNamed("HOLDFAST_TOKEN_FILE", setting("TOKEN_FILE"))?.toString();
     // Without a file of its own, the private key is in the certificate's file.
-    const tls = { ca: readIfNamed("cacert", cacert), cert: readIfNamed("cert", cert), key: readIfNamed("key", cert && (key ?? cert)) };
+    const tls = {
+      ca: readIfNamed("cacert", cacert),
+      cert: readIfNamed("cert", cert),
+      key: readIfNamed("key", cert && (key ?? cert)),
+    };
     super(newTransport(tls), endpoints, { ...options, cacert, cert, followLeader, token: token?.trim() });
   }
 }

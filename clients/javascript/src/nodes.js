@@ -58,9 +58,12 @@ export class Nodes {
     let previous = { scheme, host: "localhost", port: "8001" };
     for (const text of String(endpoints).split(",")) {
       const endpoint = parse(text.trim(), previous);
-      if (!endpoint) throw new TypeError(`invalid endpoint "${text.replace(/[^/]*@/, "...@")}"; an example is https://db1:8001`);
+      if (!endpoint)
+        throw new TypeError(`invalid endpoint "${text.replace(/[^/]*@/, "...@")}"; an example is https://db1:8001`);
       if (privateOnly && !isPrivate(endpoint))
-        throw new TypeError(`the token would go to ${urlOf(endpoint)} unencrypted; use https, or pass insecureToken: true`);
+        throw new TypeError(
+          `the token would go to ${urlOf(endpoint)} unencrypted; use https, or pass insecureToken: true`,
+        );
       this.#all.set(urlOf(endpoint), { ...endpoint, avoidUntil: 0 });
       previous = endpoint;
     }
@@ -76,11 +79,13 @@ export class Nodes {
    * @param {string} source
    */
   learnLeader(leaderUrl, source) {
-    const from = this.#all.get(source), leader = from && parse(leaderUrl, from);
+    const from = this.#all.get(source),
+      leader = from && parse(leaderUrl, from);
     if (!from || !leader || leader.scheme !== from.scheme || (this.#privateOnly && !isPrivate(leader))) return;
     // The loopback address of another machine would lead to an unrelated program on this one.
     if (isLoopback(leader) && !isLoopback(from)) return;
-    const url = urlOf(leader), node = this.#all.get(url) ?? { ...leader, avoidUntil: 0 };
+    const url = urlOf(leader),
+      node = this.#all.get(url) ?? { ...leader, avoidUntil: 0 };
     this.#all.set(url, node);
     if (this.#all.size > this.#givenCount + LEARNED_MAX) this.#all.delete([...this.#all.keys()][this.#givenCount]);
     if (node.avoidUntil <= now()) this.current = url;

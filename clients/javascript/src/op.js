@@ -55,7 +55,8 @@ const TESTS = {
  */
 export function checkOperation(operation) {
   if (typeof operation?.type !== "string") throw new TypeError("expected an operation, such as op.get(key)");
-  const text = readText(operation, "prefix"), prefix = text === undefined ? text : toBytes(text);
+  const text = readText(operation, "prefix"),
+    prefix = text === undefined ? text : toBytes(text);
   if (prefix && operation.type === "delete_prefix" && !Object.is(operation, DELETE_ALL))
     changedPrefix(prefix, "to delete all keys, use op.deleteAll()");
   if (prefix && QUEUE_TYPES.includes(operation.type) && !SEPARATOR.test(String.fromCharCode(...prefix.slice(-1))))
@@ -80,7 +81,12 @@ export const op = {
 
   touch(key, ttl, options = {}) {
     checkOptions(options, ["ifRevision"]);
-    return { type: "touch", ...member("key", key), ttl: durationText(ttl), if_revision: optionalInteger(options.ifRevision) };
+    return {
+      type: "touch",
+      ...member("key", key),
+      ttl: durationText(ttl),
+      if_revision: optionalInteger(options.ifRevision),
+    };
   },
 
   get: key => ({ type: "get", ...member("key", key) }),
@@ -96,18 +102,27 @@ export const op = {
 
   add(key, by = 1, options = {}) {
     checkOptions(options, ["min", "max", "ttl", "lease"]);
-    const [min, max] = [options.min, options.max].map(bound => bound === undefined ? undefined : counterText(bound));
+    const [min, max] = [options.min, options.max].map(bound => (bound === undefined ? undefined : counterText(bound)));
     return { type: "add", ...member("key", key), by: counterText(by), min, max, ...expiry(options) };
   },
 
   append(prefix, value, options = {}) {
     checkOptions(options, ["ttl", "lease"]);
-    return checkOperation({ type: "append", ...member("prefix", prefix), ...member("value", value), ...expiry(options) });
+    return checkOperation({
+      type: "append",
+      ...member("prefix", prefix),
+      ...member("value", value),
+      ...expiry(options),
+    });
   },
 
   pop(prefix, options = {}) {
     checkOptions(options, ["to", "value", "ttl", "lease"]);
-    const claim = { ...optionalMember("to", options.to), ...optionalMember("value", options.value), ...expiry(options) };
+    const claim = {
+      ...optionalMember("to", options.to),
+      ...optionalMember("value", options.value),
+      ...expiry(options),
+    };
     return checkOperation({ type: "pop", ...member("prefix", prefix), ...claim });
   },
 

@@ -74,7 +74,7 @@ export class PastChange extends KeyValue {
 function readPrefixes({ prefixes = [], prefixes_b64 = [] }) {
   /** @type {Uint8Array[]} */
   const all = [...prefixes.map(toBytes), ...prefixes_b64.map(fromBase64)];
-  return all.sort((a, b) => toBinary(a) < toBinary(b) ? -1 : 1).map(toText);
+  return all.sort((a, b) => (toBinary(a) < toBinary(b) ? -1 : 1)).map(toText);
 }
 
 /**
@@ -93,13 +93,21 @@ export const readPage = page => ({
  * @returns {import("../index.js").Reverted}
  */
 export const readReverted = ({ revision, to, put, deleted, skipped, keys }) => ({
-  revision: BigInt(revision), to: BigInt(to), put, deleted, skipped,
+  revision: BigInt(revision),
+  to: BigInt(to),
+  put,
+  deleted,
+  skipped,
   keys: keys.map((/** @type {Json} */ json) => ({ action: json.action, key: readText(json, "key") })),
 });
 
 /** @param {Json} json */
 const readWritten = json => ({
-  key: readText(json, "key") ?? "", revision: BigInt(json.revision), version: json.version, created: json.created, ttl: json.ttl_ms,
+  key: readText(json, "key") ?? "",
+  revision: BigInt(json.revision),
+  version: json.version,
+  created: json.created,
+  ttl: json.ttl_ms,
 });
 
 /**

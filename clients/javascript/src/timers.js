@@ -12,7 +12,8 @@ export const now = () => performance.now();
  * the function takes the larger of both.
  */
 export function stopwatch() {
-  const monotonic = now(), wall = Date.now();
+  const monotonic = now(),
+    wall = Date.now();
   return () => Math.max(now() - monotonic, Date.now() - wall);
 }
 
@@ -27,7 +28,7 @@ export function atDeadline(deadline, action, isBackground = false) {
   let timer;
   const start = () => {
     const delay = Math.min(Math.max(Math.ceil(deadline - now()), 0), DELAY_MAX_MS);
-    timer = setTimeout(() => now() >= deadline ? action() : start(), delay);
+    timer = setTimeout(() => (now() >= deadline ? action() : start()), delay);
     if (isBackground) /** @type {any} */ (timer).unref?.();
   };
   start();
@@ -56,7 +57,7 @@ function actionsOf(signal) {
  * @param {() => void} action
  */
 export function onAbort(signals, action) {
-  const sets = signals.flatMap(signal => signal ? [actionsOf(signal)] : []);
+  const sets = signals.flatMap(signal => (signal ? [actionsOf(signal)] : []));
   if (signals.some(signal => signal?.aborted)) action();
   else sets.forEach(set => set.add(action));
   return () => sets.forEach(set => set.delete(action));

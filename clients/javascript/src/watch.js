@@ -15,7 +15,8 @@ import { now, onAbort, settlesBefore, sleepUntil } from "./timers.js";
 
 const RECONNECT_PAUSE_MS = 50;
 // A node counts as failed after this many missed heartbeats, plus the slack for a slow network.
-const SILENT_HEARTBEATS = 3, SILENCE_SLACK_MS = 1000;
+const SILENT_HEARTBEATS = 3,
+  SILENCE_SLACK_MS = 1000;
 
 export class Watch {
   #caller;
@@ -51,7 +52,9 @@ export class Watch {
     this.#fromRevision = fromRevision;
     this.#timeline = timeline;
     this.#isInitial = initial;
-    const stopListening = onAbort([signal, caller.closed], () => signal?.aborted ? this.#fail(signal.reason) : this.close());
+    const stopListening = onAbort([signal, caller.closed], () =>
+      signal?.aborted ? this.#fail(signal.reason) : this.close(),
+    );
     onAbort([this.#closing.signal], stopListening);
   }
 
@@ -118,8 +121,12 @@ export class Watch {
    */
   async #advanceUntil(isDone, deadline) {
     while (!isDone() && !this.#closing.signal.aborted) {
-      this.#step ??= this.#advance().catch(error => this.#fail(error)).finally(() => { this.#step = undefined; });
-      if (!await settlesBefore(this.#step, deadline)) break;
+      this.#step ??= this.#advance()
+        .catch(error => this.#fail(error))
+        .finally(() => {
+          this.#step = undefined;
+        });
+      if (!(await settlesBefore(this.#step, deadline))) break;
     }
     const failure = this.#failure;
     this.#failure = undefined;
@@ -130,8 +137,10 @@ export class Watch {
   async #advance() {
     const response = this.#response;
     if (!response) return this.#connect();
-    const line = await response.exchange.readLine(() => now() + this.#silenceMs)
-      .then(bytes => parseJson(toText(bytes))).catch(() => undefined);
+    const line = await response.exchange
+      .readLine(() => now() + this.#silenceMs)
+      .then(bytes => parseJson(toText(bytes)))
+      .catch(() => undefined);
     if (this.#closing.signal.aborted) return;
     if (line && !line.error) return this.#accept(line);
     response.exchange.close();
@@ -146,11 +155,22 @@ export class Watch {
   }
 
   async #connect() {
-    const query = { ...this.#query, from_revision: this.#fromRevision, timeline: this.#timeline, initial: this.#isInitial };
+    const query = {
+      ...this.#query,
+      from_revision: this.#fromRevision,
+      timeline: this.#timeline,
+      initial: this.#isInitial,
+    };
     this.#events = [];
     try {
-      this.#response = await this.#caller.send(
-        { kind: "read", method: "GET", path: "/watch", query, streams: true, signal: this.#closing.signal });
+      this.#response = await this.#caller.send({
+        kind: "read",
+        method: "GET",
+        path: "/watch",
+        query,
+        streams: true,
+        signal: this.#closing.signal,
+      });
     } catch (error) {
       // Once it has begun, a watch outlasts any outage.
       if (!(error instanceof UnavailableError && this.#hasBegun)) throw error;
@@ -168,7 +188,8 @@ export class Watch {
       this.#fromRevision = revision;
       return;
     }
-    if (this.#events.length > 0 || this.#isInitial) this.#ready = { revision, events: this.#events, initial: this.#isInitial };
+    if (this.#events.length > 0 || this.#isInitial)
+      this.#ready = { revision, events: this.#events, initial: this.#isInitial };
     this.#events = [];
     this.#isInitial = false;
     this.#fromRevision = revision + 1n;

@@ -1,8 +1,9 @@
 """Client of the Holdfast key-value store.
 
-    with holdfast.Client("db1,db2,db3") as db:
-        db.put("greeting", "hello")
+with holdfast.Client("db1,db2,db3") as db:
+    db.put("greeting", "hello")
 """
+
 from . import op
 from ._blocking import Client, Lease, Lock, Watch
 from ._client import AsyncClient
@@ -12,7 +13,28 @@ from ._values import Change, Event, Item, Listing, PastChange, Result, Reverted,
 from ._watch import AsyncWatch
 
 __all__ = [
-    "AsyncClient", "AsyncLease", "AsyncLock", "AsyncWatch", "Change", "Client", "Compacted",
-    "ConditionFailed", "Error", "Event", "Item", "Lease", "LeaseLost", "Listing", "Lock", "Locked",
-    "OutOfRange", "PastChange", "Result", "Reverted", "TxnResult", "Unavailable", "Watch", "op",
+    "AsyncClient",
+    "AsyncLease",
+    "AsyncLock",
+    "AsyncWatch",
+    "Change",
+    "Client",
+    "Compacted",
+    "ConditionFailed",
+    "Error",
+    "Event",
+    "Item",
+    "Lease",
+    "LeaseLost",
+    "Listing",
+    "Lock",
+    "Locked",
+    "OutOfRange",
+    "PastChange",
+    "Result",
+    "Reverted",
+    "TxnResult",
+    "Unavailable",
+    "Watch",
+    "op",
 ]

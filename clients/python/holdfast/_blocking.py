@@ -1,4 +1,5 @@
 """The blocking client: the same coroutines, run over blocking sockets (see _io.py)."""
+
 from __future__ import annotations
 
 import functools
@@ -88,6 +89,7 @@ class Lease:
 
 class Lock(Lease):
     """A lock, and the lease that holds it."""
+
     _lease: AsyncLock
 
     @property
@@ -101,22 +103,26 @@ class Lock(Lease):
         return self._lease.token
 
 
-def _wrapped(method: Callable[Concatenate[AsyncClient, P], T],
-             wrap: Callable[[T], U]) -> Callable[Concatenate[Client, P], U]:
+def _wrapped(
+    method: Callable[Concatenate[AsyncClient, P], T], wrap: Callable[[T], U]
+) -> Callable[Concatenate[Client, P], U]:
     @functools.wraps(method)
     def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> U:
         return wrap(method(self, *args, **kwargs))
+
     return call
 
 
-def _blocking(method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]
-              ) -> Callable[Concatenate[Client, P], T]:
+def _blocking(
+    method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Client, P], T]:
     finish: Callable[[Coroutine[Any, Any, T]], T] = run
     return _wrapped(method, finish)
 
 
 class Client(BaseClient):
     """The blocking client. Threads and forked processes can share it."""
+
     _io = BlockingIo
 
     def __enter__(self) -> Client:

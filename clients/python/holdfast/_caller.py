@@ -7,6 +7,7 @@ one that is still in flight would otherwise be applied as a new write.
 A request that waits is sent as a series of short polls. So no proxy times out, a node that hangs
 is noticed, and a client that hangs loses its place in the queue of a lock.
 """
+
 from __future__ import annotations
 
 import collections
@@ -61,15 +62,18 @@ class Request:
     in_doubt: bool = False  # an attempt may have been applied, and its result is not known
 
     def encode(self, headers: dict[str, str]) -> bytes:
-        query = urllib.parse.urlencode({
-            name: int(value) if isinstance(value, int) else to_bytes(value)
-            for name, value in self.query.items() if value is not None and value is not False})
+        query = urllib.parse.urlencode(
+            {
+                name: int(value) if isinstance(value, int) else to_bytes(value)
+                for name, value in self.query.items()
+                if value is not None and value is not False
+            }
+        )
         body, kind = self.body or b"", "octet-stream"
         if isinstance(self.body, dict):
             body, kind = json.dumps(self.body, ensure_ascii=False).encode(), "json"
         if self.method in ("PUT", "POST"):
-            headers = headers | {"Content-Type": f"application/{kind}",
-                                 "Content-Length": str(len(body))}
+            headers = headers | {"Content-Type": f"application/{kind}", "Content-Length": str(len(body))}
         target = urllib.parse.quote(to_bytes(self.path)) + ("?" + query if query else "")
         lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         return b"%s%s" % (f"{self.method} {target} HTTP/1.1\r\n{lines}\r\n".encode(), body)
@@ -115,8 +119,9 @@ def _is_stored(error: Error) -> bool:
 class Caller:
     """Serves one process. Leases, watches and requests keep the caller that they began with."""
 
-    def __init__(self, io: Io, nodes: Nodes, tls: ssl.SSLContext | None, token: str | None,
-                 timeout: float, follow_leader: bool) -> None:
+    def __init__(
+        self, io: Io, nodes: Nodes, tls: ssl.SSLContext | None, token: str | None, timeout: float, follow_leader: bool
+    ) -> None:
         self.io, self.nodes, self.timeout = io, nodes, timeout
         self.closed = io.flag()
         self._tls, self._follow_leader = tls, follow_leader
@@ -145,9 +150,14 @@ class Caller:
 
     def check_process(self, outcome: str = "not_applied") -> None:
         if self.inherited:
-            raise Error({"code": "forked", "outcome": outcome,
-                         "message": "this lease, lock, watch or request belongs to the parent process",
-                         "hint": "make a new one after the fork"})
+            raise Error(
+                {
+                    "code": "forked",
+                    "outcome": outcome,
+                    "message": "this lease, lock, watch or request belongs to the parent process",
+                    "hint": "make a new one after the fork",
+                }
+            )
 
     def close(self) -> None:
         self.closed.set()
@@ -174,8 +184,7 @@ class Caller:
         request.sent_key = headers.get("Idempotency-Key")
         # A wait without a limit outlasts any outage, so it would hide a wrong address for ever.
         # It begins with a brief poll, which must be answered within the timeout.
-        deadline, poll = ((now() + timeout, _WAIT_MIN_S) if wait_end == math.inf
-                          else (wait_end + timeout, request.poll))
+        deadline, poll = (now() + timeout, _WAIT_MIN_S) if wait_end == math.inf else (wait_end + timeout, request.poll)
         attempt_s, pause, maybe_applied = _first_attempt_s(request, timeout), _PAUSE_MIN_S, False
         while True:
             node = self.nodes.current
@@ -240,8 +249,15 @@ class Caller:
             code = "tls" if isinstance(problem, ssl.SSLCertVerificationError) else "unreachable"
             raise Unavailable({"code": code, "message": f"{node.authority}: {problem}"}) from None
 
-    async def _attempt(self, node: Endpoint, request: Request, headers: dict[str, str],
-                       attempt_s: float, answer_by: float, deadline: float) -> Response:
+    async def _attempt(
+        self,
+        node: Endpoint,
+        request: Request,
+        headers: dict[str, str],
+        attempt_s: float,
+        answer_by: float,
+        deadline: float,
+    ) -> Response:
         self.check_process()
         if self.closed.is_set():
             raise Error({"code": "closed", "message": "the client is closed"})

@@ -2,6 +2,7 @@
 
 A chore outlasts its task, its event loop and `close`. It even delays the exit of the process.
 """
+
 from __future__ import annotations
 
 import collections

@@ -3,6 +3,7 @@
 That happens if a pop is cancelled, or fails with an unknown outcome. A lease that lives on would
 keep such a claim for ever.
 """
+
 from __future__ import annotations
 
 from typing import Any
@@ -31,5 +32,6 @@ async def give_back_claims(caller: Caller, request: Request) -> None:
     # The request has been applied, so repeating it only fetches its results.
     for job in read_txn(await post(request.path, request.body, request.sent_key)).results:
         if job.claim:
-            await post("/txn", {"if": [op.compare(job.claim, revision=job.claim_revision)],
-                                "then": [op.delete(job.claim)]})
+            await post(
+                "/txn", {"if": [op.compare(job.claim, revision=job.claim_revision)], "then": [op.delete(job.claim)]}
+            )

@@ -1,4 +1,5 @@
 """The requests of holdfast-api(7) as methods."""
+
 from __future__ import annotations
 
 import os
@@ -14,10 +15,33 @@ from ._io import AsyncIo, Io, now
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
 from ._tls import new_context
-from ._values import (Consistency, Data, Duration, Item, Json, Listing, PastChange, Result, Reverted,
-                      Ttl, TxnResult, When, changed_prefix, check_prefix, duration, member,
-                      read_item, read_past_change, read_prefixes, read_reverted, read_txn, seconds,
-                      to_bytes, ttl_text, when_text)
+from ._values import (
+    Consistency,
+    Data,
+    Duration,
+    Item,
+    Json,
+    Listing,
+    PastChange,
+    Result,
+    Reverted,
+    Ttl,
+    TxnResult,
+    When,
+    changed_prefix,
+    check_prefix,
+    duration,
+    member,
+    read_item,
+    read_past_change,
+    read_prefixes,
+    read_reverted,
+    read_txn,
+    seconds,
+    to_bytes,
+    ttl_text,
+    when_text,
+)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -38,10 +62,18 @@ def _check_readable(option: str, path: str) -> None:
 class BaseClient:
     _io: Callable[[], Io]
 
-    def __init__(self, endpoints: str | Sequence[str] | None = None, *, token: str | None = None,
-                 cacert: str | None = None, cert: str | None = None, key: str | None = None,
-                 timeout: Duration = 10.0, follow_leader: bool = True,
-                 insecure_token: bool = False) -> None:
+    def __init__(
+        self,
+        endpoints: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        cacert: str | None = None,
+        cert: str | None = None,
+        key: str | None = None,
+        timeout: Duration = 10.0,
+        follow_leader: bool = True,
+        insecure_token: bool = False,
+    ) -> None:
         """Connects on first use. Defaults come from the same variables as for holdfast(1).
 
         endpoints: some of the nodes, such as "https://db1:8001,db2,db3".
@@ -66,15 +98,15 @@ class BaseClient:
         if endpoints is None:
             endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
         nodes = Nodes(endpoints, "https" if tls else "http", bool(token) and not insecure_token)
-        self._callers = {
-            this_process(): Caller(self._io(), nodes, tls, token, seconds(timeout), follow_leader)}
+        self._callers = {this_process(): Caller(self._io(), nodes, tls, token, seconds(timeout), follow_leader)}
 
     @property
     def _caller(self) -> Caller:
         """This process's. Of two threads that make it at once, `setdefault` chooses one."""
         process = this_process()
         return self._callers.get(process) or self._callers.setdefault(
-            process, [*self._callers.values()][-1].for_child())
+            process, [*self._callers.values()][-1].for_child()
+        )
 
     def close(self) -> None:
         """Closes the connections. Watches and waits end, and leases are no longer renewed."""
@@ -83,8 +115,7 @@ class BaseClient:
     def _deadline(self, timeout: Duration | None) -> float:
         return now() + (self._caller.timeout if timeout is None else seconds(timeout))
 
-    async def _write(self, method: str, path: str, query: Json, body: bytes | Json | None,
-                     key: str | None) -> Any:
+    async def _write(self, method: str, path: str, query: Json, body: bytes | Json | None, key: str | None) -> Any:
         return await self._caller.call(Request(method, path, query, body, keyed=True, key=key))
 
     async def _write_key(self, method: str, path: str, query: Json, key: str | None) -> bool:
@@ -97,8 +128,9 @@ class BaseClient:
             return False
         return True
 
-    async def _run(self, path: str, body: Json, operations: list[Json],
-                   key: str | None, wait: Duration = 0.0) -> TxnResult:
+    async def _run(
+        self, path: str, body: Json, operations: list[Json], key: str | None, wait: Duration = 0.0
+    ) -> TxnResult:
         wait = seconds(wait)
         if not wait >= 0:
             raise ValueError("the wait must be 0 or more seconds")
@@ -106,8 +138,10 @@ class BaseClient:
             check_prefix(operation)
         # Without an idempotency key, a node serves a request that only reads without the log.
         keyed = key is not None or any(op.get("type") not in ("get", "list") for op in operations)
-        caller, request = self._caller, Request("POST", path, {}, body, keyed=keyed, key=key, wait=wait,
-                                                claims=any(map(makes_claim, operations)))
+        caller, request = (
+            self._caller,
+            Request("POST", path, {}, body, keyed=keyed, key=key, wait=wait, claims=any(map(makes_claim, operations))),
+        )
         try:
             return read_txn(await caller.call(request))
         except BaseException:
@@ -123,6 +157,7 @@ class BaseClient:
 
 class AsyncClient(BaseClient):
     """The client for asyncio. Tasks, event loops, threads and forked processes can share it."""
+
     # `Client` borrows these methods, so they use only what `BaseClient` has.
     _io = AsyncIo
 
@@ -132,12 +167,25 @@ class AsyncClient(BaseClient):
     async def __aexit__(self, *_: object) -> None:
         self.close()
 
-    async def get(self, key: Data, *, revision: int | None = None, at: When | None = None,
-                  consistency: Consistency | None = None, min_revision: int | None = None,
-                  max_stale: Duration | None = None) -> Item | None:
+    async def get(
+        self,
+        key: Data,
+        *,
+        revision: int | None = None,
+        at: When | None = None,
+        consistency: Consistency | None = None,
+        min_revision: int | None = None,
+        max_stale: Duration | None = None,
+    ) -> Item | None:
         """The key as it is, or as it was at `revision` or `at`; None if it is absent."""
-        query = {"key": to_bytes(key), "revision": revision, "consistency": consistency,
-                 "min_revision": min_revision, "max_stale": duration(max_stale), "at": when_text(at)}
+        query = {
+            "key": to_bytes(key),
+            "revision": revision,
+            "consistency": consistency,
+            "min_revision": min_revision,
+            "max_stale": duration(max_stale),
+            "at": when_text(at),
+        }
         try:
             return read_item(await self._caller.call(Request("GET", "/kv", query)))
         except Error as error:
@@ -145,9 +193,16 @@ class AsyncClient(BaseClient):
                 raise
             return None
 
-    async def put(self, key: Data, value: Data, *, if_revision: int | None = None,
-                  ttl: Ttl = None, lease: str | None = None,
-                  idempotency_key: str | None = None) -> int:
+    async def put(
+        self,
+        key: Data,
+        value: Data,
+        *,
+        if_revision: int | None = None,
+        ttl: Ttl = None,
+        lease: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> int:
         """Sets a key and returns its revision. `if_revision=0`: only if it is absent.
 
         With `ttl="keep"` the key expires when it would have without this put.
@@ -156,14 +211,14 @@ class AsyncClient(BaseClient):
         response = await self._write("PUT", "/kv", query, to_bytes(value), idempotency_key)
         return int(response["revision"])
 
-    async def touch(self, key: Data, ttl: Duration, *, if_revision: int | None = None,
-                    idempotency_key: str | None = None) -> bool:
+    async def touch(
+        self, key: Data, ttl: Duration, *, if_revision: int | None = None, idempotency_key: str | None = None
+    ) -> bool:
         """Lets a key expire `ttl` seconds from now, and keeps its value. False: it was absent."""
         query = {"key": key, "ttl": duration(ttl), "if_revision": if_revision}
         return await self._write_key("POST", "/touch", query, idempotency_key)
 
-    async def delete(self, key: Data, *, if_revision: int | None = None,
-                     idempotency_key: str | None = None) -> bool:
+    async def delete(self, key: Data, *, if_revision: int | None = None, idempotency_key: str | None = None) -> bool:
         """Deletes a key. False: it was absent."""
         query = {"key": key, "if_revision": if_revision}
         return await self._write_key("DELETE", "/kv", query, idempotency_key)
@@ -178,22 +233,45 @@ class AsyncClient(BaseClient):
         query = {"prefix": ""}
         return int((await self._write("DELETE", "/kv", query, None, idempotency_key))["deleted"])
 
-    async def add(self, key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,
-                  ttl: Ttl = None, lease: str | None = None,
-                  idempotency_key: str | None = None) -> int:
+    async def add(
+        self,
+        key: Data,
+        by: int = 1,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        ttl: Ttl = None,
+        lease: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> int:
         """Adds to a counter, and returns its new value. See `op.add`."""
         operation = op.add(key, by, min=min, max=max, ttl=ttl, lease=lease)
         return int((await self._run_one(operation, idempotency_key)).text)
 
-    async def append(self, prefix: Data, value: Data, *, ttl: Duration | None = None,
-                     lease: str | None = None, idempotency_key: str | None = None) -> str:
+    async def append(
+        self,
+        prefix: Data,
+        value: Data,
+        *,
+        ttl: Duration | None = None,
+        lease: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> str:
         """Creates the next key of a queue, and returns its name."""
         operation = op.append(prefix, value, ttl=ttl, lease=lease)
         return (await self._run_one(operation, idempotency_key)).key
 
-    async def pop(self, prefix: Data, *, to: Data | None = None, value: Data | None = None,
-                  ttl: Duration | None = None, lease: str | None = None, wait: Duration = 0.0,
-                  idempotency_key: str | None = None) -> Result | None:
+    async def pop(
+        self,
+        prefix: Data,
+        *,
+        to: Data | None = None,
+        value: Data | None = None,
+        ttl: Duration | None = None,
+        lease: str | None = None,
+        wait: Duration = 0.0,
+        idempotency_key: str | None = None,
+    ) -> Result | None:
         """Deletes or claims the first key of a queue; None if there is none. See `op.pop`.
 
         wait: seconds to wait for a key; `math.inf` for no limit.
@@ -202,23 +280,44 @@ class AsyncClient(BaseClient):
         result = await self._run_one(operation, idempotency_key, wait)
         return None if result.value is None else result
 
-    async def list(self, prefix: Data | None = None, *, start: Data | None = None,
-                   end: Data | None = None, limit: int | None = None, reverse: bool = False,
-                   keys_only: bool = False, revision: int | None = None, at: When | None = None,
-                   consistency: Consistency | None = None, delimiter: Data | None = None,
-                   match: Data | None = None, min_revision: int | None = None,
-                   max_stale: Duration | None = None, timeout: Duration | None = None) -> Listing:
+    async def list(
+        self,
+        prefix: Data | None = None,
+        *,
+        start: Data | None = None,
+        end: Data | None = None,
+        limit: int | None = None,
+        reverse: bool = False,
+        keys_only: bool = False,
+        revision: int | None = None,
+        at: When | None = None,
+        consistency: Consistency | None = None,
+        delimiter: Data | None = None,
+        match: Data | None = None,
+        min_revision: int | None = None,
+        max_stale: Duration | None = None,
+        timeout: Duration | None = None,
+    ) -> Listing:
         """The keys of a range at one revision, from as many pages as it takes.
 
         delimiter: lists one level; deeper keys become `prefixes`, which count against `limit`.
         match: a pattern; `*` is any bytes but "/", `**` is any bytes, and a backslash quotes.
         timeout: replaces the client's timeout, which covers all pages together.
         """
-        query: Json = {"prefix": prefix, "start": start, "end": end, "keys_only": keys_only,
-                       "order": "desc" if reverse else None, "revision": revision,
-                       "at": when_text(at), "consistency": consistency,
-                       "min_revision": min_revision, "max_stale": duration(max_stale),
-                       "delimiter": delimiter, "match": match}
+        query: Json = {
+            "prefix": prefix,
+            "start": start,
+            "end": end,
+            "keys_only": keys_only,
+            "order": "desc" if reverse else None,
+            "revision": revision,
+            "at": when_text(at),
+            "consistency": consistency,
+            "min_revision": min_revision,
+            "max_stale": duration(max_stale),
+            "delimiter": delimiter,
+            "match": match,
+        }
         items, deadline = Listing(more=True), self._deadline(timeout)
         while items.more and (count := len(items) + len(items.prefixes)) != limit:
             if limit is not None:
@@ -230,17 +329,38 @@ class AsyncClient(BaseClient):
             query["cursor"] = page.get("cursor")
         return items
 
-    async def count(self, prefix: Data | None = None, *, start: Data | None = None,
-                    end: Data | None = None, at: When | None = None,
-                    delimiter: Data | None = None, match: Data | None = None) -> int:
+    async def count(
+        self,
+        prefix: Data | None = None,
+        *,
+        start: Data | None = None,
+        end: Data | None = None,
+        at: When | None = None,
+        delimiter: Data | None = None,
+        match: Data | None = None,
+    ) -> int:
         """The number of keys and prefixes that `list` would return."""
-        query = {"prefix": prefix, "start": start, "end": end, "at": when_text(at),
-                 "delimiter": delimiter, "match": match, "count_only": True}
+        query = {
+            "prefix": prefix,
+            "start": start,
+            "end": end,
+            "at": when_text(at),
+            "delimiter": delimiter,
+            "match": match,
+            "count_only": True,
+        }
         return int((await self._caller.call(Request("GET", "/kv", query)))["count"])
 
-    async def history(self, key: Data | None = None, *, prefix: Data | None = None,
-                      limit: int | None = None, keys_only: bool = False,
-                      match: Data | None = None, timeout: Duration | None = None) -> Sequence[PastChange]:
+    async def history(
+        self,
+        key: Data | None = None,
+        *,
+        prefix: Data | None = None,
+        limit: int | None = None,
+        keys_only: bool = False,
+        match: Data | None = None,
+        timeout: Duration | None = None,
+    ) -> Sequence[PastChange]:
         """The changes of a key or a prefix, newest first, from as many pages as it takes.
 
         match, timeout: as for `list`.
@@ -256,10 +376,17 @@ class AsyncClient(BaseClient):
             more, query["cursor"] = page["more"], page.get("cursor")
         return changes
 
-    async def revert(self, key: Data | None = None, *, prefix: Data | None = None, to: When,
-                     all_keys: bool = False, dry_run: bool = False,
-                     if_unchanged_since: int | None = None,
-                     idempotency_key: str | None = None) -> Reverted:
+    async def revert(
+        self,
+        key: Data | None = None,
+        *,
+        prefix: Data | None = None,
+        to: When,
+        all_keys: bool = False,
+        dry_run: bool = False,
+        if_unchanged_since: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> Reverted:
         """Makes a key, a non-empty prefix or all keys what they were then, as one new revision."""
         if (key is not None) + (prefix is not None) + bool(all_keys) != 1:
             raise ValueError("give one of key, prefix and all_keys=True")
@@ -278,8 +405,9 @@ class AsyncClient(BaseClient):
         body = {"to": when_text(to), "dry_run": dry_run}
         return int((await self._caller.call(Request("POST", "/compact", {}, body)))["to"])
 
-    async def batch(self, operations: Iterable[Json], *, wait: Duration = 0.0,
-                    idempotency_key: str | None = None) -> TxnResult:
+    async def batch(
+        self, operations: Iterable[Json], *, wait: Duration = 0.0, idempotency_key: str | None = None
+    ) -> TxnResult:
         """Applies operations of `holdfast.op` in order, all or none.
 
         wait: seconds to wait until each pop finds a key. Then it is applied as it is.
@@ -287,9 +415,15 @@ class AsyncClient(BaseClient):
         body = {"operations": [*operations]}
         return await self._run("/batch", body, body["operations"], idempotency_key, wait)
 
-    async def txn(self, when: Iterable[Json] = (), then: Iterable[Json] = (),
-                  otherwise: Iterable[Json] = (), *, wait: Duration = 0.0,
-                  idempotency_key: str | None = None) -> TxnResult:
+    async def txn(
+        self,
+        when: Iterable[Json] = (),
+        then: Iterable[Json] = (),
+        otherwise: Iterable[Json] = (),
+        *,
+        wait: Duration = 0.0,
+        idempotency_key: str | None = None,
+    ) -> TxnResult:
         """Atomically applies `then` if all comparisons of `when` hold, else `otherwise`.
 
         wait: seconds to wait until the comparisons hold.
@@ -308,29 +442,37 @@ class AsyncClient(BaseClient):
         """Reports that a backup was verified and stored. The cluster records the time."""
         await self._caller.call(Request("POST", "/snapshot/verified"))
 
-    async def request(self, /, method: str, path: str, body: Json | None = None,
-                      **query: Data | int) -> Any:
+    async def request(self, /, method: str, path: str, body: Json | None = None, **query: Data | int) -> Any:
         """Any other request; returns its JSON. A write with an unknown outcome is not repeated."""
         return await self._caller.call(Request(method, path, query, body, no_retry=method != "GET"))
 
-    def watch(self, prefix: Data | None = None, *, key: Data | None = None,
-              start: Data | None = None, end: Data | None = None, from_revision: int | None = None,
-              initial: bool = False, previous: bool = False, heartbeat: Duration = 3.0,
-              match: Data | None = None) -> AsyncWatch:
+    def watch(
+        self,
+        prefix: Data | None = None,
+        *,
+        key: Data | None = None,
+        start: Data | None = None,
+        end: Data | None = None,
+        from_revision: int | None = None,
+        initial: bool = False,
+        previous: bool = False,
+        heartbeat: Duration = 3.0,
+        match: Data | None = None,
+    ) -> AsyncWatch:
         """The changes of a prefix, a key or a range. `initial`: first the keys that exist.
 
         match: as for `list`.
         """
-        query = {"prefix": prefix, "key": key, "start": start, "end": end, "previous": previous,
-                 "match": match}
+        query = {"prefix": prefix, "key": key, "start": start, "end": end, "previous": previous, "match": match}
         return AsyncWatch(self._caller, query, from_revision, initial, seconds(heartbeat))
 
     def lease(self, ttl: Duration = 15.0) -> AsyncLease:
         """A lease for a with block. Pass its `id` to `put`."""
         return AsyncLease(self._caller, seconds(ttl))
 
-    def lock(self, name: str, value: Data = "", *, ttl: Duration = 15.0,
-             wait: Duration | None = None, limit: int = 1) -> AsyncLock:
+    def lock(
+        self, name: str, value: Data = "", *, ttl: Duration = 15.0, wait: Duration | None = None, limit: int = 1
+    ) -> AsyncLock:
         """A lock for a with block, which raises Locked after `wait` seconds. None: no limit.
 
         Without a limit, it first raises Unavailable if the cluster does not answer within the
@@ -338,5 +480,4 @@ class AsyncClient(BaseClient):
 
         limit: how many clients may hold the lock together. All must pass the same number.
         """
-        return AsyncLock(self._caller, name, value, seconds(ttl),
-                         None if wait is None else seconds(wait), limit)
+        return AsyncLock(self._caller, name, value, seconds(ttl), None if wait is None else seconds(wait), limit)

@@ -1,4 +1,5 @@
 """The exceptions, and how the error objects of holdfast-api(7) map to them."""
+
 from ._values import Json
 
 
@@ -53,11 +54,26 @@ class LeaseLost(Error):
 
 
 _CLASSES: dict[str, type[Error]] = {
-    "condition_failed": ConditionFailed, "compacted": Compacted, "locked": Locked,
-    "no_such_lease": LeaseLost, "out_of_range": OutOfRange,
-    **dict.fromkeys(("importing", "no_leader", "overloaded", "request_timeout", "shutting_down",
-                     "state_differs", "timeout", "too_many_idempotency_keys", "too_stale",
-                     "witness"), Unavailable),
+    "condition_failed": ConditionFailed,
+    "compacted": Compacted,
+    "locked": Locked,
+    "no_such_lease": LeaseLost,
+    "out_of_range": OutOfRange,
+    **dict.fromkeys(
+        (
+            "importing",
+            "no_leader",
+            "overloaded",
+            "request_timeout",
+            "shutting_down",
+            "state_differs",
+            "timeout",
+            "too_many_idempotency_keys",
+            "too_stale",
+            "witness",
+        ),
+        Unavailable,
+    ),
 }
 
 

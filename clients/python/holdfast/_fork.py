@@ -1,4 +1,5 @@
 """What belongs to which process after a fork. README.md has the rule."""
+
 from __future__ import annotations
 
 import contextlib
@@ -40,13 +41,11 @@ def _in_child() -> None:
     for stream in list(streams):
         _abandoned.append(stream)
         if (number := stream.fileno()) >= 0:
-            with (contextlib.suppress(OSError),
-                  socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as dead):
+            with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as dead:
                 dead.setblocking(False)
                 os.dup2(dead.fileno(), number, inheritable=False)
     streams.clear()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=in_tls.acquire, after_in_parent=in_tls.release,
-                        after_in_child=_in_child)
+    os.register_at_fork(before=in_tls.acquire, after_in_parent=in_tls.release, after_in_child=_in_child)

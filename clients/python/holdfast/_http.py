@@ -2,6 +2,7 @@
 
 A response that is broken or too large raises OSError or ValueError.
 """
+
 from __future__ import annotations
 
 import re
@@ -72,5 +73,5 @@ class Connection:
             if not await self._read_chunk(deadline):
                 raise ConnectionError("the response has ended")
         line = bytes(self._body[:end])
-        del self._body[:end + 1]
+        del self._body[: end + 1]
         return line

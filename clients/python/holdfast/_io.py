@@ -5,6 +5,7 @@ instead of suspending, so `run` can execute any of it without an event loop.
 
 No stream and no flag belongs to an event loop, because frameworks such as Flask make a new loop for each request.
 """
+
 from __future__ import annotations
 
 import asyncio
@@ -41,8 +42,14 @@ def _left(deadline: float) -> float:
 def _set_options(sock: socket.socket) -> None:
     """Keeps a firewall from forgetting the connection, and ends it once the node's machine has been
     silent for three times PROBE_S. An option that the system lacks is skipped."""
-    options = {"TCP_NODELAY": 1, "TCP_KEEPIDLE": PROBE_S, "TCP_KEEPALIVE": PROBE_S,  # macOS's name
-               "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 2 * PROBE_S, "TCP_USER_TIMEOUT": 3000 * PROBE_S}
+    options = {
+        "TCP_NODELAY": 1,
+        "TCP_KEEPIDLE": PROBE_S,
+        "TCP_KEEPALIVE": PROBE_S,  # macOS's name
+        "TCP_KEEPINTVL": 1,
+        "TCP_KEEPCNT": 2 * PROBE_S,
+        "TCP_USER_TIMEOUT": 3000 * PROBE_S,
+    }
     for name, value in options.items():
         with contextlib.suppress(AttributeError, OSError):
             sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
@@ -60,6 +67,7 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
 
 class Flag(Protocol):
     """Any thread may set it."""
+
     def set(self) -> None: ...
     def is_set(self) -> bool: ...
     async def wait_until(self, deadline: float) -> None: ...
@@ -68,8 +76,10 @@ class Flag(Protocol):
 class Io(Protocol):
     async def resolve(self, host: str, port: int, deadline: float) -> Sequence[Any]:
         """The result of socket.getaddrinfo."""
+
     async def wait_ready(self, sock: socket.socket, event: int, deadline: float) -> bool:
         """False: the deadline came first."""
+
     async def let_others_run(self) -> None: ...
     def flag(self) -> Flag: ...
     def spawn(self, work: Coroutine[Any, Any, None]) -> None: ...
@@ -127,14 +137,13 @@ class Stream:
     async def start_tls(self, tls: ssl.SSLContext, host: str, deadline: float) -> None:
         self._guard = _fork.in_tls
         with self._guard:
-            self._socket = secure = tls.wrap_socket(self._socket, server_hostname=host,
-                                                    do_handshake_on_connect=False)
+            self._socket = secure = tls.wrap_socket(self._socket, server_hostname=host, do_handshake_on_connect=False)
         await self._complete(secure.do_handshake, EVENT_READ, deadline)
 
     async def send(self, data: bytes, deadline: float) -> None:
         rest = memoryview(data)
         while rest:
-            rest = rest[await self._complete(lambda: self._socket.send(rest), EVENT_WRITE, deadline):]
+            rest = rest[await self._complete(lambda: self._socket.send(rest), EVENT_WRITE, deadline) :]
 
     async def receive(self, deadline: float) -> bytes:
         await self._io.let_others_run()  # a busy watch would never have to wait
@@ -151,8 +160,7 @@ class Stream:
             self._socket.close()
 
 
-async def connect(io: Io, host: str, port: int, tls: ssl.SSLContext | None,
-                  deadline: float) -> Stream:
+async def connect(io: Io, host: str, port: int, tls: ssl.SSLContext | None, deadline: float) -> Stream:
     """Tries each address of the host, with an equal share of the time."""
     addresses = [*await io.resolve(host, port, deadline)]
     while True:
@@ -244,16 +252,16 @@ class AsyncIo:
     async def resolve(self, host: str, port: int, deadline: float) -> Sequence[Any]:
         with contextlib.suppress(socket.gaierror):  # an address needs no thread
             return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-        lookup = asyncio.ensure_future(
-            asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM))
+        lookup = asyncio.ensure_future(asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM))
         if not await _is_done_by(lookup, deadline):
             raise TimeoutError("the lookup of the name timed out")
         return lookup.result()
 
     async def wait_ready(self, sock: socket.socket, event: int, deadline: float) -> bool:
         loop, number = asyncio.get_running_loop(), sock.fileno()
-        add, remove = ((loop.add_reader, loop.remove_reader) if event == EVENT_READ
-                       else (loop.add_writer, loop.remove_writer))
+        add, remove = (
+            (loop.add_reader, loop.remove_reader) if event == EVENT_READ else (loop.add_writer, loop.remove_writer)
+        )
         ready = loop.create_future()
         try:
             add(number, _finish, ready)

@@ -3,6 +3,7 @@
 The cluster keeps a lease for its time to live after the last answered request was *sent*. The
 client counts from that moment, so it gives a lease up before the cluster ends it.
 """
+
 from __future__ import annotations
 
 import asyncio
@@ -52,9 +53,13 @@ class AsyncLease:
     def check(self) -> None:
         """Raises LeaseLost unless it is held."""
         if not self.held:
-            raise LeaseLost({"code": "no_such_lease",
-                             "message": "the lease has ended, was not renewed in time, "
-                                        "has lost the key of its lock, or belongs to the parent process"})
+            raise LeaseLost(
+                {
+                    "code": "no_such_lease",
+                    "message": "the lease has ended, was not renewed in time, "
+                    "has lost the key of its lock, or belongs to the parent process",
+                }
+            )
 
     async def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until it is no longer held. False: it still is after `timeout` seconds."""
@@ -121,8 +126,7 @@ class AsyncLease:
 class AsyncLock(AsyncLease):
     """A lock, and the lease that holds it. `key` and the fencing `token` come with `acquire`."""
 
-    def __init__(self, caller: Caller, name: str, value: Data, ttl: float,
-                 wait: float | None, limit: int) -> None:
+    def __init__(self, caller: Caller, name: str, value: Data, ttl: float, wait: float | None, limit: int) -> None:
         super().__init__(caller, ttl)
         self.key, self.token, self._name, self._has_waited = "", 0, name, False
         self._interval = min(self._interval, _LOCK_RENEW_MAX_S)
@@ -132,8 +136,15 @@ class AsyncLock(AsyncLease):
     async def _obtain(self, begun: float) -> Response:
         while True:
             # Each poll renews the lease, so a process that hangs keeps its place for only one ttl.
-            request = Request("POST", "/locks/" + self._name, dict(self._query), self._body, keyed=True,
-                              wait=max(begun + self._wait - now(), 0), poll=min(POLL_S, self.ttl / _RENEWALS))
+            request = Request(
+                "POST",
+                "/locks/" + self._name,
+                dict(self._query),
+                self._body,
+                keyed=True,
+                wait=max(begun + self._wait - now(), 0),
+                poll=min(POLL_S, self.ttl / _RENEWALS),
+            )
             try:
                 response = await self._caller.send(request)
             except _INTERRUPTS:
@@ -156,6 +167,13 @@ class AsyncLock(AsyncLease):
 
     async def _withdraw(self, caller: Caller, waiting: Request) -> None:
         """A copy of the request that does not wait leaves the queue, or gets the lock."""
-        request = Request("POST", waiting.path, self._query | {"resume": waiting.query.get("resume")},
-                          self._body, keyed=True, key=waiting.sent_key, brief_key=True)
+        request = Request(
+            "POST",
+            waiting.path,
+            self._query | {"resume": waiting.query.get("resume")},
+            self._body,
+            keyed=True,
+            key=waiting.sent_key,
+            brief_key=True,
+        )
         await self._revoke(caller, (await caller.call(request))["lease"])

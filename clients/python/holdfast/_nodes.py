@@ -1,4 +1,5 @@
 """The nodes that a client knows: which one to ask next, and idle connections to them."""
+
 from __future__ import annotations
 
 import copy
@@ -38,12 +39,14 @@ class Endpoint(NamedTuple):
 
 def _parse(text: str, before: Endpoint) -> Endpoint | None:
     """Missing parts are those of `before`."""
-    match = re.fullmatch(r"(?:(https?)://)?(?:\[([\w:.%]+)\]|([\w.-]+))?(?::(\d{1,5}))?/?",
-                         ":" + text if text.isdigit() else text, re.ASCII)
+    match = re.fullmatch(
+        r"(?:(https?)://)?(?:\[([\w:.%]+)\]|([\w.-]+))?(?::(\d{1,5}))?/?",
+        ":" + text if text.isdigit() else text,
+        re.ASCII,
+    )
     if not text or match is None or int(match[4] or 0) > 65535:
         return None
-    return Endpoint(match[1] or before.scheme, match[2] or match[3] or before.host,
-                    int(match[4] or before.port))
+    return Endpoint(match[1] or before.scheme, match[2] or match[3] or before.host, int(match[4] or before.port))
 
 
 class Nodes:
@@ -58,8 +61,9 @@ class Nodes:
                 text = re.sub(r"[^/]*@", "...@", text)  # a password
                 raise ValueError(f"invalid endpoint {text!r}; an example is https://db1:8001")
             if private_only and not node.is_private:
-                raise ValueError(f"the token would go to {node.authority} unencrypted; "
-                                 "use https, or pass insecure_token=True")
+                raise ValueError(
+                    f"the token would go to {node.authority} unencrypted; use https, or pass insecure_token=True"
+                )
             self._all.append(before := node)
         self.current = self._all[0]
         self._given, self._private_only = len(self._all), private_only

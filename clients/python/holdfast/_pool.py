@@ -1,4 +1,5 @@
 """Limits how many requests are in progress, and so how many connections a burst of them opens."""
+
 from __future__ import annotations
 
 import collections
@@ -29,8 +30,13 @@ class Pool:
             while not admitted.is_set():
                 await admitted.wait_until(deadline)
                 if now() >= deadline:
-                    raise Unavailable({"code": "timeout", "hint": "send fewer at once, or raise the timeout",
-                                       "message": "the request timed out behind other requests of this client"})
+                    raise Unavailable(
+                        {
+                            "code": "timeout",
+                            "hint": "send fewer at once, or raise the timeout",
+                            "message": "the request timed out behind other requests of this client",
+                        }
+                    )
             return await work()
         finally:
             with self._mutex:

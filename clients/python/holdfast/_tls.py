@@ -1,4 +1,5 @@
 """TLS contexts that keep to the system's lowest version of TLS."""
+
 from __future__ import annotations
 
 import ssl
@@ -15,6 +16,7 @@ def _system_minimum() -> int:
     """
     try:
         import ctypes
+
         openssl = ctypes.CDLL(getattr(sys.modules["_ssl"], "__file__", None))
         method, new = openssl.TLS_client_method, openssl.SSL_CTX_new
         control, free = openssl.SSL_CTX_ctrl, openssl.SSL_CTX_free

@@ -1,4 +1,5 @@
 """What requests return, and how keys and values travel in JSON."""
+
 from __future__ import annotations
 
 import base64
@@ -104,6 +105,7 @@ class Item:
     `ttl` is the time left from `get`, the whole time to live from `list` and a stale `get`, and
     NaN in a transaction, whose results have only the lease.
     """
+
     key: str
     value: bytes
     revision: int
@@ -135,6 +137,7 @@ class Listing(list[Item]):
 @dataclass(frozen=True)
 class Event:
     """A key was put or deleted. The value of a deleted key is empty."""
+
     type: Literal["put", "delete"]
     key: str
     value: bytes
@@ -153,6 +156,7 @@ class Event:
 @dataclass(frozen=True)
 class PastChange:
     """A put or a delete in the history. The value of a deleted key is empty."""
+
     type: Literal["put", "delete"]
     key: str
     value: bytes
@@ -169,6 +173,7 @@ class PastChange:
 @dataclass(frozen=True)
 class Reverted:
     """What a revert did, or would do. `keys` has the first keys for each of the three actions."""
+
     revision: int
     to: int
     put: int
@@ -180,6 +185,7 @@ class Reverted:
 @dataclass(frozen=True)
 class Change:
     """All watched events of one revision; or, if `initial`, all keys that existed then."""
+
     revision: int
     events: list[Event]
     initial: bool = False
@@ -188,6 +194,7 @@ class Change:
 @dataclass(frozen=True)
 class Result:
     """Of one operation: `value` for add, get and pop (None: absent), `items` for list."""
+
     type: str
     key: str
     value: bytes | None
@@ -208,6 +215,7 @@ class Result:
 @dataclass(frozen=True)
 class TxnResult:
     """True if the comparisons held."""
+
     succeeded: bool
     revision: int
     results: list[Result]
@@ -218,8 +226,15 @@ class TxnResult:
 
 def read_item(json: Json) -> Item:
     ttl_ms = json.get("ttl_ms", json.get("lease_ttl_ms", math.nan))
-    return Item(read_key(json), _bytes(json, "value") or b"", json["revision"], json["create_revision"],
-                json["version"], ttl_ms / 1000 if "lease" in json else None, json.get("lease"))
+    return Item(
+        read_key(json),
+        _bytes(json, "value") or b"",
+        json["revision"],
+        json["create_revision"],
+        json["version"],
+        ttl_ms / 1000 if "lease" in json else None,
+        json.get("lease"),
+    )
 
 
 def read_prefixes(page: Json) -> list[str]:
@@ -228,30 +243,59 @@ def read_prefixes(page: Json) -> list[str]:
 
 
 def read_event(json: Json, revision: int) -> Event:
-    return Event(json["type"], read_key(json), _bytes(json, "value") or b"",
-                 json.get("revision", revision), json.get("create_revision", 0),
-                 json.get("version", 0), _bytes(json, "previous"), json.get("lease"),
-                 json.get("expired", False))
+    return Event(
+        json["type"],
+        read_key(json),
+        _bytes(json, "value") or b"",
+        json.get("revision", revision),
+        json.get("create_revision", 0),
+        json.get("version", 0),
+        _bytes(json, "previous"),
+        json.get("lease"),
+        json.get("expired", False),
+    )
 
 
 def read_past_change(json: Json) -> PastChange:
     time = datetime.fromisoformat(json["time"].replace("Z", "+00:00")) if "time" in json else None
-    return PastChange(json["type"], read_key(json), _bytes(json, "value") or b"", json["revision"],
-                      time, json.get("lease"), json.get("expired", False))
+    return PastChange(
+        json["type"],
+        read_key(json),
+        _bytes(json, "value") or b"",
+        json["revision"],
+        time,
+        json.get("lease"),
+        json.get("expired", False),
+    )
 
 
 def read_reverted(json: Json) -> Reverted:
-    return Reverted(json["revision"], json["to"], json["put"], json["deleted"], json["skipped"],
-                    [(key["action"], read_key(key)) for key in json["keys"]])
+    return Reverted(
+        json["revision"],
+        json["to"],
+        json["put"],
+        json["deleted"],
+        json["skipped"],
+        [(key["action"], read_key(key)) for key in json["keys"]],
+    )
 
 
 def _read_result(json: Json, revision: int) -> Result:
     items = Listing(map(read_item, json.get("kvs", ())), revision, json.get("more", False))
     items.prefixes = sorted(read_prefixes(json), key=to_bytes)
-    return Result(json["type"], read_key(json), _bytes(json, "value"), json.get("revision", 0),
-                  json.get("version", 0), json.get("deleted", 0), items, json.get("lease"),
-                  read_key(json, "claim") if "claim_revision" in json else "",
-                  json.get("claim_revision", 0), json["ttl_ms"] / 1000 if "ttl_ms" in json else None)
+    return Result(
+        json["type"],
+        read_key(json),
+        _bytes(json, "value"),
+        json.get("revision", 0),
+        json.get("version", 0),
+        json.get("deleted", 0),
+        items,
+        json.get("lease"),
+        read_key(json, "claim") if "claim_revision" in json else "",
+        json.get("claim_revision", 0),
+        json["ttl_ms"] / 1000 if "ttl_ms" in json else None,
+    )
 
 
 def read_txn(json: Json) -> TxnResult:

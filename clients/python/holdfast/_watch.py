@@ -1,4 +1,5 @@
 """A watch: whole revisions, once and in order, across broken connections and nodes."""
+
 from __future__ import annotations
 
 import json
@@ -16,8 +17,7 @@ _SILENT_HEARTBEATS = 3
 class AsyncWatch:
     """An iterator of `Change`. It begins when it is entered, or else with the first read."""
 
-    def __init__(self, caller: Caller, query: Json, from_revision: int | None, initial: bool,
-                 heartbeat: float) -> None:
+    def __init__(self, caller: Caller, query: Json, from_revision: int | None, initial: bool, heartbeat: float) -> None:
         self._caller, self._query = caller, query | {"heartbeat": duration(heartbeat)}
         self._from, self._initial = from_revision, initial
         self._timeline: str | None = None  # of `_from`; a rebuilt cluster has another
@@ -70,12 +70,10 @@ class AsyncWatch:
             response.connection.stream.close()
 
     async def _connect(self, deadline: float) -> None:
-        query = self._query | {"from_revision": self._from, "timeline": self._timeline,
-                               "initial": self._initial}
+        query = self._query | {"from_revision": self._from, "timeline": self._timeline, "initial": self._initial}
         timeout = min(self._caller.timeout, max(deadline - now(), 1)) if self._begun else None
         try:
-            self._response = await self._caller.send(
-                Request("GET", "/watch", query, streams=True, timeout=timeout))
+            self._response = await self._caller.send(Request("GET", "/watch", query, streams=True, timeout=timeout))
         except Unavailable:
             if not self._begun:
                 raise

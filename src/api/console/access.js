@@ -3,12 +3,14 @@
 import { isStale } from "./api.js";
 import { display, keyRange, member, prefixRange } from "./bytes.js";
 
-let permissions = [], areas = [];
+let permissions = [],
+  areas = [];
 
-export const ACCESS_NAMES = { "read": "read only", "write": "read and write", "write-only": "write only" };
+export const ACCESS_NAMES = { read: "read only", write: "read and write", "write-only": "write only" };
 
 export function parsePermission(permission) {
-  const [key, prefix, start, end] = ["key", "prefix", "start", "end"].map(name => member(permission, name)), { access } = permission;
+  const [key, prefix, start, end] = ["key", "prefix", "start", "end"].map(name => member(permission, name)),
+    { access } = permission;
   const range = key != null ? keyRange(key) : prefix != null ? prefixRange(prefix) : { start, end: end || null };
   const name = start != null ? `${display(start)} … ${display(end ?? "")}` : display(key ?? prefix) || "all keys";
   return { key, prefix, range, name, access, read: access !== "write-only", write: access !== "read" };
@@ -16,7 +18,9 @@ export function parsePermission(permission) {
 
 export function setPermissions(granted) {
   areas = granted.flatMap(permission => permission.admin ?? []);
-  permissions = granted.filter(permission => permission.access).map(parsePermission)
+  permissions = granted
+    .filter(permission => permission.access)
+    .map(parsePermission)
     .sort((a, b) => (a.range.start > b.range.start) - (a.range.start < b.range.start));
 }
 

@@ -7,8 +7,7 @@ const lenient = new TextDecoder("utf-8", { ignoreBOM: true }); // an exception f
 
 export function fromArray(array) {
   let bytes = "";
-  for (let at = 0; at < array.length; at += 8192)
-    bytes += String.fromCharCode(...array.subarray(at, at + 8192));
+  for (let at = 0; at < array.length; at += 8192) bytes += String.fromCharCode(...array.subarray(at, at + 8192));
   return bytes;
 }
 
@@ -40,10 +39,11 @@ export function member(object, name) {
 const escaped = bytes => Array.from(bytes, byte => `\\x${hex(byte)}`).join("");
 const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[^ -~]/g;
 
-export const display = key => key.replace(/\\(?=x[0-9a-f]{2})/gi, escaped).replace(SEQUENCE, bytes => {
-  const text = bytes.length > 1 && lenient.decode(toArray(bytes));
-  return !text || /[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\ufffd]/u.test(text) ? escaped(bytes) : text;
-});
+export const display = key =>
+  key.replace(/\\(?=x[0-9a-f]{2})/gi, escaped).replace(SEQUENCE, bytes => {
+    const text = bytes.length > 1 && lenient.decode(toArray(bytes));
+    return !text || /[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\ufffd]/u.test(text) ? escaped(bytes) : text;
+  });
 export const displayName = name => display(fromText(name)).replace(/^ | $| (?= )/g, escaped);
 
 const byteOf = (_, digits) => String.fromCharCode(parseInt(digits, 16));
@@ -56,19 +56,21 @@ const decode = text => fromText(text).replace(/%([0-9a-f]{2})/gi, byteOf);
 
 // The path of a token or a role.  A browser would resolve "." and "..", even if they are encoded.
 export function authPath(kind, name) {
-  if (name === "." || name === "..") throw new Error(`A browser cannot address this name. To delete it, run: holdfast ${kind} delete ${name}`);
+  if (name === "." || name === "..")
+    throw new Error(`A browser cannot address this name. To delete it, run: holdfast ${kind} delete ${name}`);
   return `auth/${kind}s/${encodeURIComponent(name)}`;
 }
 
 // Leaves out null, undefined and false.
 export function toQuery(parameters) {
   const given = Object.entries(parameters).filter(([, value]) => value != null && value !== false);
-  return given.map(([name, value], i) =>
-    `${i ? "&" : "?"}${name}${value === true ? "" : `=${encode(value)}`}`).join("");
+  return given
+    .map(([name, value], i) => `${i ? "&" : "?"}${name}${value === true ? "" : `=${encode(value)}`}`)
+    .join("");
 }
 
-export const parseQuery = query => Object.fromEntries(
-  Array.from(query.matchAll(/([^&=]+)=?([^&]*)/g), ([, name, value]) => [name, decode(value)]));
+export const parseQuery = query =>
+  Object.fromEntries(Array.from(query.matchAll(/([^&=]+)=?([^&]*)/g), ([, name, value]) => [name, decode(value)]));
 
 // ---- ranges: from `start` up to `end`, excluded; an end of null is no bound
 
@@ -86,7 +88,8 @@ export const folderOf = key => key.slice(0, key.lastIndexOf("/") + 1);
 export function hexLines(bytes, from, size, width = 16) {
   const lines = [];
   for (let at = from; at < Math.min(bytes.length, from + size); at += width) {
-    const row = bytes.slice(at, at + width), digits = Array.from(row, hex).join(" ");
+    const row = bytes.slice(at, at + width),
+      digits = Array.from(row, hex).join(" ");
     lines.push(`${at.toString(16).padStart(6, "0")}  ${digits.padEnd(3 * width)} ${row.replace(/[^ -~]/g, ".")}`);
   }
   return lines;

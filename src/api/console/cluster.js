@@ -10,34 +10,70 @@ const isSilent = member => member.health === "down";
 // ---- members
 
 function actions(member) {
-  const path = `cluster/members/${member.id}`, name = nameOf(member);
-  const offer = (yes, title, text, change, danger = false) => button(danger ? ".danger" : "", yes, async () => {
-    if (!await ask(title, text, { yes, danger })) return;
-    await change();
-    toast("The cluster was changed.");
-  }, name);
+  const path = `cluster/members/${member.id}`,
+    name = nameOf(member);
+  const offer = (yes, title, text, change, danger = false) =>
+    button(
+      danger ? ".danger" : "",
+      yes,
+      async () => {
+        if (!(await ask(title, text, { yes, danger }))) return;
+        await change();
+        toast("The cluster was changed.");
+      },
+      name,
+    );
   return [
-    member.role === "voter" && offer("Make leader", `Make ${name} the leader?`, "Writes pause for a moment.",
-      () => post("cluster/leader", { to: member.id })),
-    member.role === "learner" && offer("Make voter", `Give ${name} a vote?`, "It then counts towards the majority.",
-      () => send("POST", `${path}/promote`)),
-    offer("Remove", `Remove ${name} from the cluster?`, "It stops, and cannot return with its present data.",
-      () => send("DELETE", path), true),
+    member.role === "voter" &&
+      offer("Make leader", `Make ${name} the leader?`, "Writes pause for a moment.", () =>
+        post("cluster/leader", { to: member.id }),
+      ),
+    member.role === "learner" &&
+      offer("Make voter", `Give ${name} a vote?`, "It then counts towards the majority.", () =>
+        send("POST", `${path}/promote`),
+      ),
+    offer(
+      "Remove",
+      `Remove ${name} from the cluster?`,
+      "It stops, and cannot return with its present data.",
+      () => send("DELETE", path),
+      true,
+    ),
   ];
 }
 
 function memberRow(member, info) {
-  const silent = isSilent(member), contact = member.last_contact_ms;
-  return h("tr", { "data-id": member.id },
-    h("th", { scope: "row" }, h(`span.dot.${!member.health ? "unknown" : member.health === "ok" ? "good" : "bad"}`), nameOf(member),
-      member.self && h("span.faint", {}, " this node")),
-    h("td", { "data-label": "Role" }, badge(member.role === "leader" ? "accent" : "plain", member.role),
-      member.health && member.health !== "ok" && h("span.bad", {}, ` ${member.health}`)),
+  const silent = isSilent(member),
+    contact = member.last_contact_ms;
+  return h(
+    "tr",
+    { "data-id": member.id },
+    h(
+      "th",
+      { scope: "row" },
+      h(`span.dot.${!member.health ? "unknown" : member.health === "ok" ? "good" : "bad"}`),
+      nameOf(member),
+      member.self && h("span.faint", {}, " this node"),
+    ),
+    h(
+      "td",
+      { "data-label": "Role" },
+      badge(member.role === "leader" ? "accent" : "plain", member.role),
+      member.health && member.health !== "ok" && h("span.bad", {}, ` ${member.health}`),
+    ),
     h("td", { "data-label": "Address" }, h("span.mono", {}, member.http_addr ?? "–")),
-    h("td", { "data-label": "Lag" }, member.role === "witness" ? "–" : member.lag == null ? "unknown" : number(member.lag)),
-    h(silent ? "td.bad" : "td", { "data-label": "Last heard" },
-      !info.from_leader ? "unknown" : !silent ? "now" : contact == null ? "not yet" : `${duration(contact)} ago`),
-    h("td.actions", {}, mayAdminister("members") && actions(member)));
+    h(
+      "td",
+      { "data-label": "Lag" },
+      member.role === "witness" ? "–" : member.lag == null ? "unknown" : number(member.lag),
+    ),
+    h(
+      silent ? "td.bad" : "td",
+      { "data-label": "Last heard" },
+      !info.from_leader ? "unknown" : !silent ? "now" : contact == null ? "not yet" : `${duration(contact)} ago`,
+    ),
+    h("td.actions", {}, mayAdminister("members") && actions(member)),
+  );
 }
 
 function link(from, to) {
@@ -48,12 +84,42 @@ function link(from, to) {
 
 function showMembers(info) {
   const members = info.members.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }));
-  render($("members"), table(["Member", "Role", "Address", "Lag", "Last heard", "Actions.actions"],
-    members.map(member => memberRow(member, info))));
+  render(
+    $("members"),
+    table(
+      ["Member", "Role", "Address", "Lag", "Last heard", "Actions.actions"],
+      members.map(member => memberRow(member, info)),
+    ),
+  );
   $("links").parentElement.hidden = members.length < 2;
-  render($("links"), h("table", {},
-    h("thead", {}, h("tr", {}, ["From", ...members.map(to => `to ${nameOf(to)}`)].map(text => h("th", { scope: "col" }, text)))),
-    h("tbody", {}, members.map(from => h("tr", {}, h("th", { scope: "row" }, nameOf(from)), members.map(to => link(from, to)))))));
+  render(
+    $("links"),
+    h(
+      "table",
+      {},
+      h(
+        "thead",
+        {},
+        h(
+          "tr",
+          {},
+          ["From", ...members.map(to => `to ${nameOf(to)}`)].map(text => h("th", { scope: "col" }, text)),
+        ),
+      ),
+      h(
+        "tbody",
+        {},
+        members.map(from =>
+          h(
+            "tr",
+            {},
+            h("th", { scope: "row" }, nameOf(from)),
+            members.map(to => link(from, to)),
+          ),
+        ),
+      ),
+    ),
+  );
 }
 
 // ---- this node
@@ -65,21 +131,42 @@ async function backUp() {
 function showFigures(status, stats) {
   const { space } = status;
   render($("cluster-actions"), mayAdminister("backup") && button("", "Download a backup", backUp));
-  render($("figures"), facts({
-    "Keys": status.keys == null ? "–" : number(status.keys), "Revision": status.revision ?? "catching up",
-    "Data": size(space.data_bytes), "Connections": number(stats.connections.open),
-  }));
-  render($("space"), facts({
-    "Data": size(space.data_bytes), "History": size(space.history_bytes), "Reusable": size(space.reusable_bytes),
-    "Free": size(space.free_bytes), "Quota": space.quota_bytes ? size(space.quota_bytes) : "none",
-  }));
-  render($("node"), facts({
-    "Name": status.name, "Role": status.state, "Term": status.term, "Log": size(stats.log.used_bytes),
-    "History from": status.compacted_revision == null ? "–" : `revision ${status.compacted_revision || 1}`,
-    "Last backup": status.last_backup_at_ms ? `${duration(status.cluster_time_ms - status.last_backup_at_ms)} ago` : "none",
-    "In progress": status.progress.length ? status.progress.map(({ text }) => h("div", {}, text)) : null,
-    "Running for": duration(status.uptime_ms), "Version": status.version, "Cluster version": status.cluster_version,
-  }));
+  render(
+    $("figures"),
+    facts({
+      Keys: status.keys == null ? "–" : number(status.keys),
+      Revision: status.revision ?? "catching up",
+      Data: size(space.data_bytes),
+      Connections: number(stats.connections.open),
+    }),
+  );
+  render(
+    $("space"),
+    facts({
+      Data: size(space.data_bytes),
+      History: size(space.history_bytes),
+      Reusable: size(space.reusable_bytes),
+      Free: size(space.free_bytes),
+      Quota: space.quota_bytes ? size(space.quota_bytes) : "none",
+    }),
+  );
+  render(
+    $("node"),
+    facts({
+      Name: status.name,
+      Role: status.state,
+      Term: status.term,
+      Log: size(stats.log.used_bytes),
+      "History from": status.compacted_revision == null ? "–" : `revision ${status.compacted_revision || 1}`,
+      "Last backup": status.last_backup_at_ms
+        ? `${duration(status.cluster_time_ms - status.last_backup_at_ms)} ago`
+        : "none",
+      "In progress": status.progress.length ? status.progress.map(({ text }) => h("div", {}, text)) : null,
+      "Running for": duration(status.uptime_ms),
+      Version: status.version,
+      "Cluster version": status.cluster_version,
+    }),
+  );
 }
 
 // ---- alarms
@@ -101,29 +188,45 @@ const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "cl
 const alarmLine = (name, alarm) =>
   `Alarm on ${name}: ${alarm === "quota" ? "the quota is used up, so writes are refused" : alarm}. ${ADVICE[alarm] ?? "For figures and advice: holdfast doctor"}`;
 
-const lowSpaceLine = ({ name, space }) => space.low === "quota"
-  ? `The data is near the quota. ${ADVICE.quota}` : `Space is running low on ${name}. ${ADVICE.no_space}`;
+const lowSpaceLine = ({ name, space }) =>
+  space.low === "quota"
+    ? `The data is near the quota. ${ADVICE.quota}`
+    : `Space is running low on ${name}. ${ADVICE.no_space}`;
 
-const toleranceLine = info => (info.may_fail ? `${info.may_fail} more may fail`
-  : `The cluster may stop if ${info.must_not_fail.join(" or ") || "a voter"} fails`) + `: ${info.weaknesses.join(", ")}.`;
+const toleranceLine = info =>
+  (info.may_fail
+    ? `${info.may_fail} more may fail`
+    : `The cluster may stop if ${info.must_not_fail.join(" or ") || "a voter"} fails`) +
+  `: ${info.weaknesses.join(", ")}.`;
 
-const upgradeLine = info => `The upgrade to cluster version ${info.upgrade_to} is not finalized, so every node can still go back. ` +
-  (info.upgrade_waits_for.length ? `It waits for ${info.upgrade_waits_for.join(", ")}.` : "To finish: holdfast upgrade finalize");
+const upgradeLine = info =>
+  `The upgrade to cluster version ${info.upgrade_to} is not finalized, so every node can still go back. ` +
+  (info.upgrade_waits_for.length
+    ? `It waits for ${info.upgrade_waits_for.join(", ")}.`
+    : "To finish: holdfast upgrade finalize");
 
 export const troubles = (info, status) => [
-  ...status.space.cause ? [`${status.name} cannot store more: ${status.space.cause}; ${status.space.advice}.`] : [],
-  ...status.alarms.filter(alarm => alarm !== "no_space" || !(status.space.cause || status.alarms.includes("quota"))) // the quota raises both
+  ...(status.space.cause ? [`${status.name} cannot store more: ${status.space.cause}; ${status.space.advice}.`] : []),
+  ...status.alarms
+    .filter(alarm => alarm !== "no_space" || !(status.space.cause || status.alarms.includes("quota"))) // the quota raises both
     .map(alarm => alarmLine(status.name, alarm)),
-  ...status.space.low && !status.space.cause && !status.alarms.includes("no_space") ? [lowSpaceLine(status)] : [],
-  ...info.members.filter(member => !member.self).flatMap(member =>
-    (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
-  ...info.leader ? [] : ["The cluster has no leader: writes fail until more than half of the voters reach each other."],
-  ...status.waits_for ? [`${status.name} waits for ${status.waits_for}, which has writes that it lacks.`] : [],
-  ...status.fewer_copies_ms ? [`New writes have fewer copies: the witness has stood in for a node for ${duration(status.fewer_copies_ms)}. ` +
-    `Able to lead: ${status.can_lead.join(", ") || "none"}.`] : [],
+  ...(status.space.low && !status.space.cause && !status.alarms.includes("no_space") ? [lowSpaceLine(status)] : []),
+  ...info.members
+    .filter(member => !member.self)
+    .flatMap(member => (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
+  ...(info.leader
+    ? []
+    : ["The cluster has no leader: writes fail until more than half of the voters reach each other."]),
+  ...(status.waits_for ? [`${status.name} waits for ${status.waits_for}, which has writes that it lacks.`] : []),
+  ...(status.fewer_copies_ms
+    ? [
+        `New writes have fewer copies: the witness has stood in for a node for ${duration(status.fewer_copies_ms)}. ` +
+          `Able to lead: ${status.can_lead.join(", ") || "none"}.`,
+      ]
+    : []),
   ...info.members.filter(member => isSilent(member)).map(member => `${nameOf(member)} does not answer the leader.`),
-  ...info.upgrade_to ? [upgradeLine(info)] : [],
-  ...info.weaknesses.length ? [toleranceLine(info)] : [],
+  ...(info.upgrade_to ? [upgradeLine(info)] : []),
+  ...(info.weaknesses.length ? [toleranceLine(info)] : []),
 ];
 
 // Also called while another view is shown, so that the charts have a past.

@@ -3,8 +3,11 @@ import { display, folderOf, toQuery } from "./bytes.js";
 
 export const $ = id => document.getElementById(id);
 
-const nodes = children => children.flat(Infinity).filter(child => child != null && child !== false)
-  .map(child => child instanceof Node ? child : new Text(child));
+const nodes = children =>
+  children
+    .flat(Infinity)
+    .filter(child => child != null && child !== false)
+    .map(child => (child instanceof Node ? child : new Text(child)));
 
 function fill(made, { onclick = null, ...attributes }, children) {
   for (const [name, value] of Object.entries(attributes))
@@ -39,14 +42,17 @@ function patch(old, fresh) {
 // Gives `parent` these children, but keeps the elements that it has, and with them the focus, the
 // selection and the scroll position.  Elements with a data-id are matched by it, others by position.
 export function render(parent, ...children) {
-  const fresh = nodes(children), idOf = node => node.dataset?.id;
-  const wanted = new Set(fresh.map(idOf)), known = new Map();
+  const fresh = nodes(children),
+    idOf = node => node.dataset?.id;
+  const wanted = new Set(fresh.map(idOf)),
+    known = new Map();
   for (const old of [...parent.children].filter(old => idOf(old) !== undefined)) {
     if (wanted.has(idOf(old))) known.set(idOf(old), old);
     else old.remove();
   }
   fresh.forEach((node, i) => {
-    const here = parent.childNodes[i] ?? null, old = known.get(idOf(node)) ?? here;
+    const here = parent.childNodes[i] ?? null,
+      old = known.get(idOf(node)) ?? here;
     const reused = old?.nodeName === node.nodeName && idOf(old) === idOf(node);
     if (reused) patch(old, node);
     if (!reused && here && idOf(here) === undefined && idOf(node) === undefined) here.replaceWith(node);
@@ -82,21 +88,44 @@ export const failureNote = failure => h("p.note.faint", { role: "alert" }, failu
 const FOLDER_LINKS_MAX = 32;
 
 // Links to the last folders of a prefix.  A folder without a name, as in "/config", is shown as its slash.
-export const folderPath = (view, top, prefix) => [h("a", { href: address(view) }, top),
-  Array.from(folderOf(prefix).matchAll(/([^/]*)\//g)).slice(-FOLDER_LINKS_MAX).map(({ 1: name, index }) =>
-    [icon("chevron"), h("a", { href: address(view, { prefix: prefix.slice(0, index + name.length + 1) }) }, display(name) || "/")])];
+export const folderPath = (view, top, prefix) => [
+  h("a", { href: address(view) }, top),
+  Array.from(folderOf(prefix).matchAll(/([^/]*)\//g))
+    .slice(-FOLDER_LINKS_MAX)
+    .map(({ 1: name, index }) => [
+      icon("chevron"),
+      h("a", { href: address(view, { prefix: prefix.slice(0, index + name.length + 1) }) }, display(name) || "/"),
+    ]),
+];
 
 export const empty = (symbol, title, ...text) =>
   h("div.empty", {}, icon(symbol), h("p", {}, h("strong", {}, title)), h("p", {}, text));
 
 // A column is "Title" or "Title.class"; with the class "actions", only screen readers get the title.
-export const table = (columns, rows) => h("table", {},
-  h("thead", {}, h("tr", {}, columns.map(column => column.split(".")).map(([title, ...classes]) =>
-    h(["th", ...classes].join("."), { scope: "col" }, classes.includes("actions") ? unseen(title) : title)))),
-  h("tbody", {}, rows));
+export const table = (columns, rows) =>
+  h(
+    "table",
+    {},
+    h(
+      "thead",
+      {},
+      h(
+        "tr",
+        {},
+        columns
+          .map(column => column.split("."))
+          .map(([title, ...classes]) =>
+            h(["th", ...classes].join("."), { scope: "col" }, classes.includes("actions") ? unseen(title) : title),
+          ),
+      ),
+    ),
+    h("tbody", {}, rows),
+  );
 
-export const facts = entries => Object.entries(entries).filter(([, value]) => value != null)
-  .map(([name, value]) => h("div", { "data-id": name }, h("dt", {}, name), h("dd", {}, value)));
+export const facts = entries =>
+  Object.entries(entries)
+    .filter(([, value]) => value != null)
+    .map(([name, value]) => h("div", { "data-id": name }, h("dt", {}, name), h("dd", {}, value)));
 
 // ---- numbers and times
 
@@ -108,20 +137,31 @@ export function size(n) {
   return `${(n / 1024 ** step).toFixed(step ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][step]}`;
 }
 
-const UNITS = [[86400, "d"], [3600, "h"], [60, "min"], [1, "s"]];
+const UNITS = [
+  [86400, "d"],
+  [3600, "h"],
+  [60, "min"],
+  [1, "s"],
+];
 
 // In its two largest units.
 export function duration(ms) {
-  const seconds = Math.max(0, Math.round(ms / 1000)), at = UNITS.findIndex(([unit]) => seconds >= unit);
+  const seconds = Math.max(0, Math.round(ms / 1000)),
+    at = UNITS.findIndex(([unit]) => seconds >= unit);
   if (at < 0) return "0 s";
-  const [unit, name] = UNITS[at], rest = at < 3 && Math.floor(seconds % unit / UNITS[at + 1][0]);
+  const [unit, name] = UNITS[at],
+    rest = at < 3 && Math.floor((seconds % unit) / UNITS[at + 1][0]);
   return `${Math.floor(seconds / unit)} ${name}${rest ? ` ${rest} ${UNITS[at + 1][1]}` : ""}`;
 }
 
 export function time(text) {
-  const date = new Date(text), today = date.toDateString() === new Date().toDateString();
-  return h("time", { datetime: text, title: text },
-    date.toLocaleString("en-GB", { dateStyle: today ? undefined : "medium", timeStyle: "medium" }));
+  const date = new Date(text),
+    today = date.toDateString() === new Date().toDateString();
+  return h(
+    "time",
+    { datetime: text, title: text },
+    date.toLocaleString("en-GB", { dateStyle: today ? undefined : "medium", timeStyle: "medium" }),
+  );
 }
 
 // Counts down to a value of Date.now().
@@ -136,7 +176,7 @@ setInterval(() => {
 
 // The close event comes a frame late, and must not answer the next question.  So they take turns.
 let lastAnswer = Promise.resolve();
-export const ask = (...question) => lastAnswer = lastAnswer.then(() => showQuestion(...question));
+export const ask = (...question) => (lastAnswer = lastAnswer.then(() => showQuestion(...question)));
 
 // Without `yes`, the dialog only informs.
 function showQuestion(title, text, { yes, danger = false } = {}) {
@@ -144,11 +184,16 @@ function showQuestion(title, text, { yes, danger = false } = {}) {
   render($("question-title"), title);
   render($("question-text"), text);
   render($("question-no"), yes ? "Cancel" : "Close");
-  Object.assign($("question-yes"), { textContent: yes ?? "", hidden: !yes, className: danger ? "destructive" : "primary" });
+  Object.assign($("question-yes"), {
+    textContent: yes ?? "",
+    hidden: !yes,
+    className: danger ? "destructive" : "primary",
+  });
   dialog.returnValue = "";
   dialog.showModal();
   return new Promise(resolve =>
-    dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }));
+    dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }),
+  );
 }
 
 let toastTimer = 0;
@@ -160,21 +205,30 @@ export function toast(text) {
 }
 
 // A button that runs an action, once at a time, and shows why it failed.
-export const button = (selector, text, action, label) => h(`button${selector}`, {
-  type: "button",
-  "aria-label": label && `${text}: ${label}`,
-  async onclick() {
-    if (this.busy) return;
-    this.busy = true;
-    try {
-      await action();
-    } catch (failure) {
-      ask("That did not work", failure.code === "condition_failed"
-        ? "Another client made a change meanwhile, so nothing was done. Look at it, then try again." : failure.message);
-    }
-    this.busy = false;
-  },
-}, text);
+export const button = (selector, text, action, label) =>
+  h(
+    `button${selector}`,
+    {
+      type: "button",
+      "aria-label": label && `${text}: ${label}`,
+      async onclick() {
+        if (this.busy) return;
+        this.busy = true;
+        try {
+          await action();
+        } catch (failure) {
+          ask(
+            "That did not work",
+            failure.code === "condition_failed"
+              ? "Another client made a change meanwhile, so nothing was done. Look at it, then try again."
+              : failure.message,
+          );
+        }
+        this.busy = false;
+      },
+    },
+    text,
+  );
 
 export function download(blob, name) {
   const link = h("a", { href: URL.createObjectURL(blob), download: name });

@@ -2,11 +2,28 @@
 import { may, mayChange } from "./access.js";
 import { absent, get, live, send } from "./api.js";
 import { display, hexLines, keyRange, member, toArray, toText } from "./bytes.js";
-import { $, ask, badge, button, countdown, download, empty, facts, failureNote, h, icon, leaseLink, render, size, toast } from "./dom.js";
+import {
+  $,
+  ask,
+  badge,
+  button,
+  countdown,
+  download,
+  empty,
+  facts,
+  failureNote,
+  h,
+  icon,
+  leaseLink,
+  render,
+  size,
+  toast,
+} from "./dom.js";
 import { editKey } from "./editor.js";
 import { KeyHistory } from "./history.js";
 
-const TEXT_SHOWN = 32 * 1024, BYTES_SHOWN = 1024;
+const TEXT_SHOWN = 32 * 1024,
+  BYTES_SHOWN = 1024;
 
 let formatsJson = false; // the user's choice, for all keys
 
@@ -18,8 +35,9 @@ function formatJson(text) {
   } catch {
     return null;
   }
-  let result = "", depth = 0;
-  const newLine = change => `\n${"  ".repeat(depth += change)}`;
+  let result = "",
+    depth = 0;
+  const newLine = change => `\n${"  ".repeat((depth += change))}`;
   for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\}|\[\]|\S/g)) {
     if (token === "{" || token === "[") result += token + newLine(1);
     else if (token === "}" || token === "]") result += newLine(-1) + token;
@@ -33,46 +51,72 @@ function preview(value, text) {
   const isCut = text === null ? value.length > BYTES_SHOWN : text.length > TEXT_SHOWN;
   const width = $("key").clientWidth < 660 ? 8 : 16;
   return [
-    value === "" ? h("p.faint", {}, "The value is empty.")
-      : h(text === null ? "pre.hex" : "pre", { id: "value", tabindex: 0, role: "group", "aria-label": "Value" },
-        text?.slice(0, TEXT_SHOWN) ?? hexLines(value, 0, BYTES_SHOWN, width).join("\n")),
+    value === ""
+      ? h("p.faint", {}, "The value is empty.")
+      : h(
+          text === null ? "pre.hex" : "pre",
+          { id: "value", tabindex: 0, role: "group", "aria-label": "Value" },
+          text?.slice(0, TEXT_SHOWN) ?? hexLines(value, 0, BYTES_SHOWN, width).join("\n"),
+        ),
     isCut && h("p.faint", {}, `This is the beginning of ${size(value.length)}. Download the value to see all of it.`),
   ];
 }
 
 async function remove(key, item) {
-  const question = [h("span.mono", {}, display(key)),
-    item.lease ? " has a lease, so it cannot be restored afterwards." : " can be restored for as long as its history is kept."];
-  if (!await ask("Delete this key?", question, { yes: "Delete", danger: true })) return;
+  const question = [
+    h("span.mono", {}, display(key)),
+    item.lease
+      ? " has a lease, so it cannot be restored afterwards."
+      : " can be restored for as long as its history is kept.",
+  ];
+  if (!(await ask("Delete this key?", question, { yes: "Delete", danger: true }))) return;
   $("key-title").focus(); // the button is about to disappear
   await send("DELETE", "kv", { key, if_revision: item.revision });
   toast("The key was deleted.");
 }
 
 function details(key, item, readAt = Date.now()) {
-  const value = member(item, "value"), writable = mayChange(keyRange(key));
-  const text = toText(value), json = formatJson(text);
-  const toggle = () => (formatsJson = !formatsJson, render($("key-details"), details(key, item, readAt)));
+  const value = member(item, "value"),
+    writable = mayChange(keyRange(key));
+  const text = toText(value),
+    json = formatJson(text);
+  const toggle = () => ((formatsJson = !formatsJson), render($("key-details"), details(key, item, readAt)));
   return [
-    h("dl.facts", {}, facts({
-      "Size": size(value.length), "Version": item.version, "Revision": item.revision, "Created": `revision ${item.create_revision}`,
-      "Expires": !item.lease ? "never" : item.ttl_ms == null ? "unknown" : ["in ", countdown(readAt + item.ttl_ms)],
-      "Lease": item.lease && leaseLink(item.lease),
-    })),
-    h("div.bar", {}, h("h3", {}, "Value ", item.value_b64 != null && badge("plain", "binary")),
+    h(
+      "dl.facts",
+      {},
+      facts({
+        Size: size(value.length),
+        Version: item.version,
+        Revision: item.revision,
+        Created: `revision ${item.create_revision}`,
+        Expires: !item.lease ? "never" : item.ttl_ms == null ? "unknown" : ["in ", countdown(readAt + item.ttl_ms)],
+        Lease: item.lease && leaseLink(item.lease),
+      }),
+    ),
+    h(
+      "div.bar",
+      {},
+      h("h3", {}, "Value ", item.value_b64 != null && badge("plain", "binary")),
       json && h("button", { type: "button", "aria-pressed": String(formatsJson), onclick: toggle }, "Format JSON"),
       button("", "Download", () => download(new Blob([toArray(value)]), display(key).split("/").pop() || "value")),
-      writable && [button("", "Edit", () => editKey(key, item)), button(".danger", "Delete", () => remove(key, item))]),
-    preview(value, formatsJson && json || text),
+      writable && [button("", "Edit", () => editKey(key, item)), button(".danger", "Delete", () => remove(key, item))],
+    ),
+    preview(value, (formatsJson && json) || text),
   ];
 }
 
 // `back`: the address of the list without this key.
 export function showKey(key, back, signal) {
-  const range = keyRange(key), history = new KeyHistory(key, signal);
-  const heading = state => render($("key-heading"),
-    h("h2.mono", { id: "key-title", tabindex: -1 }, display(key)), state,
-    h("a.button.quiet", { href: back, "aria-label": "Close this key" }, icon("close")));
+  const range = keyRange(key),
+    history = new KeyHistory(key, signal);
+  const heading = state =>
+    render(
+      $("key-heading"),
+      h("h2.mono", { id: "key-title", tabindex: -1 }, display(key)),
+      state,
+      h("a.button.quiet", { href: back, "aria-label": "Close this key" }, icon("close")),
+    );
   heading();
   render($("key-details"));
   render($("history"));
@@ -81,17 +125,37 @@ export function showKey(key, back, signal) {
     render($("key-details"), empty("lock", "No access", "Your token may not read this key."));
     return;
   }
-  live(signal, async () => {
-    const revision = await history.load();
-    const item = await get("kv", { key, revision }, signal).catch(absent);
-    signal.throwIfAborted();
-    const wasDeleted = !item && history.changes.length > 0;
-    heading(wasDeleted && badge("bad", "deleted"));
-    render($("key-details"), item ? details(key, item) : h("div.bar", {},
-      h("p", {}, wasDeleted ? "This key was deleted." : "This key does not exist, and it is not in the history."),
-      history.restoreButton(1, ".primary", "Restore")));
-    history.show();
-    // A keepalive is not a change, so no watch reports it.
-    return { range: { key }, revision, pollMs: item?.lease && Math.min(10e3, Math.max(1000, (item.ttl_ms ?? 0) / 3)) };
-  }, failure => render($("key-details"), failureNote(failure)));
+  live(
+    signal,
+    async () => {
+      const revision = await history.load();
+      const item = await get("kv", { key, revision }, signal).catch(absent);
+      signal.throwIfAborted();
+      const wasDeleted = !item && history.changes.length > 0;
+      heading(wasDeleted && badge("bad", "deleted"));
+      render(
+        $("key-details"),
+        item
+          ? details(key, item)
+          : h(
+              "div.bar",
+              {},
+              h(
+                "p",
+                {},
+                wasDeleted ? "This key was deleted." : "This key does not exist, and it is not in the history.",
+              ),
+              history.restoreButton(1, ".primary", "Restore"),
+            ),
+      );
+      history.show();
+      // A keepalive is not a change, so no watch reports it.
+      return {
+        range: { key },
+        revision,
+        pollMs: item?.lease && Math.min(10e3, Math.max(1000, (item.ttl_ms ?? 0) / 3)),
+      };
+    },
+    failure => render($("key-details"), failureNote(failure)),
+  );
 }

@@ -2,7 +2,21 @@
 import { ACCESS_NAMES, allowedParts, may, ownPermissions } from "./access.js";
 import { get, live } from "./api.js";
 import { display, folderOf, fromText, keyRange, member, parseKey, prefixRange } from "./bytes.js";
-import { $, address, badge, counted, empty, failureNote, folderPath, h, icon, render, size, table, unseen } from "./dom.js";
+import {
+  $,
+  address,
+  badge,
+  counted,
+  empty,
+  failureNote,
+  folderPath,
+  h,
+  icon,
+  render,
+  size,
+  table,
+  unseen,
+} from "./dom.js";
 import { newKey } from "./editor.js";
 import { showDeleted } from "./history.js";
 import { showKey } from "./key_details.js";
@@ -11,24 +25,46 @@ import { showMatches } from "./search.js";
 const PAGE = 100;
 
 const countKeys = async (prefix, signal) =>
-  (await Promise.all(allowedParts("read", prefixRange(prefix)).map(part => get("kv", { ...part, count_only: true }, signal))))
-    .reduce((sum, { count }) => sum + count, 0);
+  (
+    await Promise.all(
+      allowedParts("read", prefixRange(prefix)).map(part => get("kv", { ...part, count_only: true }, signal)),
+    )
+  ).reduce((sum, { count }) => sum + count, 0);
 
 // The page that begins at `from`, or ends in front of `before`.
 async function readPage({ prefix, from, before }, signal) {
-  const whole = prefixRange(prefix), descending = before !== undefined, found = [];
-  const inside = key => key?.startsWith(prefix) ? key : undefined;
+  const whole = prefixRange(prefix),
+    descending = before !== undefined,
+    found = [];
+  const inside = key => (key?.startsWith(prefix) ? key : undefined);
   const range = { start: inside(from) ?? whole.start, end: inside(before) ?? whole.end };
-  const query = { ...range, prefix, delimiter: "/", order: descending ? "desc" : null, keys_only: true, limit: PAGE + 1 };
+  const query = {
+    ...range,
+    prefix,
+    delimiter: "/",
+    order: descending ? "desc" : null,
+    keys_only: true,
+    limit: PAGE + 1,
+  };
   let page = { more: allowedParts("read", range).length > 0 };
   while (page.more && found.length <= PAGE) {
     page = await get("kv", { ...query, cursor: page.cursor }, signal);
     const folders = [...page.prefixes.map(fromText), ...(page.prefixes_b64 ?? []).map(text => atob(text))];
-    found.push(...page.kvs.map(item => ({ ...item, path: member(item, "key") })), ...folders.map(path => ({ path, isFolder: true })));
+    found.push(
+      ...page.kvs.map(item => ({ ...item, path: member(item, "key") })),
+      ...folders.map(path => ({ path, isFolder: true })),
+    );
   }
-  found.sort((a, b) => (a.path < b.path) === descending ? 1 : -1);
-  const entries = found.slice(0, PAGE), beyond = found[PAGE]?.path;
-  await Promise.all(entries.filter(entry => entry.isFolder).map(async entry => { entry.keys = await countKeys(entry.path, signal); }));
+  found.sort((a, b) => (a.path < b.path === descending ? 1 : -1));
+  const entries = found.slice(0, PAGE),
+    beyond = found[PAGE]?.path;
+  await Promise.all(
+    entries
+      .filter(entry => entry.isFolder)
+      .map(async entry => {
+        entry.keys = await countKeys(entry.path, signal);
+      }),
+  );
   if (descending) entries.reverse();
   return {
     entries,
@@ -43,55 +79,110 @@ const isSelected = key => key === selected;
 
 function row(entry, place, changedAfter) {
   const name = display(entry.path.slice(folderOf(place.prefix).length)) || "(the folder's own key)";
-  const href = address("keys", entry.isFolder ? { prefix: entry.path } : { ...place, prefix: place.prefix || null, key: entry.path });
-  const link = h("a.entry", { href, title: name, "aria-current": isSelected(entry.path) && "true" },
-    icon(entry.isFolder ? "folder" : "key"), h("span.mono", {}, name),
-    entry.lease && badge("warn", icon("clock"), "TTL", unseen(": this key expires")));
-  return h("tr", { "data-id": entry.path, class: entry.revision > changedAfter && "changed" }, h("td", {}, link),
+  const href = address(
+    "keys",
+    entry.isFolder ? { prefix: entry.path } : { ...place, prefix: place.prefix || null, key: entry.path },
+  );
+  const link = h(
+    "a.entry",
+    { href, title: name, "aria-current": isSelected(entry.path) && "true" },
+    icon(entry.isFolder ? "folder" : "key"),
+    h("span.mono", {}, name),
+    entry.lease && badge("warn", icon("clock"), "TTL", unseen(": this key expires")),
+  );
+  return h(
+    "tr",
+    { "data-id": entry.path, class: entry.revision > changedAfter && "changed" },
+    h("td", {}, link),
     h("td.number", {}, entry.isFolder ? counted(entry.keys, "key") : size(entry.value_size)),
-    h("td.number.wide", {}, entry.version), h("td.number.wide", {}, entry.revision));
+    h("td.number.wide", {}, entry.version),
+    h("td.number.wide", {}, entry.revision),
+  );
 }
 
 function nothing({ prefix, find }, parts) {
-  if (find) return h("p.note.faint", {}, parts.length > 0 ? "No key" : "No key that you may read", " begins with ", h("span.mono", {}, display(prefix)), ".");
+  if (find)
+    return h(
+      "p.note.faint",
+      {},
+      parts.length > 0 ? "No key" : "No key that you may read",
+      " begins with ",
+      h("span.mono", {}, display(prefix)),
+      ".",
+    );
   if (parts.length === 0) return empty("lock", "No access", "Your token may not read keys here.");
-  return empty("key", "No keys", prefix ? ["No key begins with ", h("span.mono", {}, display(prefix)), "."]
-    : "Keys appear here as soon as they are written.");
+  return empty(
+    "key",
+    "No keys",
+    prefix
+      ? ["No key begins with ", h("span.mono", {}, display(prefix)), "."]
+      : "Keys appear here as soon as they are written.",
+  );
 }
 
 function showList(place, signal) {
   const parts = allowedParts("read", prefixRange(place.prefix));
   const turn = (text, to) => h("a.button", { href: address("keys", { prefix: place.prefix || null, ...to }) }, text);
   let seen = Infinity;
-  live(signal, async () => {
-    const page = await readPage(place, signal), changedAfter = seen;
-    const count = await countKeys(place.prefix, signal);
-    signal.throwIfAborted();
-    seen = page.revision;
-    render($("list"), page.entries.length === 0 ? nothing(place, parts)
-      : table(["Name", "Size.number", "Version.number.wide", "Revision.number.wide"],
-        page.entries.map(entry => row(entry, place, changedAfter))));
-    render($("count"), !(place.find && page.entries.length === 0) && counted(count, "key"));
-    render($("pages"), page.previous && turn("Previous", { before: page.previous }), page.next && turn("Next", { from: page.next }));
-    return parts.length === 1 && page.revision ? { range: parts[0], revision: page.revision } : {};
-  }, failure => render($("list"), failureNote(failure)));
+  live(
+    signal,
+    async () => {
+      const page = await readPage(place, signal),
+        changedAfter = seen;
+      const count = await countKeys(place.prefix, signal);
+      signal.throwIfAborted();
+      seen = page.revision;
+      render(
+        $("list"),
+        page.entries.length === 0
+          ? nothing(place, parts)
+          : table(
+              ["Name", "Size.number", "Version.number.wide", "Revision.number.wide"],
+              page.entries.map(entry => row(entry, place, changedAfter)),
+            ),
+      );
+      render($("count"), !(place.find && page.entries.length === 0) && counted(count, "key"));
+      render(
+        $("pages"),
+        page.previous && turn("Previous", { before: page.previous }),
+        page.next && turn("Next", { from: page.next }),
+      );
+      return parts.length === 1 && page.revision ? { range: parts[0], revision: page.revision } : {};
+    },
+    failure => render($("list"), failureNote(failure)),
+  );
 }
 
 // ---- around the list
 
 function showPath(view, prefix) {
   render($("path"), folderPath(view, "All keys", prefix));
-  render($("tabs"), [["keys", "Current"], ["deleted", "Deleted"]].map(([name, text]) =>
-    h("a", { href: address(name, { prefix: prefix || null }), "aria-current": name === view && "true" }, text)));
+  render(
+    $("tabs"),
+    [
+      ["keys", "Current"],
+      ["deleted", "Deleted"],
+    ].map(([name, text]) =>
+      h("a", { href: address(name, { prefix: prefix || null }), "aria-current": name === view && "true" }, text),
+    ),
+  );
 }
 
 function showPermissions() {
   const limited = !may("read", prefixRange(""));
-  render($("permissions"), limited && ownPermissions().map(({ key, prefix, range, name, access }) => {
-    const to = key != null ? { prefix: folderOf(key) || null, key } : prefix != null ? { prefix } : { from: range.start };
-    return h("li", {}, h("a", { href: address("keys", to) }, h("span.mono", {}, name),
-      h("span.faint", {}, ACCESS_NAMES[access])));
-  }));
+  render(
+    $("permissions"),
+    limited &&
+      ownPermissions().map(({ key, prefix, range, name, access }) => {
+        const to =
+          key != null ? { prefix: folderOf(key) || null, key } : prefix != null ? { prefix } : { from: range.start };
+        return h(
+          "li",
+          {},
+          h("a", { href: address("keys", to) }, h("span.mono", {}, name), h("span.faint", {}, ACCESS_NAMES[access])),
+        );
+      }),
+  );
   $("permissions").hidden = !limited;
 }
 
@@ -100,7 +191,8 @@ let timer = 0;
 // Typing narrows the list, and finds the text inside other keys, or the keys that match it if it has a star.
 // Enter also opens the key of that name, if there is or was one.
 function connectSearch(view) {
-  const input = $("find-key"), search = text => text ? { prefix: text, find: view === "keys" } : {};
+  const input = $("find-key"),
+    search = text => (text ? { prefix: text, find: view === "keys" } : {});
   input.oninput = () => {
     clearTimeout(timer);
     timer = setTimeout(() => {
@@ -110,8 +202,14 @@ function connectSearch(view) {
   $("find").onsubmit = async event => {
     event.preventDefault();
     clearTimeout(timer);
-    const key = parseKey(input.value), isKey = key !== "" && !key.endsWith("/") && may("read", keyRange(key));
-    const exists = isKey && await get("history", { key, limit: 1, keys_only: true }).then(({ count }) => count > 0, () => false);
+    const key = parseKey(input.value),
+      isKey = key !== "" && !key.endsWith("/") && may("read", keyRange(key));
+    const exists =
+      isKey &&
+      (await get("history", { key, limit: 1, keys_only: true }).then(
+        ({ count }) => count > 0,
+        () => false,
+      ));
     location.hash = address(view, exists ? { prefix: folderOf(key) || null, key } : search(key));
     if (exists) input.blur();
   };
@@ -126,8 +224,10 @@ export function leaveKeys() {
 
 // `view` is "keys" or "deleted".
 export function showKeys(view, { prefix = "", from, before, find, key }, signal) {
-  const place = { prefix, from, before, find: find !== undefined && prefix !== "" }, here = address(view, { ...place, prefix: prefix || null });
-  const closed = selected, isTyping = document.activeElement === $("find-key");
+  const place = { prefix, from, before, find: find !== undefined && prefix !== "" },
+    here = address(view, { ...place, prefix: prefix || null });
+  const closed = selected,
+    isTyping = document.activeElement === $("find-key");
   selected = key || undefined;
   if (list?.id !== here) {
     leaveKeys();

@@ -5,14 +5,15 @@ import { get } from "./api.js";
 import { display, folderOf, member, prefixRange } from "./bytes.js";
 import { $, address, button, counted, failureNote, h, icon, render } from "./dom.js";
 
-const STEP_KEYS = 50_000, STEP_MATCHES = 100;
+const STEP_KEYS = 50_000,
+  STEP_MATCHES = 100;
 
 // The prefix that all keys have which match `pattern`.
 export const literalStart = pattern => pattern.match(/^[^*\\]*/)[0];
 
 // The pattern for a text in the search field, or undefined if the text has no star.
 // A pattern that ends in "/" names folders, so it finds the keys in them.
-export const patternOf = typed => !typed.includes("*") ? undefined : typed.endsWith("/") ? `${typed}**` : typed;
+export const patternOf = typed => (!typed.includes("*") ? undefined : typed.endsWith("/") ? `${typed}**` : typed);
 
 // `match` is a pattern, or undefined for all keys.
 async function* readableKeys(match, signal) {
@@ -28,8 +29,12 @@ async function* readableKeys(match, signal) {
 // Null unless the name matches.  The search field begins with the open folder, so the rest of the
 // text may be anywhere below that: "/config/pool" finds "/config/db/pool".
 function highlight(name, text) {
-  const folder = folderOf(text.slice(0, -1)), word = text.slice(folder.length), lower = name.toLowerCase();
-  const from = lower.indexOf(folder), at = lower.indexOf(word, from + folder.length), end = at + word.length;
+  const folder = folderOf(text.slice(0, -1)),
+    word = text.slice(folder.length),
+    lower = name.toLowerCase();
+  const from = lower.indexOf(folder),
+    at = lower.indexOf(word, from + folder.length),
+    end = at + word.length;
   return from < 0 || at < 0 ? null : [name.slice(0, at), h("mark", {}, name.slice(at, end)), name.slice(end)];
 }
 
@@ -40,7 +45,7 @@ function textSearch(typed, signal) {
   return {
     title: "Elsewhere in the name",
     keys: readableKeys(undefined, signal),
-    label: key => key.startsWith(typed) ? null : highlight(display(key), text),
+    label: key => (key.startsWith(typed) ? null : highlight(display(key), text)),
     summary: (found, searched, more) => `${found} of ${more ? "the first " : ""}${counted(searched, "key")}`,
   };
 }
@@ -56,19 +61,32 @@ export function showMatches(place, signal, isSelected) {
   const { title, keys, label, summary } = (patternOf(place.prefix) ? patternSearch : textSearch)(place.prefix, signal);
   const matches = [];
   let searched = 0;
-  const entry = key => h("li", { "data-id": key },
-    h("a.entry", { href: address("keys", { ...place, key }), title: display(key), "aria-current": isSelected(key) && "true" },
-      icon("key"), h("span.mono", {}, label(key))));
-  const show = (...state) => signal.aborted || render($("matches"),
-    h("div.bar", {}, h("span", {}, title), state), h("ul.deletion", {}, matches.map(entry)));
+  const entry = key =>
+    h(
+      "li",
+      { "data-id": key },
+      h(
+        "a.entry",
+        { href: address("keys", { ...place, key }), title: display(key), "aria-current": isSelected(key) && "true" },
+        icon("key"),
+        h("span.mono", {}, label(key)),
+      ),
+    );
+  const show = (...state) =>
+    signal.aborted ||
+    render($("matches"), h("div.bar", {}, h("span", {}, title), state), h("ul.deletion", {}, matches.map(entry)));
 
   async function step() {
-    const searchedMax = searched + STEP_KEYS, matchesMax = matches.length + STEP_MATCHES;
+    const searchedMax = searched + STEP_KEYS,
+      matchesMax = matches.length + STEP_MATCHES;
     let key;
     try {
       for (; searched < searchedMax && matches.length < matchesMax && (key = (await keys.next()).value); searched++)
         if (label(key)) matches.push(key);
-      show(h("span.faint", {}, summary(matches.length, searched, key !== undefined)), key && button("", "Search further", step));
+      show(
+        h("span.faint", {}, summary(matches.length, searched, key !== undefined)),
+        key && button("", "Search further", step),
+      );
     } catch (failure) {
       show(failureNote(failure));
     }

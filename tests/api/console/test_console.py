@@ -2,6 +2,7 @@
 """The web console, used in a real browser with the keyboard alone.  HOLDFAST_PICTURES=DIR keeps
 screenshots of it.  HOLDFAST_CONSOLE_KEYS: how many keys the large folder has; from a
 million, the large value has 1 MiB."""
+
 import json
 import os
 import tempfile
@@ -36,7 +37,8 @@ return import("./ui/diff.js").then(({ compareLines }) => {
         : Math.max(common(a.slice(1), b), common(a, b.slice(1)));
     return Array.from({ length: 500 }, () => [lines(), lines()]).filter(([a, b]) => {
         const rows = compareLines(a, b), without = sign => rows.filter(row => row.sign !== sign).map(row => row.text);
-        return `${without("+")}` !== `${a}` || `${without("-")}` !== `${b}` || rows.length !== a.length + b.length - common(a, b);
+        return `${without("+")}` !== `${a}` || `${without("-")}` !== `${b}` ||
+            rows.length !== a.length + b.length - common(a, b);
     });
 });
 """
@@ -44,11 +46,13 @@ return import("./ui/diff.js").then(({ compareLines }) => {
 LOST_KEYS = r"""
 return import("./ui/bytes.js").then(({ display, parseKey, parseQuery, toQuery }) => {
     let state = 1;
-    const parts = ["\\", "x", "41", "\\x41", "%41", "&", "=", "+", " ", "#", "\0", "\n", "\xff", "\xc3", "\xbc", "\xef\xbb\xbf",
+    const parts = ["\\", "x", "41", "\\x41", "%41", "&", "=", "+", " ", "#", "\0", "\n", "\xff", "\xc3",
+        "\xbc", "\xef\xbb\xbf",
                    "\xe2\x80\xae", "\xf0\x9f\x98\x80", "\xed\xa0\x80", "\xcd\x8f", "\xe3\x85\xa4", "\xef\xbf\xbd"];
     const part = () => parts[(state = state * 48271 % 2147483647) % parts.length];
     return Array.from({ length: 2000 }, () => part() + part() + part() + part()).filter(key =>
-        parseKey(display(key)) !== key || /[\p{C}\p{DI}]/u.test(display(key)) || parseQuery(toQuery({ key }).slice(1)).key !== key);
+        parseKey(display(key)) !== key || /[\p{C}\p{DI}]/u.test(display(key)) ||
+            parseQuery(toQuery({ key }).slice(1)).key !== key);
 });
 """
 # Asks a question at the moment when another is closed.  Returns the answer that it gets from "Yes".
@@ -85,8 +89,14 @@ class Page(unittest.TestCase):
     def tearDown(self):
         browser.open("about:blank")
         # A failed request is no fault of the page; an exception or a breach of its policy is.
-        self.assertEqual([line for line in browser.console_messages()
-                          if "Failed to load resource" not in line and "net::ERR" not in line], [])
+        self.assertEqual(
+            [
+                line
+                for line in browser.console_messages()
+                if "Failed to load resource" not in line and "net::ERR" not in line
+            ],
+            [],
+        )
 
     def until(self, what, read, is_right):
         last = [None]
@@ -94,21 +104,27 @@ class Page(unittest.TestCase):
         def check():
             last[0] = read()
             return is_right(last[0])
+
         try:
             wait_for(what, check, every=0.1)
         except AssertionError as error:
             raise AssertionError(f"{error}; it is {last[0]!r:.2000}") from None
 
     def see(self, selector, *texts):
-        self.until(f"{selector} shows {texts}", lambda: browser.text(selector),
-                   lambda shown: shown is not None and all(text in shown for text in texts))
+        self.until(
+            f"{selector} shows {texts}",
+            lambda: browser.text(selector),
+            lambda shown: shown is not None and all(text in shown for text in texts),
+        )
 
     def gone(self, selector):
         self.until(f"{selector} is gone", lambda: browser.text(selector), lambda shown: shown is None)
 
     def see_all(self, selector, texts):
-        script = ("return [...document.querySelectorAll(arguments[0])].filter(e => e.checkVisibility())"
-                  ".map(e => e.textContent)")
+        script = (
+            "return [...document.querySelectorAll(arguments[0])].filter(e => e.checkVisibility())"
+            ".map(e => e.textContent)"
+        )
         self.until(f"{selector} shows {texts}", lambda: browser.run(script, selector), lambda shown: shown == texts)
 
     def listed(self, *names):
@@ -123,8 +139,11 @@ class Page(unittest.TestCase):
         folder = os.environ.get("HOLDFAST_PICTURES")
         for screen, suffix in (PHONE, "-phone"), (DESKTOP, ""):
             browser.set_screen(*screen)
-            self.assertEqual(browser.run("const e = document.documentElement; return e.scrollWidth - e.clientWidth"), 0,
-                             f"{name}{suffix} is wider than the screen")
+            self.assertEqual(
+                browser.run("const e = document.documentElement; return e.scrollWidth - e.clientWidth"),
+                0,
+                f"{name}{suffix} is wider than the screen",
+            )
             for scheme, ending in (("dark", "-dark.png"), ("light", ".png")) if folder else ():
                 browser.set_scheme(scheme)
                 browser.save_picture(os.path.join(folder, name + suffix + ending))
@@ -138,8 +157,11 @@ class Page(unittest.TestCase):
         self.see("#value", old)
         browser.press("#key button", "Edit")
         self.see("#editor")
-        browser.run("const e = document.getElementById('editor-value');"
-                    "e.value = e.value.replace(arguments[0], arguments[1])", old, new)
+        browser.run(
+            "const e = document.getElementById('editor-value');e.value = e.value.replace(arguments[0], arguments[1])",
+            old,
+            new,
+        )
         browser.press("#editor-save")
         self.gone("#editor")
 
@@ -172,7 +194,9 @@ class Keys(Page, SharedCluster):
         self.stored("new/grüße/" + MARKUP, f"hello & {MARKUP}".encode())
         self.listed(MARKUP)
         self.assertEqual(browser.run("return document.querySelectorAll('main img').length"), 0)
-        self.assertEqual(browser.run("try { document.createElement('p').innerHTML = 'x' } catch (e) { return e.name }"), "TypeError")
+        self.assertEqual(
+            browser.run("try { document.createElement('p').innerHTML = 'x' } catch (e) { return e.name }"), "TypeError"
+        )
         browser.console_messages()
 
         browser.command("POST", "refresh")  # the address is a bookmark
@@ -190,7 +214,9 @@ class Keys(Page, SharedCluster):
         browser.run("document.querySelector('#list a').focus()")
         self.db.put("new/a", "1")
         self.listed("a", "grüße/")
-        self.assertEqual(browser.run("return document.activeElement.textContent"), "grüße/", "an update moved the focus")
+        self.assertEqual(
+            browser.run("return document.activeElement.textContent"), "grüße/", "an update moved the focus"
+        )
         self.db.delete("new/a")
         self.listed("grüße/")
         browser.command("POST", "back")
@@ -205,7 +231,11 @@ class Keys(Page, SharedCluster):
         self.see_all("#list td:nth-child(2)", ["2 keys", f"{len(value)} B", "1 key"])
         browser.fill("#find-key", "/config/host")
         self.see_all("#matches .mono", ["/config/db/host"])
-        for pattern, keys in ("/config/*/*ool", ["db/pool", "web/ThreadPool"]), ("**/d*/", ["db/host", "db/pool"]), ("/config/*", ["name"]):
+        for pattern, keys in (
+            ("/config/*/*ool", ["db/pool", "web/ThreadPool"]),
+            ("**/d*/", ["db/host", "db/pool"]),
+            ("/config/*", ["name"]),
+        ):
             browser.fill("#find-key", pattern)
             self.see_all("#matches .mono", [f"/config/{key}" for key in keys])
         browser.fill("#find-key", "pool")
@@ -225,8 +255,15 @@ class Keys(Page, SharedCluster):
 
     def test_saving_changes_only_what_was_edited(self):
         self.open("keys?prefix=text/")
-        for i, value in enumerate(("one\r\ntwo\r\n", "one\rtwo", "\n\na\r\ntwo\r\n\r\nb\rc\n\n", "\ufefftwo ü😀\t",
-                                   "two\n" + ("x" * 4095 + "\n") * LARGE_LINES)):
+        for i, value in enumerate(
+            (
+                "one\r\ntwo\r\n",
+                "one\rtwo",
+                "\n\na\r\ntwo\r\n\r\nb\rc\n\n",
+                "\ufefftwo ü😀\t",
+                "two\n" + ("x" * 4095 + "\n") * LARGE_LINES,
+            )
+        ):
             self.db.put(f"text/{i}", value)
             self.save(f"text/{i}", "two", "2")
             self.stored(f"text/{i}", value.replace("two", "2").encode())
@@ -338,7 +375,8 @@ class Keys(Page, SharedCluster):
         self.open("leases")
         browser.run("""const json = Response.prototype.json;
             Response.prototype.json = async function () {
-                return JSON.parse(JSON.stringify(await json.call(this), (name, value) => name === "time" ? undefined : value));
+                return JSON.parse(JSON.stringify(await json.call(this),
+                    (name, value) => name === "time" ? undefined : value));
             };
             location.hash = location.hash.replace("leases", "keys?key=imported");""")
         self.see("#history", "before the import")
@@ -378,6 +416,7 @@ class Keys(Page, SharedCluster):
     def test_large_folders_open_with_few_requests(self):
         def lists():
             return self.node.request("GET", "/stats").json()["requests"]["by_route"].get("GET /kv", {}).get("200", 0)
+
         for first in range(0, KEYS, 1000):
             self.db.batch([{"type": "set", "key": f"large/a/{i:07}", "value": "1"} for i in range(first, first + 1000)])
         self.db.put("large/b", "1")
@@ -423,10 +462,17 @@ class Members(Page):
             self.see("#summary", "leads 3 members")
             self.until("all reach each other", lambda: browser.text("#links"), lambda text: text.count(" ms") == 6)
             with follower.client() as db:
-                self.until("the charts show the writes",
-                           lambda: db.put("load", "1") and [browser.text(f"{chart} .writes dd") for chart in ("#rate", "#latency")],
-                           lambda shown: shown[0] not in ("–", "0/s") and shown[1].endswith(" ms"))
-            self.assertRegex(browser.run("return document.querySelector('#latency path.writes').getAttribute('d')"), r"^M[\d.]+ [\d.]+")
+                self.until(
+                    "the charts show the writes",
+                    lambda: (
+                        db.put("load", "1") and [browser.text(f"{chart} .writes dd") for chart in ("#rate", "#latency")]
+                    ),
+                    lambda shown: shown[0] not in ("–", "0/s") and shown[1].endswith(" ms"),
+                )
+            self.assertRegex(
+                browser.run("return document.querySelector('#latency path.writes').getAttribute('d')"),
+                r"^M[\d.]+ [\d.]+",
+            )
             self.review("cluster")
             with tempfile.TemporaryDirectory() as folder:
                 browser.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=folder)
@@ -434,9 +480,14 @@ class Members(Page):
                 self.until("a backup is saved", lambda: os.listdir(folder), lambda names: names == ["holdfast.backup"])
             leader.kill()
             self.see("#trouble", f"{leader.name} does not answer", "The cluster may stop if", f"{leader.name} is down")
-            self.until("the page shows the new leader", lambda: browser.text("#summary"),
-                       lambda text: any(f"{node.name} leads" in text for node in cluster.running()))
-            self.until("nobody reaches the old one", lambda: browser.text("#links"), lambda text: text.count("no answer") == 2)
+            self.until(
+                "the page shows the new leader",
+                lambda: browser.text("#summary"),
+                lambda text: any(f"{node.name} leads" in text for node in cluster.running()),
+            )
+            self.until(
+                "nobody reaches the old one", lambda: browser.text("#links"), lambda text: text.count("no answer") == 2
+            )
 
             browser.press("#views a", "Keys")
             self.see("#list", "load")
@@ -533,7 +584,16 @@ class Tokens(Page):
         return response.json()
 
     def use_as_root(self):
-        for key in "app/billing/rate", "app/other/secret", "shared/motd", "shared/motd", "single", "single2", "m1", "inbox/1":
+        for key in (
+            "app/billing/rate",
+            "app/other/secret",
+            "shared/motd",
+            "shared/motd",
+            "single",
+            "single2",
+            "m1",
+            "inbox/1",
+        ):
             self.as_root("PUT", f"/kv/{key}", {"value": "old"})
         browser.open(f"{self.node.url}/ui#/cluster")
         self.sign_in("wrong")
@@ -556,8 +616,11 @@ class Tokens(Page):
         self.submit(name="app")
         self.see("#form-error", "exists already")
         browser.press("#form button", "Cancel")
-        permissions = [{"key_b64": "/wA=", "access": "write-only"}, {"start": "m", "end": "p", "access": "write"},
-                       {"start": "x", "access": "read"}]
+        permissions = [
+            {"key_b64": "/wA=", "access": "write-only"},
+            {"start": "m", "end": "p", "access": "write"},
+            {"start": "x", "access": "read"},
+        ]
         self.as_root("PUT", "/auth/roles/jobs", {"permissions": permissions})
         browser.press("#roles [data-id=jobs] button", "Edit")
         self.review("role")
@@ -602,10 +665,19 @@ class Tokens(Page):
         self.listed("app/")
 
     def use_as_limited_token(self):
-        self.as_root("PUT", "/auth/roles/billing", {"permissions": [
-            {"prefix": "app/billing/", "access": "write"}, {"prefix": "shared/", "access": "read"},
-            {"key": "single", "access": "read"}, {"start": "m", "end": "p", "access": "read"},
-            {"prefix": "inbox/", "access": "write-only"}]})
+        self.as_root(
+            "PUT",
+            "/auth/roles/billing",
+            {
+                "permissions": [
+                    {"prefix": "app/billing/", "access": "write"},
+                    {"prefix": "shared/", "access": "read"},
+                    {"key": "single", "access": "read"},
+                    {"start": "m", "end": "p", "access": "read"},
+                    {"prefix": "inbox/", "access": "write-only"},
+                ]
+            },
+        )
         self.sign_in(self.as_root("POST", "/auth/tokens", {"name": "billing", "roles": ["billing"]})["token"])
         self.see("#identity", "billing")
         self.see("#members", self.node.name)
@@ -651,26 +723,43 @@ class Tokens(Page):
         browser.press("#views a", "Leases")
         self.see("#leases", "No leases")
         self.see("#locks", "No locks are held")
-        self.assertEqual([route for route, counts in self.as_root("GET", "/stats")["requests"]["by_route"].items()
-                          if "403" in counts], [], "the console asked for something that the token may not do")
+        self.assertEqual(
+            [
+                route
+                for route, counts in self.as_root("GET", "/stats")["requests"]["by_route"].items()
+                if "403" in counts
+            ],
+            [],
+            "the console asked for something that the token may not do",
+        )
         self.as_root("DELETE", "/auth/tokens/billing")
         self.see("#sign-in-error", "not valid")
 
 
 class Space(Page):
     def test_status_metrics_doctor_and_console_show_the_same_figures(self):
-        names = {"data": "state_data", "history": "history", "reusable": "state_reusable", "free": "state_free", "quota": "quota"}
+        names = {
+            "data": "state_data",
+            "history": "history",
+            "reusable": "state_reusable",
+            "free": "state_free",
+            "quota": "quota",
+        }
 
         def size(n):
             step = max(n.bit_length() - 1, 0) // 10
-            return f"{n / 1024 ** step:.1f} {' KMG'[step]}iB" if step else f"{n} B"
+            return f"{n / 1024**step:.1f} {' KMG'[step]}iB" if step else f"{n} B"
 
         def differences():
             space, measured = node.status()["space"], series(metrics(node))
             report = run("doctor", f"--endpoints={node.url}").stdout
-            return [(name, n, shown, report) for name, metric in names.items() for n in [space[f"{name}_bytes"]]
-                    for shown in [browser.text(f"#space [data-id={name.title()}] dd")]
-                    if measured[f"holdfast_{metric}_bytes"] != n or f"{name} {size(n)}" not in report or shown != size(n)]
+            return [
+                (name, n, shown, report)
+                for name, metric in names.items()
+                for n in [space[f"{name}_bytes"]]
+                for shown in [browser.text(f"#space [data-id={name.title()}] dd")]
+                if measured[f"holdfast_{metric}_bytes"] != n or f"{name} {size(n)}" not in report or shown != size(n)
+            ]
 
         # The map limits what is free, because other tests change the disk.
         with Cluster(1, "--quota=1MiB", "--state-map-size=64MiB", environment=STABLE_LEADER) as cluster:
@@ -685,7 +774,7 @@ class Space(Page):
     def test_a_backup_shows_its_progress(self):
         with Cluster(1, environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
-            for i in range(16): # more than a connection buffers
+            for i in range(16):  # more than a connection buffers
                 ask(node, "PUT", f"/kv/{i}", {"value": "x" * 1_000_000})
             browser.open(f"{node.url}/ui#/cluster")
             self.see("#node", node.name)
@@ -707,10 +796,21 @@ class Space(Page):
     def test_a_full_quota_is_explained_and_repaired(self):
         with Cluster(1, "--quota=4MiB", environment=STABLE_LEADER) as cluster, cluster.wait_ready().client() as db:
             node = cluster.nodes[0]
-            for prefix, n, size in (("/ci/logs/api/", 400, 5000), ("/ci/logs/web/", 170, 5000), ("/ci/jobs/", 300, 600),
-                                    ("/shop/carts/", 700, 400), ("/shop/products/", 150, 1500), ("session:", 1000, 60)):
+            for prefix, n, size in (
+                ("/ci/logs/api/", 400, 5000),
+                ("/ci/logs/web/", 170, 5000),
+                ("/ci/jobs/", 300, 600),
+                ("/shop/carts/", 700, 400),
+                ("/shop/products/", 150, 1500),
+                ("session:", 1000, 60),
+            ):
                 for first in range(0, n, 100):
-                    db.batch([{"type": "set", "key": f"{prefix}{i}", "value": "x" * size} for i in range(first, min(n, first + 100))])
+                    db.batch(
+                        [
+                            {"type": "set", "key": f"{prefix}{i}", "value": "x" * size}
+                            for i in range(first, min(n, first + 100))
+                        ]
+                    )
             db.put("motd", "hello")
             db.put("/shop/catalog.json", "x" * (4 * 2**20 - node.status()["space"]["data_bytes"] - 100))
             browser.open(f"{node.url}/ui#/keys?key=motd")

@@ -4,6 +4,7 @@
 HOLDFAST_E2E: a regular expression that selects tests, also those in e2e_exceptions.txt.
 HOLDFAST_JOBS: tests at a time (1); most have a fixed deadline of 15 seconds.
 """
+
 import concurrent.futures
 import fnmatch
 import os
@@ -14,8 +15,8 @@ import subprocess
 import tempfile
 import unittest
 
-from support.etcd_programs import SOURCE, go_build, isolated, need
 from support.cluster import BUG, PROGRAM, env_int, main
+from support.etcd_programs import SOURCE, go_build, isolated, need
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -42,29 +43,37 @@ class EndToEnd(unittest.TestCase):
         shutil.copytree(f"{SOURCE}/integration/fixtures", self.fixtures)
         for path in self.fixtures.iterdir():
             path.chmod(0o600)
-        subprocess.run([PROGRAM, "keygen", self.fixtures / "cluster.key"], capture_output=True,
-                       check=True)
+        subprocess.run([PROGRAM, "keygen", self.fixtures / "cluster.key"], capture_output=True, check=True)
 
     def passes(self, name):
         folder = self.top / "tests" / name
         folder.mkdir(parents=True)
         log = folder / "nodes.log"
         log.touch()
-        environment = {**os.environ, "HOLDFAST": os.path.abspath(PROGRAM), "TMPDIR": folder,
-                       "FIXTURES": self.fixtures, "NODE_LOG": log}
-        ran = subprocess.run([*self.command, f"-test.run=^{name}$", "-test.v", "-test.timeout=2m"],
-                             cwd=folder, env=environment, stdout=subprocess.PIPE,
-                             stderr=subprocess.STDOUT, errors="replace", check=False)
+        environment = {
+            **os.environ,
+            "HOLDFAST": os.path.abspath(PROGRAM),
+            "TMPDIR": folder,
+            "FIXTURES": self.fixtures,
+            "NODE_LOG": log,
+        }
+        ran = subprocess.run(
+            [*self.command, f"-test.run=^{name}$", "-test.v", "-test.timeout=2m"],
+            cwd=folder,
+            env=environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+            check=False,
+        )
         logged = log.read_text(errors="replace")
         shutil.rmtree(folder, ignore_errors=True)
         good = f"--- PASS: {name} " in ran.stdout and not BUG.search(logged)
-        print(f"ok {name}" if good else f"FAILED {name}\n{ran.stdout[:3000]}\n{logged[-2000:]}",
-              flush=True)
+        print(f"ok {name}" if good else f"FAILED {name}\n{ran.stdout[:3000]}\n{logged[-2000:]}", flush=True)
         return good
 
     def test_etcds_e2e_tests_for_etcdctl_and_the_gateway_pass(self):
-        names = subprocess.check_output([*self.command, "-test.list=^Test(CtlV3|V3Curl)"],
-                                        text=True).split()
+        names = subprocess.check_output([*self.command, "-test.list=^Test(CtlV3|V3Curl)"], text=True).split()
         if "HOLDFAST_E2E" in os.environ:
             chosen = list(filter(re.compile(os.environ.pop("HOLDFAST_E2E")).search, names))
         else:

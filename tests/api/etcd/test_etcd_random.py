@@ -2,6 +2,7 @@
 event must be the same.
 
 HOLDFAST_ETCD_REQUESTS: how many (1,500).  A tenth as many are on long keys, large values and many keys."""
+
 import json
 import os
 import random
@@ -37,11 +38,22 @@ class Requests:
     def range(self):
         # Without an order, etcd applies the limit before it sorts by the target.
         order = random.randrange(3)
-        return {**self.keys(), "sort_order": order, "sort_target": random.randrange(5) if order else 0,
-                **some(0.3, limit=random.randrange(4)),
-                **some(0.08, keys_only=1, count_only=1, serializable=1, min_mod_revision=self.revision(),
-                       max_mod_revision=self.revision(), min_create_revision=self.revision(),
-                       max_create_revision=self.revision())}
+        return {
+            **self.keys(),
+            "sort_order": order,
+            "sort_target": random.randrange(5) if order else 0,
+            **some(0.3, limit=random.randrange(4)),
+            **some(
+                0.08,
+                keys_only=1,
+                count_only=1,
+                serializable=1,
+                min_mod_revision=self.revision(),
+                max_mod_revision=self.revision(),
+                min_create_revision=self.revision(),
+                max_create_revision=self.revision(),
+            ),
+        }
 
     @staticmethod
     def put():
@@ -51,10 +63,19 @@ class Requests:
         return {**self.keys(), **some(0.5, prev_kv=1)}
 
     def comparison(self):
-        target, (name, value) = random.choice(list(enumerate({
-            "version": random.randrange(-1, 3), "create_revision": self.revision(),
-            "mod_revision": self.revision(), "value": random.choice(VALUES),
-            "lease": random.choice(LEASES + [0])}.items())))
+        target, (name, value) = random.choice(
+            list(
+                enumerate(
+                    {
+                        "version": random.randrange(-1, 3),
+                        "create_revision": self.revision(),
+                        "mod_revision": self.revision(),
+                        "value": random.choice(VALUES),
+                        "lease": random.choice(LEASES + [0]),
+                    }.items()
+                )
+            )
+        )
         return {**self.keys(), "result": random.randrange(4), "target": target, name: value}
 
     def operation(self, depth):
@@ -67,24 +88,41 @@ class Requests:
 
     def txn(self, depth=0):
         n = random.randrange(3)
-        return {"compare": [self.comparison() for _ in range(n)],
-                "success": [self.operation(depth) for _ in range(random.randrange(4))],
-                "failure": [self.operation(depth) for _ in range(random.randrange(3) if n else 0)]}
+        return {
+            "compare": [self.comparison() for _ in range(n)],
+            "success": [self.operation(depth) for _ in range(random.randrange(4))],
+            "failure": [self.operation(depth) for _ in range(random.randrange(3) if n else 0)],
+        }
 
     def next(self):
         lease = random.choice(LEASES)
         past = {**self.range(), "revision": self.revision()}
-        return random.choices([
-            (RANGE, self.range()), (RANGE, past), (TXN, self.txn()),
-            (PUT, {**self.put(), **some(0.1, ignore_lease=1),
-                   **(some(0.2, lease=lease) or some(0.15, ignore_value=1))}),
-            (DELETE, self.delete()), (TXN, {"success": [{"request_range": past}]}),
-            (GRANT, {"ID": lease, "TTL": 9999}), (REVOKE, {"ID": lease}),
-            (COMPACT, {"revision": self.revision()})], [15, 10, 30, 35, 4, 2, 2, 1, 1])[0]
+        return random.choices(
+            [
+                (RANGE, self.range()),
+                (RANGE, past),
+                (TXN, self.txn()),
+                (
+                    PUT,
+                    {
+                        **self.put(),
+                        **some(0.1, ignore_lease=1),
+                        **(some(0.2, lease=lease) or some(0.15, ignore_value=1)),
+                    },
+                ),
+                (DELETE, self.delete()),
+                (TXN, {"success": [{"request_range": past}]}),
+                (GRANT, {"ID": lease, "TTL": 9999}),
+                (REVOKE, {"ID": lease}),
+                (COMPACT, {"revision": self.revision()}),
+            ],
+            [15, 10, 30, 35, 4, 2, 2, 1, 1],
+        )[0]
 
 
 class LargeRequests(Requests):
     """Ranges, revisions and leases of several pages.  No compaction, so that events keep `prev_kv`."""
+
     SLOTS = 2000
 
     @staticmethod
@@ -108,14 +146,31 @@ class LargeRequests(Requests):
 
     def next(self):
         lease, first = random.choice(LEASES), random.randrange(self.SLOTS - 128)
-        many = [{"request_put": {"key": self.key(slot), "value": random.randbytes(random.choice([8, 3000])), "lease": lease}}
-                for slot in range(first, first + 128)]
-        return random.choices([
-            (TXN, {"success": many}), (TXN, self.txn(2)), (PUT, self.put()), (DELETE, self.delete()),
-            (PUT, {**self.put(), "value": random.randbytes(1_400_000)}),
-            (RANGE, self.range()), (RANGE, {**self.range(), "revision": self.revision()}),
-            (GRANT, {"ID": lease, "TTL": 9999}), (REVOKE, {"ID": lease}), (TIME_TO_LIVE, {"ID": lease, "keys": 1})],
-            [35, 12, 10, 3, 2, 15, 8, 3, 1, 4])[0]
+        many = [
+            {
+                "request_put": {
+                    "key": self.key(slot),
+                    "value": random.randbytes(random.choice([8, 3000])),
+                    "lease": lease,
+                }
+            }
+            for slot in range(first, first + 128)
+        ]
+        return random.choices(
+            [
+                (TXN, {"success": many}),
+                (TXN, self.txn(2)),
+                (PUT, self.put()),
+                (DELETE, self.delete()),
+                (PUT, {**self.put(), "value": random.randbytes(1_400_000)}),
+                (RANGE, self.range()),
+                (RANGE, {**self.range(), "revision": self.revision()}),
+                (GRANT, {"ID": lease, "TTL": 9999}),
+                (REVOKE, {"ID": lease}),
+                (TIME_TO_LIVE, {"ID": lease, "keys": 1}),
+            ],
+            [35, 12, 10, 3, 2, 15, 8, 3, 1, 4],
+        )[0]
 
 
 def without_ids(response):
@@ -165,9 +220,16 @@ class SameAsEtcd(unittest.TestCase):
         port = cluster.ports.take()
         url, peer = (f"http://127.0.0.1:{each}" for each in (port, cluster.ports.take()))
         etcd = subprocess.Popen(
-            ["etcd", f"--data-dir={cluster.directory}/etcd", f"--listen-client-urls={url}",
-             f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}"], stderr=subprocess.DEVNULL,
-            env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"}) # a slow disk would time its requests out
+            [
+                "etcd",
+                f"--data-dir={cluster.directory}/etcd",
+                f"--listen-client-urls={url}",
+                f"--advertise-client-urls={url}",
+                f"--listen-peer-urls={peer}",
+            ],
+            stderr=subprocess.DEVNULL,
+            env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"},
+        )  # a slow disk would time its requests out
         self.addCleanup(etcd.wait)
         self.addCleanup(etcd.kill)
         wait_for("etcd serves", lambda: subprocess.call(["curl", "-fso/dev/null", f"{url}/health"]) == 0)
@@ -175,17 +237,20 @@ class SameAsEtcd(unittest.TestCase):
 
     def compare_grpc(self, ours, theirs, requests, n, **watched):
         refused = 0
-        watches = [channel.open(WATCH).send(create_request={"key": b"\0", "range_end": b"\0", **watched})
-                   for channel in (ours, theirs)]
+        watches = [
+            channel.open(WATCH).send(create_request={"key": b"\0", "range_end": b"\0", **watched})
+            for channel in (ours, theirs)
+        ]
         self.assertEqual(*(without_ids(watch.receive()) for watch in watches))
         for _ in range(n):
             method, request = requests.next()
             got = outcome(ours, method, request)
             refused += isinstance(got, tuple)
             if isinstance(got, tuple) and "duplicate key" in got[1]:
-                continue # etcd overlooks some, and then changes a key twice in one revision
-            self.assertEqual(abridged(got), abridged(outcome(theirs, method, request)),
-                             f"{method.path} {abridged(request)}")
+                continue  # etcd overlooks some, and then changes a key twice in one revision
+            self.assertEqual(
+                abridged(got), abridged(outcome(theirs, method, request)), f"{method.path} {abridged(request)}"
+            )
             requests.latest = got["header"] if isinstance(got, dict) else requests.latest
         self.assertLess(refused, n / 3)
         for channel in (ours, theirs):
@@ -202,11 +267,17 @@ class SameAsEtcd(unittest.TestCase):
             ("/v3beta/kv/put", '{"key":"eA==","value":"/w==","lease":9007199254740993,"other":[1]}'),
             ("/v3/kv/put", '{"key":"eA==","prevKv":true,"ignore_lease":true,"value":null}'),
             ("/v3/kv/range", '{"key":"AA==","rangeEnd":"AA==","sort_order":"DESCEND","limit":2}'),
-            ("/v3/kv/range", '{"key":"bm8="}'), ("/v3/kv/range", "{}"), ("/v3/kv/txn", ""),
-            ("/v3/kv/txn", '{"compare":[{"key":"eA==","target":0,"version":"2"}],'
-                           '"success":[{"requestDeleteRange":{"key":"eA==","prev_kv":true}}]}'),
+            ("/v3/kv/range", '{"key":"bm8="}'),
+            ("/v3/kv/range", "{}"),
+            ("/v3/kv/txn", ""),
+            (
+                "/v3/kv/txn",
+                '{"compare":[{"key":"eA==","target":0,"version":"2"}],'
+                '"success":[{"requestDeleteRange":{"key":"eA==","prev_kv":true}}]}',
+            ),
             ("/v3/kv/txn", '{"success":[{"request_put":{"key":"eA=="}},{"request_put":{"key":"eA=="}}]}'),
-            ("/v3/kv/lease/revoke", '{"ID":"1"}'), ("/v3/lease/timetolive", '{"ID":"1"}'),
+            ("/v3/kv/lease/revoke", '{"ID":"1"}'),
+            ("/v3/lease/timetolive", '{"ID":"1"}'),
             ("/v3/lease/grant", '{"ID":"9007199254740993","TTL":5}'),
         ]:
             responses = [connection.request("POST", path, body) for connection in connections]

@@ -1,6 +1,7 @@
 """Watchers and leases by gRPC for a long time: no event is lost, no lease ends, and memory stays level.
 
 HOLDFAST_SOAK_SECONDS: how long (2).  From 600 on there are 1,000 watchers and 10,000 leases, and memory is checked."""
+
 import itertools
 import random
 import time
@@ -23,9 +24,15 @@ class Soak(unittest.TestCase):
         old = [self.leases[slot] for slot in slots if slot in self.leases]
         for slot, call in [(slot, self.writer.start(GRANT, TTL=TTL_S)) for slot in slots]:
             self.leases[slot] = call.receive()["ID"]
-        puts = [(slot % WATCHERS, self.writer.start(PUT, key=b"%d/%d" % (slot % WATCHERS, slot),
-                                                     value=bytes(1000), lease=self.leases[slot]))
-                for slot in slots]
+        puts = [
+            (
+                slot % WATCHERS,
+                self.writer.start(
+                    PUT, key=b"%d/%d" % (slot % WATCHERS, slot), value=bytes(1000), lease=self.leases[slot]
+                ),
+            )
+            for slot in slots
+        ]
         due, seen = sorted((watcher, call.receive()["header"]["revision"]) for watcher, call in puts), []
         while len(seen) < len(due):
             response = self.watch.receive()
@@ -54,10 +61,10 @@ class Soak(unittest.TestCase):
                 self.assertEqual({keep.receive().get("TTL") for _ in range(AT_A_TIME)}, {TTL_S})
                 self.write(random.sample(range(LEASES), 50))
                 memory.append(max(private_bytes(node.process.pid) for node in cluster.nodes))
-                time.sleep(0.5) # paces the load
+                time.sleep(0.5)  # paces the load
             self.assertEqual(self.writer.call(RANGE, key=b"0", range_end=b":", count_only=1)["count"], LEASES)
             if LONG and not SANITIZED:
-                peaks = [max(memory[i * len(memory) // 4:(i + 1) * len(memory) // 4]) / MIB for i in range(4)]
+                peaks = [max(memory[i * len(memory) // 4 : (i + 1) * len(memory) // 4]) / MIB for i in range(4)]
                 print(f"{50 * len(memory)} events; MiB in each quarter:", *(f"{peak:.1f}" for peak in peaks))
                 self.assertLess(peaks[3], 1.1 * peaks[1])
 

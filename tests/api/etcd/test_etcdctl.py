@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """etcdctl prints the same for Holdfast as for a real etcd, apart from ids, ports and times."""
+
 import concurrent.futures
 import pathlib
 import re
@@ -8,11 +9,11 @@ import subprocess
 import tempfile
 import unittest
 
-from support.etcd_programs import Etcdctl, real_etcd, running, single_node
 from support.cluster import HANG_S, main, wait_for
+from support.etcd_programs import Etcdctl, real_etcd, running, single_node
 
 VARYING = [
-    (r'^\{"level":.*\n', ""), # the client's own log
+    (r'^\{"level":.*\n', ""),  # the client's own log
     (r'("(cluster_id|member_id|raft_term|ClusterID|MemberID|RaftTerm)" ?: ?)\d+', r"\1N"),
     (r" *\b[0-9a-f]{10,20}\b", " ID"),
     # etcd derives an id from the URL and the current second
@@ -48,8 +49,10 @@ class Session:
 
     def follow(self, command, last, meanwhile=lambda: None):
         """For a command that does not end: records its output up to the line `last`."""
-        with tempfile.NamedTemporaryFile() as out, \
-                running([*self.ctl.command, *command.split()], stdout=out) as process:
+        with (
+            tempfile.NamedTemporaryFile() as out,
+            running([*self.ctl.command, *command.split()], stdout=out) as process,
+        ):
             read = pathlib.Path(out.name).read_text
             wait_for(f"{command} prints {last}", lambda: read().endswith(f"\n{last}\n"))
             self.note(f"$ {command}\n{read()}")
@@ -103,7 +106,7 @@ def maintenance(s):
     s.fail("member add x --peer-urls=nonsense; member update 1 --peer-urls=http://127.0.0.1:1")
     add = "member add x --learner --peer-urls=http://127.0.0.1:1"
     added = s.ctl(*add.split())
-    for text in added, s.ctl("member", "list"): # members are in the order of their ids
+    for text in added, s.ctl("member", "list"):  # members are in the order of their ids
         s.note(" ".join(sorted(re.split(r'[\s,"]+', re.sub(r"[0-9a-f]{10,}", "ID", text)))) + "\n")
     new = added.split()[1]
     s.fail(f"{add}; member promote {new}")
@@ -122,15 +125,20 @@ class SameOutput(unittest.TestCase):
     maxDiff = None
 
     def test_etcdctl_prints_the_same_as_with_etcd(self):
-        with real_etcd() as url, single_node() as node, \
-                concurrent.futures.ThreadPoolExecutor() as pool:
+        with real_etcd() as url, single_node() as node, concurrent.futures.ThreadPoolExecutor() as pool:
             theirs, ours = pool.map(record, [url, node.url])
             self.assertEqual("".join(theirs), "".join(ours))
         print(f"{len(ours)} commands printed the same")
 
     def test_etcdctl_and_rest_wait_for_each_others_locks(self):
-        with single_node() as node, node.client() as db, db.lock("jobs", ttl=600) as first, \
-                running([*Etcdctl(node.url).command, "lock", "--ttl=600", "jobs"], stdout=subprocess.PIPE, text=True) as second:
+        with (
+            single_node() as node,
+            node.client() as db,
+            db.lock("jobs", ttl=600) as first,
+            running(
+                [*Etcdctl(node.url).command, "lock", "--ttl=600", "jobs"], stdout=subprocess.PIPE, text=True
+            ) as second,
+        ):
             wait_for("etcdctl watches the holder", lambda: db.request("GET", "/stats")["state"]["watches"])
             first.release()
             self.assertEqual(second.stdout.readline().strip(), db.request("GET", "/locks/jobs")["key"])

@@ -1,9 +1,11 @@
 """etcd's API by gRPC: what it shares with REST, streams, and clients that misbehave."""
+
 import itertools
 import struct
 import threading
 
-from support import grpc_client as g, overload
+from support import grpc_client as g
+from support import overload
 from support.cluster import PATIENT, SANITIZED, STABLE_LEADER, Cluster, SharedCluster, main, metrics, series, wait_for
 from support.etcd_channels import WithChannels, under
 from support.hostile import MIB, private_bytes
@@ -18,8 +20,14 @@ class OneNode(WithChannels, SharedCluster):
         watch = self.watch(channel, {"key": b"both", "prev_kv": 1})
         lease = channel.call(g.GRANT, TTL=600)["ID"]
         revision = node.put("both", b"rest", f"?lease={lease:016x}").json()["revision"]
-        first = {"key": b"both", "value": b"rest", "version": 1, "lease": lease,
-                 "create_revision": revision, "mod_revision": revision}
+        first = {
+            "key": b"both",
+            "value": b"rest",
+            "version": 1,
+            "lease": lease,
+            "create_revision": revision,
+            "mod_revision": revision,
+        }
         self.assertEqual(watch.receive()["events"], [{"kv": first}])
         channel.call(g.PUT, key=b"both", value=b"grpc")
         self.assertEqual(watch.receive()["events"][0]["prev_kv"], first)
@@ -34,8 +42,9 @@ class OneNode(WithChannels, SharedCluster):
         page = channel.call(g.RANGE, **under(b"big"), limit=1500, sort_order=2)
         self.assertEqual((page["count"], page["more"], page["kvs"][-1]["key"]), (101_000, 1, b"big/0099500"))
         part = {"key": b"big/", "range_end": b"big/003"}
-        counted = channel.call(g.TXN, compare=[{**part, "version": 1}],
-                               success=[{"request_range": {**part, "count_only": 1}}])
+        counted = channel.call(
+            g.TXN, compare=[{**part, "version": 1}], success=[{"request_range": {**part, "count_only": 1}}]
+        )
         self.assertEqual(counted["responses"][0]["response_range"]["count"], 30_000)
         watch = self.watch(channel, part)
         self.assertEqual(channel.call(g.DELETE, **under(b"big"))["deleted"], 101_000)
@@ -45,8 +54,7 @@ class OneNode(WithChannels, SharedCluster):
         pid, writer = self.cluster.nodes[0].process.pid, self.connect()
         watch = self.watch(self.connect(window=65535), *[{"key": b"slow"}] * 50)
         before = private_bytes(pid)
-        revisions = [writer.call(g.PUT, key=b"slow", value=bytes(50_000))["header"]["revision"]
-                     for _ in range(40)]
+        revisions = [writer.call(g.PUT, key=b"slow", value=bytes(50_000))["header"]["revision"] for _ in range(40)]
         if not SANITIZED:
             self.assertLess(private_bytes(pid) - before, 50 * MIB, "of 100 MB that are due")
         watch.widen()
@@ -78,8 +86,10 @@ class OneNode(WithChannels, SharedCluster):
             events = received(stream, 20)
             self.assertEqual(sorted(events), [i for i in range(30) if i % 3 != 2])
             for watch_id, (event,) in events.items():
-                self.assertEqual((event["kv"]["value"], event.get("prev_kv", {}).get("value")),
-                                 (b"1", b"0" if watch_id % 3 == 1 else None))
+                self.assertEqual(
+                    (event["kv"]["value"], event.get("prev_kv", {}).get("value")),
+                    (b"1", b"0" if watch_id % 3 == 1 else None),
+                )
         for i, watch in enumerate(lines):
             at, (event,) = watch.next()
             self.assertEqual((at, event.get("value")), (revision, None if i % 2 else "1"))
@@ -96,6 +106,7 @@ class OneNode(WithChannels, SharedCluster):
         def write():
             for i in itertools.takewhile(lambda _: not stopping.is_set(), itertools.count()):
                 writer.call(g.PUT, key=b"p/%d" % (i % 5))
+
         thread = threading.Thread(target=write)
         thread.start()
         self.addCleanup(thread.join)
@@ -112,6 +123,7 @@ class OneNode(WithChannels, SharedCluster):
 
         def wait_for_queue(n):
             wait_for(f"{n} candidates", lambda: channel.call(g.RANGE, **under(b"l")).get("count") == n)
+
         for lease in range(1, 5):
             channel.call(g.GRANT, ID=lease, TTL=600)
             calls.append(channel.start(g.LOCK, name=b"l", lease=lease))
@@ -181,13 +193,15 @@ class OneNode(WithChannels, SharedCluster):
         channel, nested = self.connect(), b""
         for _ in range(5000):
             nested = g.delimited(2, g.delimited(4, nested))
-        for content, code, text in [(g.prefixed(nested), 3, "nested deeper"),
-                                    (g.prefixed(g.delimited(1, b"") * 100_000), 3, "fields"),
-                                    (g.prefixed(b"\x78\0" * 100), 3, "fields"),
-                                    (g.prefixed(g.delimited(1, b"\x08\x63")), 3, "invalid"),
-                                    (struct.pack(">BI", 0, 1 << 31), 3, "request is too large"),
-                                    (struct.pack(">BI", 1, 0), 12, "compressed"),
-                                    (b"\0\0", 3, "without a message")]:
+        for content, code, text in [
+            (g.prefixed(nested), 3, "nested deeper"),
+            (g.prefixed(g.delimited(1, b"") * 100_000), 3, "fields"),
+            (g.prefixed(b"\x78\0" * 100), 3, "fields"),
+            (g.prefixed(g.delimited(1, b"\x08\x63")), 3, "invalid"),
+            (struct.pack(">BI", 0, 1 << 31), 3, "request is too large"),
+            (struct.pack(">BI", 1, 0), 12, "compressed"),
+            (b"\0\0", 3, "without a message"),
+        ]:
             self.assert_ends(channel.open(g.TXN).send_bytes(content).end(), code, text)
         self.assert_ends(channel.start(g.PUT._replace(path="/kv/a")), 12, "no such method")
         self.assert_ends(channel.open(g.PUT, token="a\nb"), 3, "headers")
@@ -234,8 +248,14 @@ class OneNode(WithChannels, SharedCluster):
     def test_the_gateway_reads_each_spelling_of_protobufs_json(self):
         def post(path, text):
             return self.cluster.nodes[0].request("POST", "/v3/" + path, text)
-        for spelling, number in (("30.0", 30), ("1e3", 1000), ('"1.5E+1"', 15), ("-2500e-2", -25),
-                                 ("9007199254740991.0", 2 ** 53 - 1)):
+
+        for spelling, number in (
+            ("30.0", 30),
+            ("1e3", 1000),
+            ('"1.5E+1"', 15),
+            ("-2500e-2", -25),
+            ("9007199254740991.0", 2**53 - 1),
+        ):
             self.assertEqual(post("lease/timetolive", '{"ID":%s}' % spelling).json()["ID"], str(number))
         for spelling in "1.5", "9007199254740993.0", "1e-1", "1e999999", '"1e"', '"."', '"0x1e"', '"NaN"':
             self.assertEqual(post("lease/timetolive", '{"ID":%s}' % spelling).status, 400, spelling)
@@ -257,7 +277,9 @@ class OneNode(WithChannels, SharedCluster):
             self.assertEqual({"prev_kv" in watch.receive()["events"][0] for _ in range(100)}, {previous})
             costs.append(self.cluster.nodes[0].request("GET", "/stats").json()["loop"]["cpu_us"] - before)
             watch.cancel()
-        self.assertLess(costs[1], 200 * costs[0], "microseconds of CPU; a quadratic search takes thousands of times more")
+        self.assertLess(
+            costs[1], 200 * costs[0], "microseconds of CPU; a quadratic search takes thousands of times more"
+        )
 
     def test_half_sent_messages_take_bounded_memory(self):
         node, channel = self.cluster.nodes[0], self.connect()
@@ -265,9 +287,11 @@ class OneNode(WithChannels, SharedCluster):
         streams = [channel.open(g.PUT).send_bytes(g.prefixed(bytes(MIB))[:-1]) for _ in range(400)]
         if not SANITIZED:
             self.assertLess(private_bytes(node.process.pid) - before, 300 * MIB)
-        while sum(stream.status is None for stream in streams) > 200: # which ones are refused depends on timeouts
+        while sum(stream.status is None for stream in streams) > 200:  # which ones are refused depends on timeouts
             channel.read_frame()
-        self.assertTrue(any(code == 14 and "memory" in text for code, text in (each.status.args for each in streams if each.status)))
+        self.assertTrue(
+            any(code == 14 and "memory" in text for code, text in (each.status.args for each in streams if each.status))
+        )
         self.assertIn("header", self.connect().call(g.PUT, key=b"small"))
         channel.close()
         wait_for("large requests are served again", lambda: node.put("large", bytes(100_000)).status == 200)
@@ -294,7 +318,9 @@ class AtAFollower(WithChannels):
         revision = self.channel.call(g.PUT, key=b"a")["header"]["revision"]
         for start, rounds_max in (revision, 1), (0, 2):
             before, stream = self.read_rounds(), self.channel.open(g.WATCH)
-            stream.send_bytes(g.prefixed(g.encode("WatchRequest", {"create_request": {"key": b"b", "start_revision": start}})) * 500)
+            stream.send_bytes(
+                g.prefixed(g.encode("WatchRequest", {"create_request": {"key": b"b", "start_revision": start}})) * 500
+            )
             self.assertEqual({stream.receive()["header"]["revision"] for _ in range(500)}, {revision})
             self.assertLessEqual(self.read_rounds() - before, rounds_max)
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """etcd's settings and etcdctl's commands are answered with their equivalents."""
+
 import os
 import pathlib
 import re
@@ -7,10 +8,10 @@ import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support.etcd_programs import Etcdctl, real_etcd
 from support import ram_disk
 from support.cluster import TOP, Cluster, main
 from support.commands import run
+from support.etcd_programs import Etcdctl, real_etcd
 
 setUpModule = ram_disk.use_in_module
 
@@ -38,8 +39,11 @@ class Server(unittest.TestCase):
 
     def test_the_guide_has_the_table_of_the_source(self):
         section = read("docs/reference/etcd-settings.md").replace("`", "")
-        guide = {name[2:]: advice for names, advice in re.findall(r"(?m)^\| (--.*) \| (.*) \|$", section)
-                 for name in names.split(", ")}
+        guide = {
+            name[2:]: advice
+            for names, advice in re.findall(r"(?m)^\| (--.*) \| (.*) \|$", section)
+            for name in names.split(", ")
+        }
         names = " ".join(re.findall(r'(?m)^    \{ "(.*?)",', read("src/server/options/etcd_settings.c"))).split()
         self.assertEqual(self.advice(names), guide)
         own = set(re.findall(r"(?m)^  (--[a-z-]+)", run("server", "--help-all").stdout))
@@ -71,16 +75,30 @@ class Server(unittest.TestCase):
 class Client(unittest.TestCase):
     def test_commands_and_flags_of_etcdctl_get_their_equivalents(self):
         for line, expected in {
-                "--endpoints=a alarm list": "holdfast status", "--insecure user list": "holdfast token list",
-                "-w table endpoint status": "holdfast status", "endpoint health": "holdfast health",
-                "snapshot status f": "doctor --backup", "move-leader 1": "leader transfer", "compaction 5": "compact --to",
-                "lease keep-alive 1": "lease keepalive", "role get r": "role show", "get a --prefix": "holdfast list",
-                "get a --from-key": "list --start", "get a --user=u:p": "--token-file", "watch a --rev=1": "--from-revision?",
-                "watch a --prev-kv": "--previous?", "list --prefix --keys-only": "--prefix=PREFIX",
-                "list --prefix -count": "--prefix=PREFIX", "list --order=ASCEND": "ascending", "user passwd u": "the console",
-                "export --backup=-": "to a file first",
-                "member add n --peer-urls=u": "member add HOST:RAFTPORT", "defrag --cluster": "all members",
-                "member replace a b --learner": "member add", "token delete t --role=r": "token create"}.items():
+            "--endpoints=a alarm list": "holdfast status",
+            "--insecure user list": "holdfast token list",
+            "-w table endpoint status": "holdfast status",
+            "endpoint health": "holdfast health",
+            "snapshot status f": "doctor --backup",
+            "move-leader 1": "leader transfer",
+            "compaction 5": "compact --to",
+            "lease keep-alive 1": "lease keepalive",
+            "role get r": "role show",
+            "get a --prefix": "holdfast list",
+            "get a --from-key": "list --start",
+            "get a --user=u:p": "--token-file",
+            "watch a --rev=1": "--from-revision?",
+            "watch a --prev-kv": "--previous?",
+            "list --prefix --keys-only": "--prefix=PREFIX",
+            "list --prefix -count": "--prefix=PREFIX",
+            "list --order=ASCEND": "ascending",
+            "user passwd u": "the console",
+            "export --backup=-": "to a file first",
+            "member add n --peer-urls=u": "member add HOST:RAFTPORT",
+            "defrag --cluster": "all members",
+            "member replace a b --learner": "member add",
+            "token delete t --role=r": "token create",
+        }.items():
             with self.subTest(line):
                 ran = run(*line.split())
                 self.assertEqual(ran.returncode, 2, ran.stderr)
@@ -94,8 +112,10 @@ class Client(unittest.TestCase):
     def test_commands_notice_that_the_server_is_not_holdfast(self):
         with real_etcd() as url, ThreadPoolExecutor(10) as pool:
             Etcdctl(url).wait_ready()
-            for ran in pool.map(lambda line: run(*line.split(), f"--endpoints={url}", "--timeout=8s"),
-                                ("status", "health", "stats", "doctor", "member", "get k", "put k v", "watch", "lock k")):
+            for ran in pool.map(
+                lambda line: run(*line.split(), f"--endpoints={url}", "--timeout=8s"),
+                ("status", "health", "stats", "doctor", "member", "get k", "put k v", "watch", "lock k"),
+            ):
                 with self.subTest(ran.args[1]):
                     self.assertNotEqual(ran.returncode, 0)
                     self.assertIn("if that is etcd", ran.stdout + ran.stderr)

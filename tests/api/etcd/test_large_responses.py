@@ -1,6 +1,7 @@
 """Responses and revisions that are larger than the memory a node spends on them.
 
 HOLDFAST_RANGE_KEYS: the keys of the largest delete and of the largest lease."""
+
 import base64
 import http.client
 import json
@@ -14,7 +15,7 @@ from support.etcd_channels import WithChannels, under
 from support.hostile import MIB, private_bytes
 
 KEYS = env_int("HOLDFAST_RANGE_KEYS", 30_000)
-NARROW = 65535 # the window of a client that has stopped reading
+NARROW = 65535  # the window of a client that has stopped reading
 VERSION, CREATE, MOD, VALUE = 1, 2, 3, 4
 ASCEND, DESCEND = 1, 2
 
@@ -90,7 +91,7 @@ class OneNode(Streaming, SharedCluster):
         before = self.heap()
         streams = [begun(self.connect(window=NARROW).start(g.RANGE, **under(b"list"))) for _ in range(40)]
         gateway = [self.post("/v3/kv/range", json_range(b"list")) for _ in range(10)]
-        self.assert_grew_less(before, 64 * MIB) # of 1,000 MB that are due
+        self.assert_grew_less(before, 64 * MIB)  # of 1,000 MB that are due
         self.connect().call(g.DELETE, **under(b"list"))
         for stream in streams[1::4]:
             stream.channel.close()
@@ -107,30 +108,46 @@ class OneNode(Streaming, SharedCluster):
 
     def test_ranges_of_many_pages_are_filtered_sorted_and_limited_also_in_a_transaction(self):
         channel = self.connect()
-        keys = [b"sort/%04d" % i + b"k" * 5000 for i in range(1000)] # more than one batch of the sorter
+        keys = [b"sort/%04d" % i + b"k" * 5000 for i in range(1000)]  # more than one batch of the sorter
         first = put_all(channel, [(key, random.randbytes(300)) for key in random.sample(keys, len(keys))])
         put_all(channel, [(key, random.randbytes(random.randrange(600))) for key in random.sample(keys, 300)])
         everything = channel.call(g.RANGE, **under(b"sort"))["kvs"]
         self.assert_same([kv["key"] for kv in everything], keys)
         fields = ["key", "version", "create_revision", "mod_revision", "value"]
-        for request in [{"limit": 700}, {"sort_order": DESCEND, "limit": 999, "keys_only": 1},
-                        {"min_mod_revision": first + 1, "limit": 200}, {"max_create_revision": first - 3},
-                        {"sort_target": MOD, "sort_order": DESCEND}, {"sort_target": CREATE, "limit": 1},
-                        {"sort_target": VERSION, "sort_order": ASCEND, "limit": 950},
-                        {"sort_target": VALUE, "sort_order": DESCEND, "keys_only": 1, "max_mod_revision": first}]:
+        for request in [
+            {"limit": 700},
+            {"sort_order": DESCEND, "limit": 999, "keys_only": 1},
+            {"min_mod_revision": first + 1, "limit": 200},
+            {"max_create_revision": first - 3},
+            {"sort_target": MOD, "sort_order": DESCEND},
+            {"sort_target": CREATE, "limit": 1},
+            {"sort_target": VERSION, "sort_order": ASCEND, "limit": 950},
+            {"sort_target": VALUE, "sort_order": DESCEND, "keys_only": 1, "max_mod_revision": first},
+        ]:
             with self.subTest(request):
-                wanted = [kv for kv in everything if kv["create_revision"] <= request.get("max_create_revision", first)
-                          and request.get("min_mod_revision", 0) <= kv["mod_revision"] <= request.get("max_mod_revision", 1 << 62)]
-                wanted.sort(key=lambda kv: kv.get(fields[request.get("sort_target", 0)], b""),
-                            reverse=request.get("sort_order") == DESCEND)
-                wanted = [{name: value for name, value in kv.items() if name != "value" or "keys_only" not in request}
-                          for kv in wanted]
+                wanted = [
+                    kv
+                    for kv in everything
+                    if kv["create_revision"] <= request.get("max_create_revision", first)
+                    and request.get("min_mod_revision", 0)
+                    <= kv["mod_revision"]
+                    <= request.get("max_mod_revision", 1 << 62)
+                ]
+                wanted.sort(
+                    key=lambda kv: kv.get(fields[request.get("sort_target", 0)], b""),
+                    reverse=request.get("sort_order") == DESCEND,
+                )
+                wanted = [
+                    {name: value for name, value in kv.items() if name != "value" or "keys_only" not in request}
+                    for kv in wanted
+                ]
                 alone = channel.call(g.RANGE, **under(b"sort"), **request)
                 inside = channel.call(g.TXN, success=[{"request_range": {**under(b"sort"), **request}}])
                 for response in alone, inside["responses"][0]["response_range"]:
-                    self.assert_same(response["kvs"], wanted[:request.get("limit")])
-                    self.assertEqual((response["count"], "more" in response),
-                                     (1000, len(wanted) > request.get("limit", 1000)))
+                    self.assert_same(response["kvs"], wanted[: request.get("limit")])
+                    self.assertEqual(
+                        (response["count"], "more" in response), (1000, len(wanted) > request.get("limit", 1000))
+                    )
 
     def test_each_read_of_a_transaction_sees_the_writes_before_it(self):
         channel = self.connect()
@@ -138,13 +155,25 @@ class OneNode(Streaming, SharedCluster):
             items = fill(channel, b"txn", 12, 300_000)
             coded = (lambda data: base64.b64encode(data).decode()) if through_gateway else bytes
             every = {name: coded(key) for name, key in under(b"txn").items()}
-            request = {"success": [
-                {"request_range": every},
-                {"request_put": {"key": coded(items[0][0]), "value": coded(b"new"), "prev_kv": True}},
-                {"request_txn": {"success": [{"request_range": {**every, "limit": 2}},
-                                             {"request_delete_range": {**every, "key": coded(items[1][0]), "prev_kv": True}}]}},
-                {"request_range": {"key": coded(items[0][0])}}, {"request_range": every}]}
-            response = json.load(self.post("/v3/kv/txn", request)) if through_gateway else channel.call(g.TXN, **request)
+            request = {
+                "success": [
+                    {"request_range": every},
+                    {"request_put": {"key": coded(items[0][0]), "value": coded(b"new"), "prev_kv": True}},
+                    {
+                        "request_txn": {
+                            "success": [
+                                {"request_range": {**every, "limit": 2}},
+                                {"request_delete_range": {**every, "key": coded(items[1][0]), "prev_kv": True}},
+                            ]
+                        }
+                    },
+                    {"request_range": {"key": coded(items[0][0])}},
+                    {"request_range": every},
+                ]
+            }
+            response = (
+                json.load(self.post("/v3/kv/txn", request)) if through_gateway else channel.call(g.TXN, **request)
+            )
             decoded, new = json_pairs if through_gateway else pairs, [(items[0][0], b"new")]
             old, put, nested, one, left = (next(iter(each.values())) for each in response["responses"])
             self.assert_same(decoded(old["kvs"]), items)
@@ -169,15 +198,21 @@ class OneNode(Streaming, SharedCluster):
         self.assert_same(channel.call(g.TIME_TO_LIVE, ID=lease, keys=1)["keys"], [key for key, _ in items])
         watch = self.watch(channel, under(b"leased"))
         revision = channel.call(g.REVOKE, ID=lease)["header"]["revision"]
-        self.assert_same(watch.receive()["events"],
-                         [{"type": 1, "kv": {"key": key, "mod_revision": revision}} for key, _ in items])
+        self.assert_same(
+            watch.receive()["events"], [{"type": 1, "kv": {"key": key, "mod_revision": revision}} for key, _ in items]
+        )
 
     def test_a_large_revision_reaches_slow_watchers_whole_and_in_little_memory(self):
         channel = self.connect()
         items = fill(channel, b"gone", 2000, 10_000)
         request = {**under(b"gone"), "prev_kv": 1}
-        shared = self.watch(self.connect(window=NARROW), request, {**request, "fragment": 1}, {"key": b"gone/0001000"},
-                            {**request, "filters": [1]})
+        shared = self.watch(
+            self.connect(window=NARROW),
+            request,
+            {**request, "fragment": 1},
+            {"key": b"gone/0001000"},
+            {**request, "filters": [1]},
+        )
         others = [self.watch(self.connect(window=NARROW), request) for _ in range(20)]
         gateway = self.post("/v3/watch", {"create_request": {**json_range(b"gone"), "prev_kv": True}})
         gateway.readline()
@@ -185,7 +220,7 @@ class OneNode(Streaming, SharedCluster):
         before = self.heap()
         for stream in shared, *others:
             begun(stream)
-        self.assert_grew_less(before, 96 * MIB) # of 460 MB that are due
+        self.assert_grew_less(before, 96 * MIB)  # of 460 MB that are due
         for stream in others:
             stream.channel.close()
         channel.call(g.PUT, key=b"gone/after")
@@ -202,9 +237,13 @@ class OneNode(Streaming, SharedCluster):
         self.assertGreater(fragments, 15)
         self.assert_same(pairs(event["prev_kv"] for event in events[0][0]), items)
         self.assert_same(sum(events[1], []), sum(events[0], []))
-        self.assertEqual([[event["kv"]["key"] for event in sum(events[i], [])] for i in (2, 3, 4)],
-                         [[b"gone/0001000"], [b"gone/after"], [b"gone/after"]])
-        self.assert_same(json_pairs(event["prev_kv"] for event in json.loads(gateway.readline())["result"]["events"]), items)
+        self.assertEqual(
+            [[event["kv"]["key"] for event in sum(events[i], [])] for i in (2, 3, 4)],
+            [[b"gone/0001000"], [b"gone/after"], [b"gone/after"]],
+        )
+        self.assert_same(
+            json_pairs(event["prev_kv"] for event in json.loads(gateway.readline())["result"]["events"]), items
+        )
         self.assertEqual(len(json.loads(gateway.readline())["result"]["events"]), 1)
 
 
@@ -246,7 +285,7 @@ class Interruptions(Streaming):
         self.assert_same(pairs(widened(delete).receive()["prev_kvs"]), items)
 
     def test_a_sweep_ends_streams_and_an_applied_write_is_not_reported_as_refused(self):
-        channel = self.start("--state-map-size=64MiB") # only a full node sweeps what is being read
+        channel = self.start("--state-map-size=64MiB")  # only a full node sweeps what is being read
         fill(channel, b"old", 100, 200_000)
         listing, gateway, watch, delete = self.begin_streams(b"old")
         written = []
@@ -255,6 +294,7 @@ class Interruptions(Streaming):
             if self.cluster.nodes[0].put(f"new/{len(written)}", bytes(MIB)).status == 200:
                 written.append(1)
             return len(written) > 48
+
         wait_for("the deleted keys have made way for new ones", write_one)
         self.assert_ends(widened(listing), 11, "compacted")
         self.assert_cut(gateway)
@@ -266,9 +306,10 @@ class Interruptions(Streaming):
         channel = self.start()
         fill(channel, b"old", 1500, 500)
         endpoints = f"--endpoints={self.cluster.nodes[0].url}"
-        with subprocess.Popen([PROGRAM, "list", endpoints, "--timeout=60s"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                              text=True) as listing:
-            listing.stdout.readline() # the rest of the first page exceeds the pipe
+        with subprocess.Popen(
+            [PROGRAM, "list", endpoints, "--timeout=60s"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+        ) as listing:
+            listing.stdout.readline()  # the rest of the first page exceeds the pipe
             channel.call(g.PUT, key=b"later")
             channel.call(g.COMPACT, revision=channel.call(g.PUT, key=b"later")["header"]["revision"])
             self.assertIn("the list is incomplete: run it again", listing.communicate(timeout=HANG_S)[1])
@@ -283,10 +324,11 @@ class Interruptions(Streaming):
         node.start("--timeout=50ms")
         wait_for("it serves again", lambda: (status := node.status()) and not status["catching_up"])
 
-        def is_refused(): # on a busy machine, a single page may time out first
+        def is_refused():  # on a busy machine, a single page may time out first
             stream = begun(self.connect().start(g.RANGE, **under(b"sort"), sort_target=VALUE, limit=299))
             self.assertIsNotNone(stream.status, "it scanned a gigabyte")
             return "sorting takes too long" in stream.status.args[1]
+
         wait_for("the range is refused", is_refused)
 
     def test_a_stop_ends_streams(self):
@@ -298,8 +340,17 @@ class Interruptions(Streaming):
             with self.assertRaises((g.Status, ConnectionError)) as ended:
                 widened(stream).receive()
             if isinstance(ended.exception, g.Status):
-                self.assertEqual(ended.exception.args, (14, {listing: "etcdserver: server stopped", watch: "server stopped",
-                                                             delete: "etcdserver: request timed out"}[stream]))
+                self.assertEqual(
+                    ended.exception.args,
+                    (
+                        14,
+                        {
+                            listing: "etcdserver: server stopped",
+                            watch: "server stopped",
+                            delete: "etcdserver: request timed out",
+                        }[stream],
+                    ),
+                )
         self.assertEqual(self.cluster.nodes[0].process.wait(HANG_S), 0)
 
     def test_without_memory_a_response_waits_until_its_deadline(self):

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Operating a cluster with etcd's tools: members, snapshots, hashes, alarms and health."""
+
 import concurrent.futures
 import contextlib
 import hashlib
@@ -10,12 +11,12 @@ import shutil
 import subprocess
 import unittest
 
-from support.etcd_programs import Etcdctl, single_node
 from support import ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.commands import Program, restore
 from support.etcd_auth import DENIED, OK, add_user, by_grpc, login
+from support.etcd_programs import Etcdctl, single_node
 from support.grpc_client import COMPACT, PUT, Channel, Method, Status
 
 SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
@@ -24,8 +25,12 @@ HASH_KV = Method("/etcdserverpb.Maintenance/HashKV", "HashRequest", "HashRespons
 HEALTH = Method("/grpc.health.v1.Health/Check", "HealthRequest", "HealthResponse")
 STALE = {"key": b"ready", "serializable": 1}
 # What a member answers from its own state.
-LOCAL_CALLS = {**dict.fromkeys(("Status", "Hash", "HashKV", "MemberList", "Alarm", "Snapshot", "LeaseLeases"), {}),
-               "Range": STALE, "Txn": {"success": [{"request_range": STALE}]}, "Watch": {"create_request": {"key": b"k"}}}
+LOCAL_CALLS = {
+    **dict.fromkeys(("Status", "Hash", "HashKV", "MemberList", "Alarm", "Snapshot", "LeaseLeases"), {}),
+    "Range": STALE,
+    "Txn": {"success": [{"request_range": STALE}]},
+    "Watch": {"create_request": {"key": b"k"}},
+}
 
 setUpModule = ram_disk.use_in_module
 
@@ -48,10 +53,16 @@ class Maintenance(unittest.TestCase):
 
             def listed():
                 text = wait_for("the members are listed", lambda: ctl.run("member", "list", "-w", "json").stdout)
-                return next((member for member in json.loads(text)["members"]
-                             if member["peerURLs"] == [f"http://{new.raft_addr}"]), {})
+                return next(
+                    (
+                        member
+                        for member in json.loads(text)["members"]
+                        if member["peerURLs"] == [f"http://{new.raft_addr}"]
+                    ),
+                    {},
+                )
 
-            def repeat(command, done): # an election may interrupt any change
+            def repeat(command, done):  # an election may interrupt any change
                 wait_for(command, lambda: done(ctl.run(*command.split())))
 
             def start():
@@ -59,22 +70,21 @@ class Maintenance(unittest.TestCase):
                 new.launch([PROGRAM, "server", *flags, f"--join={old.raft_addr}"])
                 wait_for("it has started", lambda: listed().get("clientURLs") == [new.url])
 
-            repeat(f"member add new --learner --peer-urls=http://{new.raft_addr}",
-                   lambda _: listed())
+            repeat(f"member add new --learner --peer-urls=http://{new.raft_addr}", lambda _: listed())
             member = f"{listed()['ID']:x}"
             start()
             self.assertEqual((f"{listed()['ID']:x}", listed()["isLearner"]), (member, True))
             repeat(f"member promote {member}", lambda _: "isLearner" not in listed())
             new.raft_addr = f"127.0.0.1:{cluster.ports.take()}"
-            repeat(f"member update {member} --peer-urls=http://{new.raft_addr}",
-                   lambda ran: "restart it with the new --raft-addr" in ran.stderr)
+            repeat(
+                f"member update {member} --peer-urls=http://{new.raft_addr}",
+                lambda ran: "restart it with the new --raft-addr" in ran.stderr,
+            )
             new.stop()
             start()
-            repeat(f"member update {member} --peer-urls=http://{new.raft_addr}",
-                   lambda ran: ran.returncode == 0)
+            repeat(f"member update {member} --peer-urls=http://{new.raft_addr}", lambda ran: ran.returncode == 0)
             everyone = ",".join(node.url for node in cluster.nodes)
-            repeat(f"move-leader {member} --endpoints={everyone}",
-                   lambda _: cluster.leader() is new)
+            repeat(f"move-leader {member} --endpoints={everyone}", lambda _: cluster.leader() is new)
             repeat(f"member remove {member}", lambda _: not listed())
 
     def lose_quorum(self, cluster, survivor, token=None):
@@ -116,11 +126,15 @@ class Maintenance(unittest.TestCase):
 
         survivor.kill()
         wait_for("it has restarted", survivor.start().status)
-        self.assertEqual(by_grpc(survivor, "Watch", admin[:20] + "A" * 43, LOCAL_CALLS["Watch"])[0], (14, "no leader"),
-                         "a node that is behind cancels no watcher for a token that it does not know")
+        self.assertEqual(
+            by_grpc(survivor, "Watch", admin[:20] + "A" * 43, LOCAL_CALLS["Watch"])[0],
+            (14, "no leader"),
+            "a node that is behind cancels no watcher for a token that it does not know",
+        )
         path = "/snapshot?consistency=stale&timeout=1s"
-        self.assertIn(b"use the root token",
-                      survivor.request("GET", path, None, {"Authorization": f"Bearer {admin}"}).body)
+        self.assertIn(
+            b"use the root token", survivor.request("GET", path, None, {"Authorization": f"Bearer {admin}"}).body
+        )
         self.assertEqual(survivor.request("GET", "/snapshot?consistency=stale").status, 200)
 
     def test_a_snapshot_is_restored_unless_it_is_corrupt(self):
@@ -138,8 +152,10 @@ class Maintenance(unittest.TestCase):
 
             def errors_of(content):
                 path.write_bytes(content)
-                return subprocess.run([PROGRAM, "restore", *copy.flags(), path], text=True,
-                                      capture_output=True, check=False).stderr
+                return subprocess.run(
+                    [PROGRAM, "restore", *copy.flags(), path], text=True, capture_output=True, check=False
+                ).stderr
+
             self.assertIn("SHA-256 at its end", errors_of(whole[:-1] + bytes([whole[-1] ^ 1])))
             self.assertEqual(errors_of(whole), "")
             copy.start()
@@ -167,8 +183,16 @@ class Maintenance(unittest.TestCase):
             for value in b"old", b"new":
                 revision = channel.call(PUT, key=b"k", value=value)["header"]["revision"]
             channel.call(COMPACT, revision=revision, physical=True)
-            meta = subprocess.check_output([PROGRAM, "inspect", "meta", f"--data-dir={os.path.dirname(node.data)}",
-                                            f"--id={os.path.basename(node.data)}"], text=True)
+            meta = subprocess.check_output(
+                [
+                    PROGRAM,
+                    "inspect",
+                    "meta",
+                    f"--data-dir={os.path.dirname(node.data)}",
+                    f"--id={os.path.basename(node.data)}",
+                ],
+                text=True,
+            )
             self.assertRegex(meta, rf"\bswept\W+{revision}\b")
 
     def test_jobs_that_collide_all_complete(self):
@@ -180,7 +204,7 @@ class Maintenance(unittest.TestCase):
                 backups.append(channel.start(SNAPSHOT))
                 others += [channel.start(DEFRAGMENT), channel.start(DEFRAGMENT)]
                 self.assertIn("hash", channel.call(HASH_KV))
-                while i < 2 and not backups[i].input: # the later ones must wait for these
+                while i < 2 and not backups[i].input:  # the later ones must wait for these
                     channel.read_frame()
             for stream in others:
                 self.assertIn("header", stream.receive())
@@ -218,9 +242,16 @@ class Maintenance(unittest.TestCase):
             def fill():
                 node.put(os.urandom(8).hex(), bytes(500_000))
                 disarmed = node.request("POST", "/v3/maintenance/alarm", '{"action":"DEACTIVATE","alarm":"NOSPACE"}')
-                health = [node.request("GET", "/health?serializable" + more).status for more in ("", "&exclude=NOSPACE")]
-                return (alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status") and
-                        b"ends by itself" in disarmed.body and health == [503, 200])
+                health = [
+                    node.request("GET", "/health?serializable" + more).status for more in ("", "&exclude=NOSPACE")
+                ]
+                return (
+                    alarm in ctl("alarm", "list")
+                    and alarm in ctl("endpoint", "status")
+                    and b"ends by itself" in disarmed.body
+                    and health == [503, 200]
+                )
+
             wait_for("the alarm is raised, cannot be disarmed, and alone fails /health", fill)
             ctl("del", "", "--prefix")
             wait_for("the alarm ends", lambda: ctl("alarm", "list") == "")

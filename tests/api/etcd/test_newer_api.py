@@ -1,4 +1,5 @@
 """What etcd 3.5 to 3.7 added to its API, and how watches end."""
+
 import json
 import signal
 import time
@@ -47,9 +48,19 @@ class OneNode(WithChannels, SharedCluster):
         for i in range(12):
             past = channel.call(g.PUT, key=b"s/%02d" % (i * 5 % 12), value=bytes([i]) * 70_000)["header"]["revision"]
         channel.call(g.DELETE, key=b"s/03")
-        for options in ({}, {"limit": 9}, {"keys_only": 1}, {"count_only": 1}, {"revision": past}, {"sort_order": 2},
-                        {"sort_order": 1, "sort_target": 3}, {"min_mod_revision": past - 8}, {"range_end": b""},
-                        {"key": b"s/00", "range_end": b""}, {"serializable": 1}):
+        for options in (
+            {},
+            {"limit": 9},
+            {"keys_only": 1},
+            {"count_only": 1},
+            {"revision": past},
+            {"sort_order": 2},
+            {"sort_order": 1, "sort_target": 3},
+            {"min_mod_revision": past - 8},
+            {"range_end": b""},
+            {"key": b"s/00", "range_end": b""},
+            {"serializable": 1},
+        ):
             with self.subTest(options=options):
                 request = {**under(b"s"), **options}
                 *earlier, last = chunks_of(channel.start(g.RANGE_STREAM, **request))
@@ -76,8 +87,15 @@ class OneNode(WithChannels, SharedCluster):
         watch = self.connect().open(g.WATCH)
         response = watch.send(create_request={"key": b"n", "start_revision": -1}).receive()
         del response["header"]
-        self.assertEqual(response, {"watch_id": -1, "created": 1, "canceled": 1,
-                                    "cancel_reason": b"etcdserver: mvcc: required revision has been compacted"})
+        self.assertEqual(
+            response,
+            {
+                "watch_id": -1,
+                "created": 1,
+                "canceled": 1,
+                "cancel_reason": b"etcdserver: mvcc: required revision has been compacted",
+            },
+        )
         self.assertNotIn("canceled", watch.send(create_request={"key": b"n"}).receive())
 
     def test_an_event_at_the_compaction_revision_has_no_previous_value(self):
@@ -98,6 +116,7 @@ class OneNode(WithChannels, SharedCluster):
             for _ in range(8):
                 self.assertEqual(list(watch.receive()), ["header"])
             return time.monotonic() - began < 7 * 5
+
         wait_for("notifications come more often than every 5 s", beats_the_default)
 
     def test_a_stream_that_requires_a_leader_takes_its_first_message_later(self):
@@ -112,11 +131,14 @@ class OneNode(WithChannels, SharedCluster):
     def test_versions_and_the_newer_fields_are_reported(self):
         version, status = self.node.request("GET", "/version").json(), call(self.node, "Status")
         self.assertEqual((version["etcdserver"], version["etcdcluster"]), ("3.7.1", "3.7.0"))
-        self.assertEqual([status[name] for name in ("version", "storageVersion", "dbSizeQuota", "downgradeInfo")],
-                         ["3.7.1", "3.7.0", str(1 << 30), {}])
+        self.assertEqual(
+            [status[name] for name in ("version", "storageVersion", "dbSizeQuota", "downgradeInfo")],
+            ["3.7.1", "3.7.0", str(1 << 30), {}],
+        )
         revisions = [call(self.node, "Put", key=b"h")["header"]["revision"] for _ in range(2)]
-        self.assertEqual([call(self.node, "HashKV", revision=asked)["hash_revision"] for asked in (int(revisions[0]), 0)],
-                         revisions)
+        self.assertEqual(
+            [call(self.node, "HashKV", revision=asked)["hash_revision"] for asked in (int(revisions[0]), 0)], revisions
+        )
         self.assertEqual(self.connect().call(SNAPSHOT)["version"], b"3.7.0")
         with self.assertRaisesRegex(g.Status, "cannot be downgraded"):
             call(self.node, "Downgrade")
@@ -138,11 +160,19 @@ class OneNode(WithChannels, SharedCluster):
         self.assertEqual((error["code"], error["grpc_code"], error["http_code"]), (3, 3, 400))
 
     def test_probes_take_the_parameters_and_checks_of_etcd(self):
-        for path in ("/health?serializable=true&exclude=NOSPACE&exclude=CORRUPT", "/livez?exclude=serializable_read",
-                     "/readyz?exclude=data_corruption&exclude=unknown"):
-            wait_for(path, lambda: probe(self.node, path)[0] == 200) # the read has only a second
-        for path in ("/livez/serializable_read", "/readyz/serializable_read", "/readyz/linearizable_read",
-                     "/readyz/data_corruption", "/readyz/non_learner"):
+        for path in (
+            "/health?serializable=true&exclude=NOSPACE&exclude=CORRUPT",
+            "/livez?exclude=serializable_read",
+            "/readyz?exclude=data_corruption&exclude=unknown",
+        ):
+            wait_for(path, lambda: probe(self.node, path)[0] == 200)  # the read has only a second
+        for path in (
+            "/livez/serializable_read",
+            "/readyz/serializable_read",
+            "/readyz/linearizable_read",
+            "/readyz/data_corruption",
+            "/readyz/non_learner",
+        ):
             expected = (200, f"[+]{path.split('/')[-1]} ok\n")
             wait_for(path, lambda: probe(self.node, path + "?verbose") == expected)
         self.assertEqual(probe(self.node, "/livez/linearizable_read")[0], 404)
@@ -154,11 +184,17 @@ class Auth(WithChannels):
             node = cluster.wait_ready()
             self.assertNotIn("enabled", call(node, "AuthStatus"))
             call(node, "RoleAdd", name=b"root")
-            self.assertEqual(call(node, "RoleGet", role=b"root")["perm"],
-                             [{"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}])
+            self.assertEqual(
+                call(node, "RoleGet", role=b"root")["perm"],
+                [{"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}],
+            )
             for end in b"a", b"z":
-                self.assertEqual(gateway(node, "RoleGrantPermission", None, {"name": b"root", "perm": {
-                    "key": b"z", "range_end": end}})[0], (3, "etcdserver: invalid auth management"))
+                self.assertEqual(
+                    gateway(
+                        node, "RoleGrantPermission", None, {"name": b"root", "perm": {"key": b"z", "range_end": end}}
+                    )[0],
+                    (3, "etcdserver: invalid auth management"),
+                )
             call(node, "UserAdd", name=b"root", password=b"pw")
             for method in "UserAdd", "UserChangePassword":
                 with self.assertRaisesRegex(g.Status, "send `password`"):
@@ -184,6 +220,7 @@ class Leaders(WithChannels):
             def has_stopped():
                 self.watch(channel, {"key": b"a"}, hasleader="true").cancel()
                 return not old.running()
+
             wait_for("the old leader stops", has_stopped, every=0)
             self.assertEqual(old.process.returncode, 0)
 

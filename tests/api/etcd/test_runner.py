@@ -7,14 +7,15 @@ with a real etcd too.  It is then replaced by a new one.
 
 HOLDFAST_ROUNDS: leaders to kill (10).
 """
+
 import contextlib
 import pathlib
 import unittest
 
-from support.etcd_programs import go_build, running
 from support.cluster import Cluster, env_int, main, wait_for
+from support.etcd_programs import go_build, running
 
-RUNNERS = { # with their flags, and how a line of progress begins
+RUNNERS = {  # with their flags, and how a line of progress begins
     "lock-racer": ([], "finished "),
     "election": ([], "finished "),
     "watcher": (["--prefix=watched", "--total-keys=200", "--watch-per-prefix=2"], "round "),
@@ -27,15 +28,19 @@ class Runner(unittest.TestCase):
         program = go_build("etcd-runner", "functional/cmd/etcd-runner", "build")
         with Cluster(3) as cluster, contextlib.ExitStack() as stack:
             cluster.wait_ready()
-            common = ["--rounds=0", "--req-rate=200",
-                      f"--endpoints={','.join(node.http_addr for node in cluster.nodes)}"]
+            common = [
+                "--rounds=0",
+                "--req-rate=200",
+                f"--endpoints={','.join(node.http_addr for node in cluster.nodes)}",
+            ]
             processes = {}
-            elections = [] # the progress of those that were replaced
+            elections = []  # the progress of those that were replaced
 
             def start(name, *flags):
                 with pathlib.Path(cluster.directory, name).open("wb") as log:
                     processes[name] = stack.enter_context(
-                        running([program, name, *common, *flags], stdout=log, stderr=log))
+                        running([program, name, *common, *flags], stdout=log, stderr=log)
+                    )
 
             def progress(name):
                 status = processes[name].poll()

@@ -2,19 +2,20 @@
 """The same conversations on streams with a real etcd and with Holdfast: every message must be the same.
 
 A conversation is a generator that yields what it receives."""
+
 import contextlib
 import random
 import unittest
 
-from support.etcd_programs import Etcdctl, real_etcd, single_node
 from support import grpc_client as g
 from support import ram_disk
 from support.cluster import SEED, main
 from support.etcd_auth import TABLE
+from support.etcd_programs import Etcdctl, real_etcd, single_node
 
 STEPS = 300
 KEYS = b"a", b"ab", b"b", b"c"
-MARK = b"0" # in no range that begins with one of those
+MARK = b"0"  # in no range that begins with one of those
 NOPUT, NODELETE = 0, 1
 LOGIN = TABLE["Authenticate"][0]._replace(response="LoginResponse")
 RESIGN = TABLE["Resign"][0]._replace(response="Done")
@@ -57,6 +58,7 @@ def drain(channel, stream):
 
 # ---- conversations
 
+
 def random_watchers(channel):
     chance, stream = random.Random(SEED), channel.open(g.WATCH)
 
@@ -66,15 +68,24 @@ def random_watchers(channel):
     for _ in range(STEPS):
         step = chance.randrange(6)
         if step == 0:
-            yield create(stream, **keys(), watch_id=chance.choice([0, chance.randrange(-9, 20) * 2]),
-                         prev_kv=chance.randrange(2), filters=chance.sample([NOPUT, NODELETE], chance.randrange(3)))
+            yield create(
+                stream,
+                **keys(),
+                watch_id=chance.choice([0, chance.randrange(-9, 20) * 2]),
+                prev_kv=chance.randrange(2),
+                filters=chance.sample([NOPUT, NODELETE], chance.randrange(3)),
+            )
         elif step == 1:
             stream.send(cancel_request={"watch_id": chance.randrange(-2, 30)})
         elif step == 2:
             channel.call(g.DELETE, **keys())
         else:
-            channel.call(g.TXN, success=[{"request_put": {"key": key, "value": chance.randbytes(2)}}
-                                         for key in chance.sample(KEYS, step - 2)])
+            channel.call(
+                g.TXN,
+                success=[
+                    {"request_put": {"key": key, "value": chance.randbytes(2)}} for key in chance.sample(KEYS, step - 2)
+                ],
+            )
         yield drain(channel, stream)
 
 
@@ -91,7 +102,7 @@ def start_revisions(channel):
     yield drain(channel, stream)
     channel.call(g.COMPACT, revision=latest)
     yield create(stream, key=b"h", start_revision=first), receive(stream)
-    yield create(stream.send(), key=b"last") # after a request of no kind
+    yield create(stream.send(), key=b"last")  # after a request of no kind
     stream.end()
     put(channel, b"last")
     yield receive(stream)
@@ -109,9 +120,9 @@ def progress_requests(channel):
 
 def ignored_progress_requests(channel):
     stream = channel.open(g.WATCH)
-    yield drain(channel, stream.send(progress_request={})) # there is no watcher
+    yield drain(channel, stream.send(progress_request={}))  # there is no watcher
     yield create(stream, key=b"p", start_revision=put(channel, b"p") + 1)
-    yield drain(channel, stream.send(progress_request={})) # the store is not at the watcher's start yet
+    yield drain(channel, stream.send(progress_request={}))  # the store is not at the watcher's start yet
     yield receive(stream.send(progress_request={}))
 
 
@@ -139,8 +150,11 @@ def elections(channel):
     waiting = campaign(2), campaign(3)
     observers.append(channel.start(g.OBSERVE, name=b"e"))
     yield receive(observers[1])
-    for method, request in ((g.PROCLAIM, {"leader": first, "value": b"new"}), (g.PROCLAIM, {"leader": first, "value": b"new"}),
-                            (RESIGN, {"leader": first})):
+    for method, request in (
+        (g.PROCLAIM, {"leader": first, "value": b"new"}),
+        (g.PROCLAIM, {"leader": first, "value": b"new"}),
+        (RESIGN, {"leader": first}),
+    ):
         channel.call(method, **request)
         yield list(map(receive, observers))
     yield waiting[0].receive()["leader"]
@@ -163,7 +177,7 @@ def watch_requests_in_flight(channel):
     chance, stream, start = random.Random(SEED), channel.open(g.WATCH), put(channel, b"quiet")
     for watch_id in range(1, STEPS):
         stream.send(create_request={"key": b"never", "watch_id": watch_id, "start_revision": chance.choice([0, start])})
-        stream.send(create_request={"key": b"b", "range_end": b"a"}) # is refused
+        stream.send(create_request={"key": b"b", "range_end": b"a"})  # is refused
         if watch_id % 3 == 0:
             stream.send(cancel_request={"watch_id": watch_id - 1})
     yield [receive(stream) for _ in range(2 * (STEPS - 1) + (STEPS - 1) // 3)]
@@ -189,7 +203,8 @@ def calls_in_flight(channel):
 
 
 def abandoned_calls(channel):
-    """A call ends by a cancel or by its deadline.  That frees its place in a lock's queue, and disturbs no other call."""
+    """A call ends by a cancel or by its deadline.  That frees its place in a lock's queue, and disturbs no other
+    call."""
     queue = channel.open(g.WATCH)
     yield create(queue, key=b"lock/", range_end=b"lock0")
     for lease in 21, 22, 23, 24:
@@ -219,15 +234,19 @@ def authentication(channel):
     early = channel.open(g.WATCH)
     yield drain(channel, early)
     administer(channel, "AuthEnable")
-    root, user, changed, deleted = ({"token": channel.call(LOGIN, name=name, password=b"pw")["token"].decode()}
-                                    for name in (b"root", b"user", b"changed", b"deleted"))
+    root, user, changed, deleted = (
+        {"token": channel.call(LOGIN, name=name, password=b"pw")["token"].decode()}
+        for name in (b"root", b"user", b"changed", b"deleted")
+    )
     try:
         revoked = [channel.open(g.WATCH, **token) for token in (changed, deleted)]
         yield [create(stream, key=b"other") for stream in revoked]
         administer(channel, "UserChangePassword", root, name=b"changed", password=b"new")
         administer(channel, "UserDelete", root, name=b"deleted")
-        streams = [channel.open(g.WATCH, **metadata)
-                   for metadata in ({}, {"hasleader": "true"}, {"token": "nonsense"}, changed, deleted, user)]
+        streams = [
+            channel.open(g.WATCH, **metadata)
+            for metadata in ({}, {"hasleader": "true"}, {"token": "nonsense"}, changed, deleted, user)
+        ]
         for stream in early, *revoked, *streams:
             yield create(stream, key=b"other"), create(stream, key=b"other", watch_id=5)
             yield create(stream.send(cancel_request={"watch_id": 5}), key=b"own")
@@ -242,8 +261,10 @@ class Pair(unittest.TestCase):
 
     @classmethod
     def start(cls, interval):
-        urls = (cls.enterClassContext(real_etcd(f"--experimental-watch-progress-notify-interval={interval}")),
-                cls.enterClassContext(single_node(f"--watch-progress-interval={interval}")).url)
+        urls = (
+            cls.enterClassContext(real_etcd(f"--experimental-watch-progress-notify-interval={interval}")),
+            cls.enterClassContext(single_node(f"--watch-progress-interval={interval}")).url,
+        )
         cls.ports = [int(url.split(":")[-1]) for url in urls]
         cls.is_old = Etcdctl(urls[0]).wait_ready().json("endpoint", "status")[0]["Status"]["version"].startswith("3.4.")
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The example configurations work: a cluster behind a real load balancer serves while its leader dies."""
+
 import contextlib
 import http.client
 import shutil
@@ -38,18 +39,22 @@ class LoadBalancers(unittest.TestCase):
         def serves(key="first"):
             response = put(key)
             return response is not None and response.status == 200
+
         wait_for("a write passes the balancer", serves)
 
         def get(key):
             """A balancer takes nodes out of service during an election."""
+
             def answered():
                 response = balancer.request("GET", f"/kv/{key}?raw")
                 return response.status < 500 and response
+
             return wait_for("a read passes the balancer", answered)
 
         def watches():
             with Watch(balancer, key="first") as watch:
                 return watch.status == 200 and serves() and watch.next()
+
         self.assertEqual(get("a%2Fb").status, 404)
         wait_for("a change passes the balancer at once", watches)
         acknowledged = ["first"]
@@ -69,10 +74,19 @@ class LoadBalancers(unittest.TestCase):
             self.skipTest(f"{command[0]} is not installed")
         with Cluster(1) as cluster:
             cluster.wait_ready()
-            with contextlib.closing(Balancer(cluster, example, command, lambda text: text.replace(" 70s", " 1s"))) as balancer:
+            with contextlib.closing(
+                Balancer(cluster, example, command, lambda text: text.replace(" 70s", " 1s"))
+            ) as balancer:
+
                 def waits():
                     with contextlib.suppress(OSError):
-                        return balancer.request("POST", "/batch?wait=2s", '{"operations":[{"type":"pop","prefix":"jobs/"}]}').status == 200
+                        return (
+                            balancer.request(
+                                "POST", "/batch?wait=2s", '{"operations":[{"type":"pop","prefix":"jobs/"}]}'
+                            ).status
+                            == 200
+                        )
+
                 wait_for("a request waits to its end", waits)
 
     def test_haproxy_serves_through_a_failover(self):

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """GET /metrics, and what deploy/monitoring does with it in a real Prometheus."""
+
 import contextlib
 import json
 import os
@@ -54,9 +55,15 @@ class Prometheus:
             file.write(text)
         self.log = open(config + ".log", "wb")
         self.process = subprocess.Popen(
-            ["prometheus", f"--config.file={config}", f"--web.listen-address=127.0.0.1:{self.port}",
-             f"--storage.tsdb.path={os.path.join(cluster.directory, 'prometheus')}"],
-            stdout=self.log, stderr=self.log)
+            [
+                "prometheus",
+                f"--config.file={config}",
+                f"--web.listen-address=127.0.0.1:{self.port}",
+                f"--storage.tsdb.path={os.path.join(cluster.directory, 'prometheus')}",
+            ],
+            stdout=self.log,
+            stderr=self.log,
+        )
 
     def query(self, expression):
         """The samples, or None while it does not answer."""
@@ -114,6 +121,7 @@ class Metrics(unittest.TestCase):
                     file.write(text)
                 node.process.send_signal(signal.SIGHUP)
                 wait_for(f"{changed} changes", lambda: f"changed={changed} " in node.log())
+
             for key, ttl in (("long", "1h"), ("short", "1s")):
                 wait_for("the key is set", lambda: node.put(key, b"", f"?ttl={ttl}").status == 200)
             with Watch(node, prefix="a/"):
@@ -145,21 +153,30 @@ class Metrics(unittest.TestCase):
             self.assertRaises(g.Status, channel.call, g.PUT, key=b"a", lease=7)
             stream = channel.open(g.WATCH).send(create_request={"key": b"a"})
             stream.receive()
-            expected = {"grpc_server_started_total{" + put: 3, "grpc_server_handling_seconds_count{" + put: 3,
-                        'grpc_server_handled_total{grpc_code="OK",' + put: 2,
-                        'grpc_server_handled_total{grpc_code="NotFound",' + put: 1,
-                        "grpc_server_started_total{" + watch: 1, "grpc_server_handling_seconds_count{" + watch: 0,
-                        "etcd_server_has_leader": 1, "etcd_server_quota_backend_bytes": 64 << 20}
-            with contextlib.suppress(AssertionError): # the difference is shown below
+            expected = {
+                "grpc_server_started_total{" + put: 3,
+                "grpc_server_handling_seconds_count{" + put: 3,
+                'grpc_server_handled_total{grpc_code="OK",' + put: 2,
+                'grpc_server_handled_total{grpc_code="NotFound",' + put: 1,
+                "grpc_server_started_total{" + watch: 1,
+                "grpc_server_handling_seconds_count{" + watch: 0,
+                "etcd_server_has_leader": 1,
+                "etcd_server_quota_backend_bytes": 64 << 20,
+            }
+            with contextlib.suppress(AssertionError):  # the difference is shown below
                 wait_for("each thread has counted", lambda: expected.items() <= series(metrics(node)).items())
             now = series(metrics(node))
             self.assertEqual({name: now[name] for name in expected}, expected)
             self.assertEqual(now["etcd_server_leader_changes_seen_total"], now["holdfast_terms_led_total"])
-            self.assertGreaterEqual(now["etcd_mvcc_db_total_size_in_bytes"], now["etcd_mvcc_db_total_size_in_use_in_bytes"])
+            self.assertGreaterEqual(
+                now["etcd_mvcc_db_total_size_in_bytes"], now["etcd_mvcc_db_total_size_in_use_in_bytes"]
+            )
             self.assertGreater(now["etcd_disk_wal_fsync_duration_seconds_count"], 0)
             stream.cancel()
-            wait_for("the end of the stream is counted",
-                     lambda: series(metrics(node)).get('grpc_server_handled_total{grpc_code="Canceled",' + watch) == 1)
+            wait_for(
+                "the end of the stream is counted",
+                lambda: series(metrics(node)).get('grpc_server_handled_total{grpc_code="Canceled",' + watch) == 1,
+            )
 
     def test_etcd_series_show_a_lost_member_and_a_lost_quorum(self):
         with Cluster(2) as cluster:
@@ -173,23 +190,38 @@ class Metrics(unittest.TestCase):
                 self.assertNotEqual(node.put("a", b"", "?timeout=50ms").status, 200)
                 now = series(metrics(node))
                 return now["etcd_server_has_leader"] == 0 and all(
-                    now[name] > before[name] for name in (failures, "etcd_server_proposals_failed_total"))
+                    now[name] > before[name] for name in (failures, "etcd_server_proposals_failed_total")
+                )
+
             wait_for("there is no leader, and failures are counted", shown, every=0.2)
 
     def test_each_alert_has_a_runbook(self):
-        with open(f"{DEPLOY}/holdfast-alerts.yml", encoding="utf-8") as rules, \
-                open(f"{TOP}/man/holdfast-metrics.7", encoding="utf-8") as manual:
-            self.assertEqual(re.findall(r"alert: (\w+)", rules.read()),
-                             re.findall(r"\.It (Holdfast\w+)", manual.read()))
+        with (
+            open(f"{DEPLOY}/holdfast-alerts.yml", encoding="utf-8") as rules,
+            open(f"{TOP}/man/holdfast-metrics.7", encoding="utf-8") as manual,
+        ):
+            self.assertEqual(
+                re.findall(r"alert: (\w+)", rules.read()), re.findall(r"\.It (Holdfast\w+)", manual.read())
+            )
 
     def test_promtool_reports_no_errors(self):
         need("promtool")
         with Cluster(1) as cluster:
             text = metrics(cluster.wait_ready())
-        for arguments, stdin_text in ((["check", "metrics"], text), (["check", "config", "prometheus.yml"], None),
-                                (["test", "rules", "holdfast-alerts-test.yml"], None)):
-            end = subprocess.run(["promtool", *arguments], input=stdin_text, cwd=DEPLOY, text=True, check=False,
-                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        for arguments, stdin_text in (
+            (["check", "metrics"], text),
+            (["check", "config", "prometheus.yml"], None),
+            (["test", "rules", "holdfast-alerts-test.yml"], None),
+        ):
+            end = subprocess.run(
+                ["promtool", *arguments],
+                input=stdin_text,
+                cwd=DEPLOY,
+                text=True,
+                check=False,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
             self.assertEqual(end.returncode, 0, end.stdout)
         self.assertIn("SUCCESS", end.stdout)
 
@@ -204,13 +236,18 @@ class Metrics(unittest.TestCase):
             prometheus = Prometheus(cluster)
             try:
                 for query in queries:
+
                     def has_data():
                         leader.put("a", "1")
                         return prometheus.query(query)
+
                     wait_for(f"Prometheus has data for {query}", has_data, every=0.2)
                 cluster.followers()[0].kill()
-                wait_for("the alert HoldfastNodeDown is pending",
-                         lambda: prometheus.query('ALERTS{alertname="HoldfastNodeDown"}'), every=0.2)
+                wait_for(
+                    "the alert HoldfastNodeDown is pending",
+                    lambda: prometheus.query('ALERTS{alertname="HoldfastNodeDown"}'),
+                    every=0.2,
+                )
             finally:
                 prometheus.close()
 

@@ -1,4 +1,5 @@
 """A client of test_fencing.py: reads and writes the counter at the given port, under a lock."""
+
 import contextlib
 import os
 import socket

@@ -2,7 +2,9 @@
 """curl, libholdfast and Python count through proxies that cut connections: the counts are exact.
 
 HOLDFAST_INCREMENTS: how many by each kind of client (1000)."""
+
 import asyncio
+import concurrent.futures
 import contextlib
 import os
 import random
@@ -14,7 +16,6 @@ import subprocess
 import threading
 import time
 import unittest
-import concurrent.futures
 
 from support.cluster import HANG_S, PATIENT, Cluster, SharedCluster, ask, env_int, holdfast, main, wait_for
 from support.commands import output_of
@@ -26,6 +27,7 @@ CLIENT = os.path.join(os.environ.get("top_builddir", "."), "tests/api/rest/count
 class FlakyProxy(socketserver.ThreadingTCPServer):
     """A proxy that cuts every `every`th transfer on average.  What it had just read is lost, or
     passed on in part, or delivered late: after the client has repeated it and moved on."""
+
     daemon_threads, request_queue_size = True, 256
 
     def __init__(self, node, every):
@@ -35,8 +37,7 @@ class FlakyProxy(socketserver.ThreadingTCPServer):
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def finish_request(self, request, client_address):
-        with contextlib.suppress(OSError), \
-                socket.create_connection(("127.0.0.1", self.node.http_port)) as node:
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.node.http_port)) as node:
             while self.transfer(request, node):
                 pass
 
@@ -54,7 +55,7 @@ class FlakyProxy(socketserver.ThreadingTCPServer):
             node.sendall(data)
             node.recv(1)
         else:
-            sink.sendall(data[:random.choice([0, len(data) - 1])])
+            sink.sendall(data[: random.choice([0, len(data) - 1])])
         return False
 
 
@@ -77,9 +78,13 @@ class Counting(SharedCluster):
         def counter():
             response = ask(self.cluster.nodes[0], "GET", f"/kv/{key}?raw")
             return 0 if response.status == 404 else int(response.body)
+
         processes = [start(self, *command, stdout=subprocess.DEVNULL) for command in commands]
-        wait_for("the clients finish", lambda: None not in [each.poll() for each in processes],
-                 progress=lambda: min(counter(), expected))
+        wait_for(
+            "the clients finish",
+            lambda: None not in [each.poll() for each in processes],
+            progress=lambda: min(counter(), expected),
+        )
         self.assertEqual([each.returncode for each in processes], [0] * len(processes))
         found = counter()
         cuts, replays = sum(c.cuts for c in proxy_list), sum(c.replays for c in proxy_list)
@@ -93,11 +98,14 @@ class Counting(SharedCluster):
         for client in range(clients):
             path = os.path.join(self.cluster.directory, f"curl{client}")
             with open(path, "w", encoding="ascii") as file:
-                file.write("next\n".join(
-                    f'url = {proxy_list[i % 3].url}/batch\nheader = "Idempotency-Key: curl-{i}"\n'
-                    'data = {"operations":[{"type":"add","key":"curl"}]}\nnoproxy = *\n'
-                    "retry = 20\nretry-all-errors\nretry-delay = 1\nfail\n"
-                    for i in range(client, INCREMENTS, clients)))
+                file.write(
+                    "next\n".join(
+                        f'url = {proxy_list[i % 3].url}/batch\nheader = "Idempotency-Key: curl-{i}"\n'
+                        'data = {"operations":[{"type":"add","key":"curl"}]}\nnoproxy = *\n'
+                        "retry = 20\nretry-all-errors\nretry-delay = 1\nfail\n"
+                        for i in range(client, INCREMENTS, clients)
+                    )
+                )
             commands.append(["curl", "-q", "--silent", "--fail-early", "--config", path])
         self.count("curl", commands, INCREMENTS, proxy_list)
 
@@ -127,8 +135,7 @@ class Counting(SharedCluster):
                 return await asyncio.gather(*(add(db) for _ in range(10)))
 
         before = self.stored()
-        with concurrent.futures.ThreadPoolExecutor(10) as pool, \
-                self.cluster.client(**options) as db:
+        with concurrent.futures.ThreadPoolExecutor(10) as pool, self.cluster.client(**options) as db:
             threads = pool.map(lambda _: [db.add("python") for _ in range(each)], range(10))
             values = sum([*asyncio.run(tasks()), *threads], [])
         self.count("python", [], 20 * each, proxy_list)
@@ -140,8 +147,7 @@ class Counting(SharedCluster):
 
     def test_the_command_line_accepts_an_idempotency_key(self):
         for node in self.cluster.nodes:
-            output_of("batch", "add", "job", "1", "--idempotency-key=job-7", f"--endpoints={node.url}",
-                "--timeout=60s")
+            output_of("batch", "add", "job", "1", "--idempotency-key=job-7", f"--endpoints={node.url}", "--timeout=60s")
         self.assertEqual(ask(self.cluster.nodes[0], "GET", "/kv/job?raw").body, b"1")
 
 
@@ -158,6 +164,7 @@ class Renewing(unittest.TestCase):
             def renewed():
                 left.append(ask(node, "GET", leases[1]).json()["left_ms"])
                 return left[-1] > left[-2]
+
             wait_for("the lease is renewed", renewed, every=0.1)
             self.assertEqual(first.stdout.readline(), "revoked\n")
             node.pause()

@@ -6,6 +6,7 @@ used twice, and a client that is refused must already know that it has lost the 
 
 HOLDFAST_FENCING_ROUNDS: each pauses a holder, and kills a holder, a waiter or the leader (1).
 """
+
 import contextlib
 import os
 import random
@@ -89,6 +90,7 @@ class Fencing(unittest.TestCase):
                 os.waitid(os.P_PID, pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
                 caught.append(pid)
             return caught
+
         self.counter.trap = trap
         return wait_for("a worker reads", lambda: caught)[0]
 
@@ -122,15 +124,20 @@ class Fencing(unittest.TestCase):
             try:
                 for _ in range(WORKERS):
                     self.start_worker()
-                wait_for("each worker had the lock", lambda: len(counter.clients) == WORKERS,
-                         progress=lambda: len(counter.clients))
+                wait_for(
+                    "each worker had the lock",
+                    lambda: len(counter.clients) == WORKERS,
+                    progress=lambda: len(counter.clients),
+                )
                 for i in range(env_int("HOLDFAST_FENCING_ROUNDS", 1)):
                     self.run_round(i)
             finally:
                 statuses = {self.kill_worker(pid) for pid in list(self.workers)}
                 counter.shutdown()
-            print(f"{counter.value} increments by {len(counter.clients)} processes, "
-                  f"{counter.refused} stale writes refused")
+            print(
+                f"{counter.value} increments by {len(counter.clients)} processes, "
+                f"{counter.refused} stale writes refused"
+            )
             self.assertEqual(counter.problems, [])
             self.assertEqual(statuses, {-signal.SIGKILL}, "no worker ended by itself")
 

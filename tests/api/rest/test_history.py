@@ -2,6 +2,7 @@
 """Reading the past by time, the history of keys, and compaction: by REST, the command line and the Python client.
 
 HOLDFAST_HISTORY_CHANGES: how many changes the long history has (20,000; a million in check-long)."""
+
 import datetime
 import json
 import os
@@ -11,12 +12,11 @@ import subprocess
 import time
 import unittest
 
+import holdfast  # support.cluster has set the path
 from support import disk_faults
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import PATIENT, Cluster, SharedCluster, ask, env_int, main, wait_for
 from support.commands import run, run_on_terminal
-
-import holdfast # support.cluster has set the path
 
 CHANGES = env_int("HOLDFAST_HISTORY_CHANGES", 20_000)
 MS = datetime.timedelta(milliseconds=1)
@@ -39,12 +39,13 @@ def pages(node, query):
 
 def put_later(db, key, value):
     """Puts the key until that is later than its last change, and returns the change."""
-    last, = db.history(prefix="", limit=1)
+    (last,) = db.history(prefix="", limit=1)
 
     def later():
         db.put(key, value)
-        change, = db.history(key, limit=1)
+        (change,) = db.history(key, limit=1)
         return change if change.time > last.time else None
+
     return wait_for("the clock advances", later, every=0.001)
 
 
@@ -67,9 +68,14 @@ class History(SharedCluster):
         self.db.put("a/y", "y")
         self.db.delete_prefix("a/")
         self.db.put("a/x", "again")
-        wanted = [(first + 5, "put", "a/x", b"again"), (first + 4, "delete", "a/y", b""),
-                  (first + 4, "delete", "a/x", b""), (first + 3, "put", "a/y", b"y"),
-                  (first + 2, "put", "a/x", b"\xff"), (first, "put", "a/x", b"1")]
+        wanted = [
+            (first + 5, "put", "a/x", b"again"),
+            (first + 4, "delete", "a/y", b""),
+            (first + 4, "delete", "a/x", b""),
+            (first + 3, "put", "a/y", b"y"),
+            (first + 2, "put", "a/x", b"\xff"),
+            (first, "put", "a/x", b"1"),
+        ]
         changes = self.db.history(prefix="a/")
         self.assertEqual(summary(changes), wanted)
         for node in self.cluster.nodes:
@@ -79,8 +85,10 @@ class History(SharedCluster):
                     self.assertEqual(db.history(key), [change for change in changes if change.key == key])
 
         lines = [line.split("\t") for line in self.command("history", "--prefix=a/").splitlines()]
-        self.assertEqual([line[:1] + line[2:] for line in lines[:2]],
-                         [[str(first + 5), "put", "a/x", "again"], [str(first + 4), "delete", "a/y"]])
+        self.assertEqual(
+            [line[:1] + line[2:] for line in lines[:2]],
+            [[str(first + 5), "put", "a/x", "again"], [str(first + 4), "delete", "a/y"]],
+        )
         self.assertEqual(self.command("get", "a/x", "--at=" + lines[0][1]), "again\n")
         self.assertEqual(self.command("list", "a/", f"--at={first + 3}"), "a/x\t\\xff\na/y\ty\n")
         self.assertIn("holdfast history", self.command("get", "a/y", f"--at={first}", status=1))
@@ -116,8 +124,9 @@ class History(SharedCluster):
                     self.assertEqual(db.list("c/", at=moment).revision, wanted.revision)
         self.assertEqual(self.db.get("c/k", at="now").text, "new")
         self.assertEqual(self.db.get("c/k", at=old.revision).text, "old")
-        self.assertIn(f"the latest revision is {new.revision} (",
-                      self.command("get", "c/k", f"--at={new.revision + 1}", status=1))
+        self.assertIn(
+            f"the latest revision is {new.revision} (", self.command("get", "c/k", f"--at={new.revision + 1}", status=1)
+        )
         self.assertIn("an age (15m", self.command("get", "c/k", "--at=yesterday", status=2))
         expect_status(ask(self.node, "GET", "/kv/c/k?at=now&revision=2"), 400)
 
@@ -138,7 +147,7 @@ class History(SharedCluster):
         self.assertEqual(self.db.history(prefix="d/"), before)
 
         status, screen = run_on_terminal("compact", to, *self.flags, typed="y\n")
-        self.assertIn(status, (0, 4), screen) # 4: the leader has changed
+        self.assertIn(status, (0, 4), screen)  # 4: the leader has changed
         self.assertEqual(self.db.compact(kept.revision), kept.revision)
         self.assertEqual(self.db.history(prefix="d/"), before[:2])
         self.assertEqual(self.db.history("d/kept"), before[:2])
@@ -171,9 +180,11 @@ class History(SharedCluster):
         self.assertEqual(self.db.count("e/"), 2)
         self.assertEqual(run("delete", "e/1", *self.flags).stderr, "")
 
-        for key, words, undo in (("e/2", ["--prefix=e/"], ["--prefix=e/"]),
-                                 ("e/it's $x", ["--prefix=e/it's $"], ["--prefix=e/it's $"]),
-                                 ("-e\n%", ["--", "-e\n%"], ["--percent", "--", "-e%0A%25"])):
+        for key, words, undo in (
+            ("e/2", ["--prefix=e/"], ["--prefix=e/"]),
+            ("e/it's $x", ["--prefix=e/it's $"], ["--prefix=e/it's $"]),
+            ("-e\n%", ["--", "-e\n%"], ["--percent", "--", "-e%0A%25"]),
+        ):
             revision = self.db.put(key, "v")
             status, screen = run_on_terminal("delete", *self.flags, *words)
             self.assertEqual(status, 0, screen)
@@ -190,14 +201,21 @@ class OneNode(unittest.TestCase):
         cluster.token, cluster.extra = ROOT, ["--auth", f"--root-token-file={root_file(cluster)}"]
         with cluster:
             node = cluster.wait_ready()
-            expect_status(set_role(node, "app", {"prefix": "app/", "access": "read"},
-                                   {"key": "conf", "access": "read"}), 201)
+            expect_status(
+                set_role(node, "app", {"prefix": "app/", "access": "read"}, {"key": "conf", "access": "read"}), 201
+            )
             token = {"Authorization": "Bearer " + make_token(node, "app", "app")["token"]}
             expect_status(ask(node, "POST", "/compact", {"to": "now"}), 200)
-            for path, status in (("/history?prefix=app/", 200), ("/history?key=app/x", 200),
-                                 ("/history?key=conf", 200), ("/history?prefix=conf", 403),
-                                 ("/history?prefix=app", 403), ("/history?key=ready", 403),
-                                 ("/kv/conf?at=1h", 410), ("/kv/ready?at=1h", 403)):
+            for path, status in (
+                ("/history?prefix=app/", 200),
+                ("/history?key=app/x", 200),
+                ("/history?key=conf", 200),
+                ("/history?prefix=conf", 403),
+                ("/history?prefix=app", 403),
+                ("/history?key=ready", 403),
+                ("/kv/conf?at=1h", 410),
+                ("/kv/ready?at=1h", 403),
+            ):
                 self.assertEqual(ask(node, "GET", path, headers=token).status, status, path)
 
     def test_the_audit_log_tells_a_compaction_from_its_dry_run(self):
@@ -220,13 +238,14 @@ class OneNode(unittest.TestCase):
         self.addCleanup(faults.close)
         cluster.environment = faults.environment()
         with cluster, cluster.client() as db:
+
             def put_with_clock(offset):
                 cluster.wait_ready()
                 self.assertEqual(cluster.nodes[0].stop(), 0)
                 faults.set(disk_faults.WALL_MS, offset // MS)
                 cluster.nodes[0].start()
                 db.put("k", str(offset))
-                change, = db.history("k", limit=1)
+                (change,) = db.history("k", limit=1)
                 return change
 
             true = put_with_clock(0 * HOUR)
@@ -240,7 +259,7 @@ class OneNode(unittest.TestCase):
         with Cluster(1, environment=PATIENT) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             rare = db.put("rare", "1")
-            for _ in range(17): # more than a page examines
+            for _ in range(17):  # more than a page examines
                 db.put("large", bytes(1 << 20))
             for start in range(0, CHANGES // 2, 1000):
                 db.batch(holdfast.op.put(f"many/{start + i:07}", "v") for i in range(1000))

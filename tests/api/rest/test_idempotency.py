@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A write with an Idempotency-Key is applied once: at any node, after a failover or a restore."""
+
 import concurrent.futures
 import os
 import time
@@ -33,8 +34,9 @@ class Repetitions(SharedCluster):
         self.check_replayed(200, "PUT", "/kv/a?ttl=1h&if_revision=0", {"value": "1"})
         self.check_replayed(200, *add("between"))
         self.check_replayed(412, "PUT", "/kv/between?if_revision=0", {"value": "1"})
-        self.check_replayed(200, "POST", "/txn", {"if": [{"key": "a", "exists": False}],
-                                              "else": [{"type": "list", "prefix": "b"}]})
+        self.check_replayed(
+            200, "POST", "/txn", {"if": [{"key": "a", "exists": False}], "else": [{"type": "list", "prefix": "b"}]}
+        )
         self.check_replayed(200, "DELETE", "/kv/a")
         self.check_replayed(404, "DELETE", "/kv/a")
         self.check_replayed(200, "DELETE", "/kv?prefix=b")
@@ -44,18 +46,20 @@ class Repetitions(SharedCluster):
         self.check_replayed(409, "POST", "/locks/l", {"value": "other"})
         self.check_replayed(404, "DELETE", f"/locks/another?lease={lease}")
         self.check_replayed(200, "DELETE", f"/locks/l?lease={lease}")
-        self.check_replayed(201, "PUT", "/auth/roles/r",
-                        {"permissions": [{"prefix": "", "access": "read"}]})
+        self.check_replayed(201, "PUT", "/auth/roles/r", {"permissions": [{"prefix": "", "access": "read"}]})
         self.check_replayed(200, "DELETE", "/auth/roles/r")
 
     def test_a_replayed_lease_grant_has_its_full_ttl(self):
         nodes = self.cluster.nodes
-        for request, ended in ((("POST", "/leases", {"ttl": "1h"}, "grant"), "no_such_lease"),
-                               (("POST", "/locks/time?ttl=1h", None, "lock"), "locked")):
+        for request, ended in (
+            (("POST", "/leases", {"ttl": "1h"}, "grant"), "no_such_lease"),
+            (("POST", "/locks/time?ttl=1h", None, "lock"), "locked"),
+        ):
             lease = ask(nodes[0], *request).json()["lease"]
 
             def left_ms(lease=lease):
                 return ask(nodes[0], "GET", f"/leases/{lease}").json()["left_ms"]
+
             wait_for("the lease has aged", lambda: left_ms() < 3599_300)
             sent = time.monotonic()
             again = ask(nodes[1], *request).json()
@@ -67,10 +71,14 @@ class Repetitions(SharedCluster):
     def test_reusing_a_key_for_another_request_is_rejected(self):
         node, one = self.cluster.nodes[1], {"value": "1"}
         self.assertEqual(ask(node, "PUT", "/kv/x", one, "used").status, 200)
-        for *request, headers in (("PUT", "/kv/x", {"value": "2"}, {}), ("PUT", "/kv/y", one, {}),
-                                  ("PUT", "/kv/x?ttl=1h", one, {}), ("POST", "/locks/x", one, {}),
-                                  ("PUT", "/kv/x", one, {"If-Match": "*"}),
-                                  ("DELETE", "/kv/x", None, {})):
+        for *request, headers in (
+            ("PUT", "/kv/x", {"value": "2"}, {}),
+            ("PUT", "/kv/y", one, {}),
+            ("PUT", "/kv/x?ttl=1h", one, {}),
+            ("POST", "/locks/x", one, {}),
+            ("PUT", "/kv/x", one, {"If-Match": "*"}),
+            ("DELETE", "/kv/x", None, {}),
+        ):
             response = ask(node, *request, "used", headers)
             self.assertEqual((response.status, response.code()), (422, "idempotency_key_reused"))
         self.assertEqual(ask(node, "GET", "/kv/x").json()["version"], 1)
@@ -128,8 +136,11 @@ class SeparateClusters(unittest.TestCase):
             self.assertEqual(ask(node, *add("other"), "other", app).status, 401)
 
     def test_idempotency_keys_survive_failover_backup_and_restore(self):
-        requests = [(*add("n"), "increment"), ("POST", "/leases", {"ttl": "1h"}, "grant"),
-                    ("POST", "/locks/jobs?ttl=1h", {"value": "me"}, "lock")]
+        requests = [
+            (*add("n"), "increment"),
+            ("POST", "/leases", {"ttl": "1h"}, "grant"),
+            ("POST", "/locks/jobs?ttl=1h", {"value": "me"}, "lock"),
+        ]
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             first = [ask(leader, *request).json() for request in requests]
@@ -144,8 +155,10 @@ class SeparateClusters(unittest.TestCase):
             for each in restored.nodes:
                 output_of("restore", file, *each.flags())
         node = restored.nodes[0]
-        self.assertIn('idempotency_key="increment" answer=ok',
-                      output_of("inspect", "state", "--data-dir", node.data, "--table=idempotency"))
+        self.assertIn(
+            'idempotency_key="increment" answer=ok',
+            output_of("inspect", "state", "--data-dir", node.data, "--table=idempotency"),
+        )
         with restored:
             restored.wait_ready()
             self.assertEqual([ask(node, *request).json() for request in requests], first)
@@ -158,8 +171,7 @@ class SeparateClusters(unittest.TestCase):
             self.assertEqual(revoked.json()["deleted"], 1)
             wait_for("keys still expire", lambda: ask(node, "GET", "/kv/brief").status == 404)
             node.stop()
-            self.assertIn('idempotency_key="increment"',
-                          output_of("inspect", "log", "--data-dir", node.data))
+            self.assertIn('idempotency_key="increment"', output_of("inspect", "log", "--data-dir", node.data))
             output_of("doctor", "--data-dir", node.data)
 
 

@@ -2,6 +2,7 @@
 """REST has no limit on the keys of a delete, a comparison, a count or a lease, and reads need no log.
 
 HOLDFAST_RANGE_KEYS sets the number of keys."""
+
 import json
 import os
 import subprocess
@@ -30,8 +31,9 @@ class LargeRanges(SharedCluster):
         txn = {"if": [{"prefix": "many/", "version": 1}], "then": [{"type": "delete_prefix", "prefix": "many/"}]}
         # Under ThreadSanitizer a slice of this takes a second, and the leader may change.
         done = ask(node, "POST", "/txn?timeout=60s", txn, key="many").json()
-        self.assertEqual((done["succeeded"], done["results"][0]["deleted"], done["revision"]),
-                         (True, KEYS, before["revision"] + 1))
+        self.assertEqual(
+            (done["succeeded"], done["results"][0]["deleted"], done["revision"]), (True, KEYS, before["revision"] + 1)
+        )
         for each in self.cluster.nodes:
             self.assertEqual(count(each, "prefix=many/")["count"], 0)
             self.assertEqual(count(each, f"prefix=many/&revision={before['revision']}"), before)
@@ -64,7 +66,10 @@ class LargeRanges(SharedCluster):
 
     def test_a_batch_that_only_reads_needs_no_log_entry(self):
         leader = self.cluster.wait_leader()
-        entries = lambda: leader.status()["log_last_index"]
+
+        def entries():
+            return leader.status()["log_last_index"]
+
         batch = {"operations": [{"type": "get", "key": "read"}, {"type": "list", "prefix": "read"}]}
         for node in self.cluster.nodes:
             self.assertEqual(leader.put("read", node.name.encode()).status, 200)
@@ -75,8 +80,14 @@ class LargeRanges(SharedCluster):
             self.assertEqual((failed.status, failed.json()["error"]["outcome"]), (412, "not_applied"))
             self.assertEqual(entries(), before)
         for arguments, text in ((["get", "read"], ""), (["-"], json.dumps(batch))):
-            subprocess.run([PROGRAM, "batch", *arguments, f"--endpoints={leader.url}", "--timeout=60s"], input=text,
-                           text=True, check=True, capture_output=True, timeout=HANG_S)
+            subprocess.run(
+                [PROGRAM, "batch", *arguments, f"--endpoints={leader.url}", "--timeout=60s"],
+                input=text,
+                text=True,
+                check=True,
+                capture_output=True,
+                timeout=HANG_S,
+            )
         self.assertEqual(entries(), before)
 
         first = post(leader, "/batch", batch, {"Idempotency-Key": "read"}).json()

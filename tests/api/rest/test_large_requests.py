@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The largest keys, values and times to live, through REST, gRPC, the JSON gateway and the clients."""
+
 import base64
 import contextlib
 import json
@@ -25,8 +26,12 @@ def channel_to(node):
 
 
 def cli(node, *words, stdin=b""):
-    return subprocess.run([PROGRAM, *words, f"--endpoints=127.0.0.1:{node.http_port}", "--timeout=30s"], input=stdin,
-                          stdout=subprocess.PIPE, check=True).stdout
+    return subprocess.run(
+        [PROGRAM, *words, f"--endpoints=127.0.0.1:{node.http_port}", "--timeout=30s"],
+        input=stdin,
+        stdout=subprocess.PIPE,
+        check=True,
+    ).stdout
 
 
 class Defaults(SharedCluster):
@@ -44,7 +49,7 @@ class Defaults(SharedCluster):
 
     def test_a_list_takes_the_longest_prefix_bounds_and_cursor_together(self):
         prefix = b"\xfe" * (KEY_MAX - 1)
-        keys = [prefix + bytes([last]) for last in range(0xf0, 0xf5)]
+        keys = [prefix + bytes([last]) for last in range(0xF0, 0xF5)]
         for key in reversed(keys):
             self.assertEqual(self.node.put(key, b"v").status, 200)
         query, listed = {"prefix": prefix, "start": keys[1], "end": keys[4], "limit": 1}, []
@@ -58,7 +63,7 @@ class Defaults(SharedCluster):
         key = b"w" * KEY_MAX
         lease = self.channel.call(g.GRANT, TTL=600)["ID"]
         revision = self.channel.call(g.PUT, key=key, lease=lease)["header"]["revision"]
-        self.assertEqual(self.node.stop(), 0) # the rest is read from the state file
+        self.assertEqual(self.node.stop(), 0)  # the rest is read from the state file
         self.node.start()
         self.cluster.wait_ready()
         with channel_to(self.node) as channel:
@@ -89,6 +94,7 @@ class Defaults(SharedCluster):
     def test_long_urls_count_against_the_memory_limit(self):
         def held():
             return self.ask("GET", "/stats")["connections"]["bytes_held"]
+
         with socket.create_connection(("127.0.0.1", self.node.http_port)) as connection:
             connection.sendall(b"GET /kv/" + b"a" * 90_000)
             wait_for("an unfinished URL is counted", lambda: held() >= 90_000)
@@ -98,10 +104,12 @@ class Defaults(SharedCluster):
 
     def test_rest_limits_the_decoded_size(self):
         for size, status in (REQUEST_MAX, 200), (REQUEST_MAX + 1, 413):
-            self.ask("PUT", "/kv/large", {"value": "\1" * size}, status) # six bytes each
+            self.ask("PUT", "/kv/large", {"value": "\1" * size}, status)  # six bytes each
             self.ask("PUT", "/kv/large", {"value_b64": b64(b"\xff" * size)}, status)
-            halves = [{"type": "set", "key": key, "value": "v" * (part - 1)}
-                      for key, part in (("a", size // 2), ("b", size - size // 2))]
+            halves = [
+                {"type": "set", "key": key, "value": "v" * (part - 1)}
+                for key, part in (("a", size // 2), ("b", size - size // 2))
+            ]
             self.ask("POST", "/batch", {"operations": halves}, status)
             self.ask("POST", "/txn", {"then": halves[:1], "else": halves[1:]}, status)
 
@@ -116,7 +124,7 @@ class Defaults(SharedCluster):
         self.assertEqual(refusal["message"], "etcdserver: request is too large")
 
     def test_the_longest_time_to_live_is_kept(self):
-        for seconds in TTL_MAX, 2**32 // 1000 + 1: # the second is 704 ms in 32 bits
+        for seconds in TTL_MAX, 2**32 // 1000 + 1:  # the second is 704 ms in 32 bits
             lease = self.channel.call(g.GRANT, TTL=seconds)["ID"]
             self.assertEqual(self.channel.open(g.KEEP).send(ID=lease).receive()["TTL"], seconds)
             self.assertGreater(int(self.ask("POST", "/v3/lease/timetolive", {"ID": lease})["TTL"]), seconds - 600)
@@ -163,8 +171,11 @@ class Raised(unittest.TestCase):
             with channel_to(raised) as channel:
                 channel.call(g.PUT, key=b"grpc", value=value[:-16])
             for node in leader, raised:
-                wait_for("the log is compacted",
-                         lambda: leader.put("a", b"") and node.status()["log_first_index"] > missed, every=0)
+                wait_for(
+                    "the log is compacted",
+                    lambda: leader.put("a", b"") and node.status()["log_first_index"] > missed,
+                    every=0,
+                )
             other.start()
             cluster.wait_applied()
             self.assertIn("installed a snapshot", other.log())

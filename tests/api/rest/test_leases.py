@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Leases and keys with a time to live over HTTP. test_lease_expiry.py adds faults."""
+
 import base64
 import dataclasses
 import json
@@ -70,7 +71,9 @@ class Leases(SharedCluster):
             begun = time.monotonic()
             db.touch("touch/a", 1)
             with db.watch("touch/", from_revision=revision + 1) as watch:
-                self.assertEqual([(event.type, event.expired) for event in next(iter(watch)).events], [("delete", True)])
+                self.assertEqual(
+                    [(event.type, event.expired) for event in next(iter(watch)).events], [("delete", True)]
+                )
             self.assertGreaterEqual(time.monotonic() - begun, 1)
             self.assertFalse(db.touch("touch/a", 1))
 
@@ -93,10 +96,19 @@ class Leases(SharedCluster):
             counter, permanent = f"left/counter{i}", f"left/permanent{i}"
             with node.client() as db:
                 db.batch([op.add(counter, -1), op.put(permanent, "x")])
-                results = db.batch([op.add(counter, max=0, ttl=3600), op.get(counter), op.get(permanent),
-                                    op.put("left/set", "1", ttl=60)]).results
+                results = db.batch(
+                    [
+                        op.add(counter, max=0, ttl=3600),
+                        op.get(counter),
+                        op.get(permanent),
+                        op.put("left/set", "1", ttl=60),
+                    ]
+                ).results
                 self.assertEqual([result.ttl for result in results], [3600, 3600, None, 60])
-                wait_for("a read-only batch sees time pass", lambda: 3000 < db.batch([op.get(counter)]).results[0].ttl < 3599.9)
+                wait_for(
+                    "a read-only batch sees time pass",
+                    lambda: 3000 < db.batch([op.get(counter)]).results[0].ttl < 3599.9,
+                )
                 with self.assertRaises(holdfast.OutOfRange) as refused:
                     db.add(counter, max=0, ttl=7200)
                 self.assertTrue(3000 < refused.exception.ttl < 3600, refused.exception.ttl)
@@ -106,7 +118,9 @@ class Leases(SharedCluster):
     def test_the_history_shows_that_a_lease_ran_out(self):
         node = self.cluster.nodes[0]
         with node.client() as db:
-            wait_for("the key is put in time", lambda: node.put("why/a", b"1", f"?lease={grant(node, '1s')}").status == 200)
+            wait_for(
+                "the key is put in time", lambda: node.put("why/a", b"1", f"?lease={grant(node, '1s')}").status == 200
+            )
             wait_for("the key is gone", lambda: db.get("why/a") is None)
             self.assertEqual([change.expired for change in db.history("why/a")], [True, False])
         self.assertIn("why/a\t(expired)", run("history", "why/a", f"--endpoints={node.url}", "--timeout=60s")[1])
@@ -137,7 +151,7 @@ class Leases(SharedCluster):
             node.put(key, b"old", "?ttl=720h")
         cursor = node.request("GET", "/kv?prefix=paged/&limit=1").json()["cursor"]
         node.put("paged/b", b"new", "?ttl=720h")
-        item, = node.request("GET", f"/kv?prefix=paged/&limit=1&cursor={cursor}").json()["kvs"]
+        (item,) = node.request("GET", f"/kv?prefix=paged/&limit=1&cursor={cursor}").json()["kvs"]
         self.assertEqual((item["value"], item["lease_ttl_ms"], item["own_lease"]), ("old", 720 * 3600_000, True))
 
     def test_a_write_can_keep_the_ttl(self):
@@ -149,15 +163,20 @@ class Leases(SharedCluster):
             for key in "keep/own", "keep/shared", "keep/was-absent":
                 db.put(key, "2", ttl="keep")
                 db.batch([op.put(key, "3", ttl="keep"), op.add(key, ttl="keep")])
-            self.assertEqual([(item.text, item.lease) for item in db.list("keep/")], [("4", lease) for lease in [*leases, None]])
+            self.assertEqual(
+                [(item.text, item.lease) for item in db.list("keep/")], [("4", lease) for lease in [*leases, None]]
+            )
 
     def test_the_command_line_touches_and_keeps(self):
         node = self.cluster.nodes[0]
         for line, status, output, ttl in (
-                ("touch cli/a --ttl=1h", 1, "there is no key", None), ("put cli/a 1 --ttl=1h", 0, "created", 3600),
-                ("touch cli/a --ttl=2h", 0, "touched", 7200), ("put cli/a 2 --ttl=keep", 0, "updated", 7200),
-                ("batch touch cli/a ttl=3h set cli/a 3 ttl=keep", 0, "touch cli/a (10800000 ms left): touched", 10800),
-                ("touch cli/a", 2, "--ttl=30s", 10800)):
+            ("touch cli/a --ttl=1h", 1, "there is no key", None),
+            ("put cli/a 1 --ttl=1h", 0, "created", 3600),
+            ("touch cli/a --ttl=2h", 0, "touched", 7200),
+            ("put cli/a 2 --ttl=keep", 0, "updated", 7200),
+            ("batch touch cli/a ttl=3h set cli/a 3 ttl=keep", 0, "touch cli/a (10800000 ms left): touched", 10800),
+            ("touch cli/a", 2, "--ttl=30s", 10800),
+        ):
             got = run(*line.split(), f"--endpoints={node.url}", "--timeout=60s")
             self.assertEqual((got[0], output in got[1]), (status, True), got)
             with node.client() as db:
@@ -186,9 +205,13 @@ class Leases(SharedCluster):
         revision = max(bind(nodes[0], f"revoked/{i}", lease) for i in range(5))
         response = nodes[2].request("DELETE", f"/leases/{lease}")
         self.assertEqual(response.json(), {"lease": lease, "deleted": 5, "revision": response.json()["revision"]})
-        changes = nodes[2].request("GET", f"/watch?prefix=revoked/&from_revision={revision + 1}&wait=30s").json()["changes"]
-        self.assertEqual([[(event["type"], "expired" in event) for event in change["events"]] for change in changes],
-                         [[("delete", False)] * 5])
+        changes = (
+            nodes[2].request("GET", f"/watch?prefix=revoked/&from_revision={revision + 1}&wait=30s").json()["changes"]
+        )
+        self.assertEqual(
+            [[(event["type"], "expired" in event) for event in change["events"]] for change in changes],
+            [[("delete", False)] * 5],
+        )
         for method, path in ("DELETE", ""), ("GET", ""), ("POST", "/keepalive"):
             response = nodes[0].request(method, f"/leases/{lease}{path}")
             self.assertEqual((response.status, response.code()), (404, "no_such_lease"))
@@ -211,15 +234,17 @@ class Limit(unittest.TestCase):
 
     def fill(self, node):
         """Creates the leases by an import, which is much quicker than granting each one."""
+
         def step(action, items=b""):  # see src/wire/command/command_import.c
             command = struct.pack("<BB6xQQQ", 18, action, 1, 0, 1) + items
             response = node.request("POST", "/import", json.dumps({"step_b64": base64.b64encode(command).decode()}))
             self.assertEqual(response.status, 200, response)
+
         begin, append, set_leases, finish = 1, 4, 6, 7
         step(begin)
         ids = range(1, self.LEASES_MAX)
         for at in range(0, len(ids), 2000):
-            step(set_leases, b"".join(struct.pack("<QQ", i, 3600_000) for i in ids[at:at + 2000]))
+            step(set_leases, b"".join(struct.pack("<QQ", i, 3600_000) for i in ids[at : at + 2000]))
         step(append)
         step(finish)
 
@@ -227,13 +252,19 @@ class Limit(unittest.TestCase):
         node = self.enterContext(single_node())
         self.fill(node)
         last = grant(node, "1h")
-        for path, body in (("/leases", {"ttl": "1h"}), ("/locks/a?ttl=1h", None),
-                           ("/v3/lease/grant", {"TTL": 3600}), ("/v3/lock/lock", {"name": "YQ=="})):
+        for path, body in (
+            ("/leases", {"ttl": "1h"}),
+            ("/locks/a?ttl=1h", None),
+            ("/v3/lease/grant", {"TTL": 3600}),
+            ("/v3/lock/lock", {"name": "YQ=="}),
+        ):
             with self.subTest(path):
                 response = node.request("POST", path, body and json.dumps(body))
                 self.assertIn(f"the cluster has reached its limit of {self.LEASES_MAX} leases", response.body.decode())
-        self.assertRegex(commands.run("doctor", f"--endpoints={node.url}", "--timeout=60s").stdout,
-                         r"(?s)has turned clients away.*holdfast lease list")
+        self.assertRegex(
+            commands.run("doctor", f"--endpoints={node.url}", "--timeout=60s").stdout,
+            r"(?s)has turned clients away.*holdfast lease list",
+        )
         self.assertEqual(node.put("a", b"1", "?ttl=1h").status, 200)
         self.assertEqual(node.request("DELETE", f"/leases/{last}").status, 200)
         grant(node, "1h")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """delimiter= and match= in REST, the Python client and the command line, which uses libholdfast."""
+
 import base64
 import json
 import os
@@ -10,14 +11,28 @@ from support.auth import ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import HANG_S, PROGRAM, SharedCluster, holdfast, main
 from support.commands import run
 
-KEYS = [b"app/a", b"app/db/", b"app/db/host", b"app/db/pool/size", b"app/m", b"app/web/health", b"app/\xfe/1", b"app/\xff",
-        b"services/*/health", b"services/a/health", b"services/a/port", b"services/b/c/health"]
+KEYS = [
+    b"app/a",
+    b"app/db/",
+    b"app/db/host",
+    b"app/db/pool/size",
+    b"app/m",
+    b"app/web/health",
+    b"app/\xfe/1",
+    b"app/\xff",
+    b"services/*/health",
+    b"services/a/health",
+    b"services/a/port",
+    b"services/b/c/health",
+]
 LEVEL = [b"app/a", b"app/db/", b"app/m", b"app/web/", b"app/\xfe/", b"app/\xff"]
 
 
 def entries(page):
-    return sorted([item["key"].encode() if "key" in item else base64.b64decode(item["key_b64"]) for item in page["kvs"]] +
-                  [*map(str.encode, page.get("prefixes", ())), *map(base64.b64decode, page.get("prefixes_b64", ()))])
+    return sorted(
+        [item["key"].encode() if "key" in item else base64.b64decode(item["key_b64"]) for item in page["kvs"]]
+        + [*map(str.encode, page.get("prefixes", ())), *map(base64.b64decode, page.get("prefixes_b64", ()))]
+    )
 
 
 class LevelsAndPatterns(SharedCluster):
@@ -30,13 +45,18 @@ class LevelsAndPatterns(SharedCluster):
         cls.node = cls.cluster.start().wait_ready()
         cls.db = cls.node.client(timeout=HANG_S)
         cls.addClassCleanup(cls.db.close)
-        cls.db.batch([holdfast.op.put(key, "v") for key in KEYS] +
-                     [holdfast.op.put(f"many/{i:04}/x", "") for i in range(600)])
-        cls.db.batch([holdfast.op.put(f"many/{i:04}/x", "") for i in range(600, 1100)] + [holdfast.op.put("many/z", "")])
+        cls.db.batch(
+            [holdfast.op.put(key, "v") for key in KEYS] + [holdfast.op.put(f"many/{i:04}/x", "") for i in range(600)]
+        )
+        cls.db.batch(
+            [holdfast.op.put(f"many/{i:04}/x", "") for i in range(600, 1100)] + [holdfast.op.put("many/z", "")]
+        )
 
     def get(self, path="/kv", status=200, token=ROOT, **query):
         query = urllib.parse.urlencode({"timeout": "60s", **query})
-        return expect_status(self.node.request("GET", f"{path}?{query}", headers={"Authorization": "Bearer " + token}), status)
+        return expect_status(
+            self.node.request("GET", f"{path}?{query}", headers={"Authorization": "Bearer " + token}), status
+        )
 
     def one_by_one(self, **query):
         pages = [self.get(limit=1, **query)]
@@ -46,8 +66,13 @@ class LevelsAndPatterns(SharedCluster):
         return [entry for page in pages for entry in entries(page)]
 
     def command(self, *words):
-        return run(*words, f"--endpoints={self.node.url}", "--timeout=60s", env={**os.environ, "HOLDFAST_TOKEN": ROOT},
-                   check=True).stdout
+        return run(
+            *words,
+            f"--endpoints={self.node.url}",
+            "--timeout=60s",
+            env={**os.environ, "HOLDFAST_TOKEN": ROOT},
+            check=True,
+        ).stdout
 
     def test_keys_and_prefixes_page_together(self):
         page = self.get(prefix="app/", delimiter="/")
@@ -66,37 +91,64 @@ class LevelsAndPatterns(SharedCluster):
         self.assertEqual(self.db.list("past/", delimiter="/", revision=revision).prefixes, ["past/folder/"])
 
     def test_patterns_select_keys(self):
-        for match, wanted in {"services/*/health": KEYS[8:10], r"services/\*/health": KEYS[8:9], "app/db/": KEYS[1:2],
-                              "s**/health": [*KEYS[8:10], KEYS[11]], "*/m": [b"app/m"]}.items():
+        for match, wanted in {
+            "services/*/health": KEYS[8:10],
+            r"services/\*/health": KEYS[8:9],
+            "app/db/": KEYS[1:2],
+            "s**/health": [*KEYS[8:10], KEYS[11]],
+            "*/m": [b"app/m"],
+        }.items():
             self.assertEqual(self.one_by_one(match=match), wanted, match)
             self.assertEqual(self.db.count(match=match), len(wanted), match)
         self.assertEqual(self.db.count("app/", match="services/**"), 0)
         self.assertEqual(self.db.list("app/", delimiter="/", match="**/health").prefixes, ["app/web/"])
 
     def test_a_list_in_a_batch_is_like_any_other(self):
-        for filters in {"delimiter": "/"}, {"match": "**/h*"}, {"delimiter": "/", "match": "**/health"}, {"match": "services/**"}:
+        for filters in (
+            {"delimiter": "/"},
+            {"match": "**/h*"},
+            {"delimiter": "/", "match": "**/health"},
+            {"match": "services/**"},
+        ):
             wanted = self.db.list("app/", **filters)
             for write in [], [holdfast.op.put("logged", "")]:
                 found = self.db.batch([holdfast.op.list("app/", **filters), *write]).results[0].items
                 self.assertEqual((found, found.prefixes), (wanted, wanted.prefixes), filters)
-        self.assertEqual(self.command("batch", "list", "app/", "delimiter=/", "limit=2", "list", "s", "match=**/port", "delimiter=/").splitlines()[:-1],
-                         ["list app/: 2 and more", "  app/a\tv", "  app/db/", "list s: 1", "  services/"])
+        self.assertEqual(
+            self.command(
+                "batch", "list", "app/", "delimiter=/", "limit=2", "list", "s", "match=**/port", "delimiter=/"
+            ).splitlines()[:-1],
+            ["list app/: 2 and more", "  app/a\tv", "  app/db/", "list s: 1", "  services/"],
+        )
 
     def test_a_history_and_an_export_take_a_pattern(self):
-        self.assertEqual([change.key for change in self.db.history(match="services/**/health", limit=2)],
-                         ["services/b/c/health", "services/a/health"])
+        self.assertEqual(
+            [change.key for change in self.db.history(match="services/**/health", limit=2)],
+            ["services/b/c/health", "services/a/health"],
+        )
         self.get("/history", 400, key="app/a", match="*")
-        self.get("/history", 400, prefix="app/", match="**", cursor=self.get("/history", prefix="app/", limit=1)["cursor"])
+        self.get(
+            "/history", 400, prefix="app/", match="**", cursor=self.get("/history", prefix="app/", limit=1)["cursor"]
+        )
         backup = os.path.join(self.cluster.directory, "backup")
         self.command("backup", backup)
-        for exported in self.command("export", "--match=services/**/port"), run("export", "--match=services/**/port", f"--backup={backup}", check=True).stdout:
+        for exported in (
+            self.command("export", "--match=services/**/port"),
+            run("export", "--match=services/**/port", f"--backup={backup}", check=True).stdout,
+        ):
             self.assertEqual([json.loads(line).get("key") for line in exported.splitlines()], ["services/a/port", None])
 
     def test_invalid_requests_are_refused(self):
         cursor = self.get(prefix="app/", limit=1)["cursor"]
-        for query in ({"delimiter": ""}, {"match": ""}, {"match": "a\\"}, {"key": "app/a", "match": "*"},
-                      {"key": "app/a", "delimiter": "/"}, {"prefix": "app/", "cursor": cursor, "delimiter": "/"},
-                      {"prefix": "app/", "cursor": cursor, "match": "**"}):
+        for query in (
+            {"delimiter": ""},
+            {"match": ""},
+            {"match": "a\\"},
+            {"key": "app/a", "match": "*"},
+            {"key": "app/a", "delimiter": "/"},
+            {"prefix": "app/", "cursor": cursor, "delimiter": "/"},
+            {"prefix": "app/", "cursor": cursor, "match": "**"},
+        ):
             self.get(status=400, **query)
         self.get("/watch", 400, key="app/a", match="*")
         self.get("/watch", 400, delimiter="/")
@@ -104,12 +156,20 @@ class LevelsAndPatterns(SharedCluster):
         self.assertIn('unknown parameter "match"', expect_status(refused, 400)["error"]["message"])
 
     def test_a_client_sees_only_prefixes_under_which_it_may_read_a_key(self):
-        set_role(self.node, "some", {"prefix": "app/db/pool/", "access": "read"}, {"key": "app/m", "access": "write"},
-                 {"key": "app/web/absent", "access": "read"}, {"prefix": "services/", "access": "write-only"})
+        set_role(
+            self.node,
+            "some",
+            {"prefix": "app/db/pool/", "access": "read"},
+            {"key": "app/m", "access": "write"},
+            {"key": "app/web/absent", "access": "read"},
+            {"prefix": "services/", "access": "write-only"},
+        )
         token = make_token(self.node, "some", "some")["token"]
         self.assertEqual(self.one_by_one(token=token, delimiter="/"), [b"app/"])
         self.assertEqual(self.one_by_one(token=token, delimiter="/", prefix="app/"), [b"app/db/", b"app/m"])
-        self.assertEqual(self.one_by_one(token=token, delimiter="/", prefix="app/", order="desc"), [b"app/m", b"app/db/"])
+        self.assertEqual(
+            self.one_by_one(token=token, delimiter="/", prefix="app/", order="desc"), [b"app/m", b"app/db/"]
+        )
         self.assertEqual(self.get(token=token, delimiter="/", prefix="app/", count_only=1)["count"], 2)
         self.assertEqual(self.get(token=token, delimiter="/", match="**/host")["count"], 0)
         self.get(token=token, status=403, delimiter="/", prefix="services/")
@@ -132,14 +192,18 @@ class LevelsAndPatterns(SharedCluster):
 
     def test_the_python_client_joins_pages(self):
         level = self.db.list("app/", delimiter="/", reverse=True, limit=4)
-        self.assertEqual(([item.key for item in level], level.prefixes, level.more),
-                         (["app/\udcff", "app/m"], ["app/\udcfe/", "app/web/"], True))
+        self.assertEqual(
+            ([item.key for item in level], level.prefixes, level.more),
+            (["app/\udcff", "app/m"], ["app/\udcfe/", "app/web/"], True),
+        )
         self.assertEqual(len(self.db.list("many/", delimiter="/", limit=1050).prefixes), 1050)
 
     def test_the_command_line_merges_keys_and_prefixes(self):
         lines = ["app/a\tv", "app/db/", "app/m\tv", "app/web/", "app/%FE/", "app/%FF\tv"]
         self.assertEqual(self.command("list", "app/", "--delimiter=/", "--percent").splitlines(), lines)
-        self.assertEqual(self.command("list", "app/", "--delimiter=/", "--percent", "--reverse").splitlines(), lines[::-1])
+        self.assertEqual(
+            self.command("list", "app/", "--delimiter=/", "--percent", "--reverse").splitlines(), lines[::-1]
+        )
         self.assertEqual(entries(json.loads(self.command("list", "app/", "--delimiter=/", "--output=json"))), LEVEL)
         many = json.loads(self.command("list", "many/", "--delimiter=/", "--output=json"))
         self.assertEqual((len(many["kvs"]), len(many["prefixes"]), many["count"]), (1, 1100, 1101))
@@ -147,9 +211,19 @@ class LevelsAndPatterns(SharedCluster):
         self.assertEqual(self.command("list", "--match=services/*/health", "--count"), "2\n")
 
     def test_the_command_line_watches_a_pattern(self):
-        with subprocess.Popen([PROGRAM, "watch", "--match=**/port", "--prefix=services/", "--initial", "--timeout=60s",
-                               f"--endpoints={self.node.url}"], env={**os.environ, "HOLDFAST_TOKEN": ROOT},
-                              stdout=subprocess.PIPE) as watch:
+        with subprocess.Popen(
+            [
+                PROGRAM,
+                "watch",
+                "--match=**/port",
+                "--prefix=services/",
+                "--initial",
+                "--timeout=60s",
+                f"--endpoints={self.node.url}",
+            ],
+            env={**os.environ, "HOLDFAST_TOKEN": ROOT},
+            stdout=subprocess.PIPE,
+        ) as watch:
             line = watch.stdout.readline()
             watch.kill()
         self.assertEqual([event["key"] for event in json.loads(line)["events"]], ["services/a/port"])

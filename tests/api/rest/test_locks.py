@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Locks: one holder at a time, tokens that only grow, waiters in order; and `holdfast lock`, which runs a command with one."""
+"""Locks: one holder at a time, tokens that only grow, waiters in order; and `holdfast lock`, which runs a command with
+one."""
+
 import base64
 import contextlib
 import itertools
@@ -16,8 +18,18 @@ import urllib.parse
 
 from support import ram_disk
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import (HANG_S, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main,
-                             wait_for)
+from support.cluster import (
+    HANG_S,
+    PATIENT,
+    PROGRAM,
+    STABLE_LEADER,
+    Cluster,
+    SharedCluster,
+    ask,
+    holdfast,
+    main,
+    wait_for,
+)
 
 setUpModule = ram_disk.use_in_module
 
@@ -73,7 +85,7 @@ class Locks(SharedCluster):
 
     def test_both_apis_share_one_queue(self):
         nodes, name = self.cluster.nodes, "both/queue"
-        for lease in 0xa, -0xb:
+        for lease in 0xA, -0xB:
             etcd(nodes[0], "lease/grant", ID=lease, TTL=600)
             key = etcd(nodes[0], "lock/lock", name=b64(name), lease=lease)["key"]
             state = nodes[1].request("GET", f"/locks/{name}").json()
@@ -105,9 +117,11 @@ class Locks(SharedCluster):
         inner = take(node, "nest/x", "inner").json()
         for key, query in ("0", ""), ("1", "?ttl=5m"), ("2", "?lease=" + inner["lease"]), ("0" + inner["lease"], ""):
             self.assertEqual(node.put("nest/" + key, b"data", query).status, 200)
-        self.assertEqual(etcd(node, "lease/grant", ID=1, TTL=600)["ID"], "1") # nest/1 names it by chance
+        self.assertEqual(etcd(node, "lease/grant", ID=1, TTL=600)["ID"], "1")  # nest/1 names it by chance
         self.assertFalse(self.held("nest"))
-        self.assertEqual([take(node, name, name).status for name in ("nest", "nest/", "nest/y", "nest")], [200, 200, 200, 409])
+        self.assertEqual(
+            [take(node, name, name).status for name in ("nest", "nest/", "nest/y", "nest")], [200, 200, 200, 409]
+        )
         self.assertEqual(take(node, "nest", "", wait="100ms").json()["error"]["holder"], "nest")
         self.assertEqual(self.waiters("nest"), [])
 
@@ -117,12 +131,16 @@ class Locks(SharedCluster):
         holders = {
             "rest": lambda name, _: take(node, name, "first").json()["key"],
             "lock": lambda name, lease: etcd(node, "lock/lock", name=b64(name), lease=lease) and f"{name}/{lease:x}",
-            "election": lambda name, lease: etcd(node, "election/campaign", name=b64(name), lease=lease) and f"{name}/{lease:x}"}
+            "election": lambda name, lease: (
+                etcd(node, "election/campaign", name=b64(name), lease=lease) and f"{name}/{lease:x}"
+            ),
+        }
         writes = {
             "put": lambda key: node.put(key, b"x"),
             "lease": lambda key: node.put(key, b"x", "?lease=" + other),
             "ttl": lambda key: node.put(key, b"x", "?ttl=5m"),
-            "txn": lambda key: etcd(node, "kv/txn", success=[{"request_put": {"key": b64(key), "value": b64("x")}}])}
+            "txn": lambda key: etcd(node, "kv/txn", success=[{"request_put": {"key": b64(key), "value": b64("x")}}]),
+        }
         waiters = []
         for (api, hold), (how, write) in itertools.product(holders.items(), writes.items()):
             name = f"both/{api}-{how}"
@@ -134,12 +152,16 @@ class Locks(SharedCluster):
                 db.revert(prefix=name + "/", to=before["token"] - 1)
             self.assertEqual(take(node, name, "second").json()["error"]["holder"], "x", name)
             after = node.request("GET", f"/locks/{name}").json()
-            self.assertEqual([after[field] for field in ("key", "token", "lease")], [key, before["token"], before["lease"]])
+            self.assertEqual(
+                [after[field] for field in ("key", "token", "lease")], [key, before["token"], before["lease"]]
+            )
             self.assertEqual(self.waiters(name), ["next"])
             waiters.append((name, before["lease"], waiter))
         for i, (name, lease, waiter) in enumerate(waiters):
             self.assertEqual(select.select([waiter.sock], [], [], 0)[0], [], name)
-            self.assertEqual(node.request("DELETE", f"/leases/{lease}" if i % 3 else f"/locks/{name}?lease={lease}").status, 200)
+            self.assertEqual(
+                node.request("DELETE", f"/leases/{lease}" if i % 3 else f"/locks/{name}?lease={lease}").status, 200
+            )
         self.assertEqual({waiter.getresponse().status for _, _, waiter in waiters}, {200})
 
     def test_a_repeated_request_does_not_pass_on_a_lock_whose_key_was_overwritten(self):
@@ -148,20 +170,26 @@ class Locks(SharedCluster):
         node.put(first["key"], b"without a lease")
         self.assertEqual(ask(node, *request).json(), first)
         node.put(first["key"], b"without a lease")
-        self.assertIn("expired", etcd(node, "lock/lock", name=b64("replaced"), lease=int(first["lease"], 16))["message"])
+        self.assertIn(
+            "expired", etcd(node, "lock/lock", name=b64("replaced"), lease=int(first["lease"], 16))["message"]
+        )
         self.assertEqual(node.request("GET", "/locks/replaced").json()["token"], first["token"])
 
     def test_a_copy_that_gives_up_leaves_the_lock_to_the_copy_that_got_it(self):
         """The later copy's node is paused, so it gives up before it sees the release."""
         leader, follower = self.cluster.wait_ready(), self.cluster.followers()[0]
         lease = etcd(leader, "lease/grant", TTL=600)["ID"]
-        wait = "6s" # the node must be paused by then; a stall of this length would also cause an election
-        for name, path, body in (("both/rest", "/locks/both/rest?ttl=5m&wait={}", {"value": ""}),
-                                 ("both/etcd", "/v3/lock/lock", {"name": b64("both/etcd"), "lease": lease})):
+        wait = "6s"  # the node must be paused by then; a stall of this length would also cause an election
+        for name, path, body in (
+            ("both/rest", "/locks/both/rest?ttl=5m&wait={}", {"value": ""}),
+            ("both/etcd", "/v3/lock/lock", {"name": b64("both/etcd"), "lease": lease}),
+        ):
             with self.subTest(name):
                 holder = take(leader, name, "holder")
-                first, copy = (self.send(node, path.format(limit), body, {"Idempotency-Key": name})
-                               for node, limit in ((leader, "5m"), (follower, wait)))
+                first, copy = (
+                    self.send(node, path.format(limit), body, {"Idempotency-Key": name})
+                    for node, limit in ((leader, "5m"), (follower, wait))
+                )
                 follower.pause()
                 if name == "both/rest":
                     take(leader, name, "outlasts the copy", wait=wait)
@@ -191,7 +219,8 @@ class Locks(SharedCluster):
         for i in range(8):
             threads.append(threading.Thread(target=wait_and_pass_on, args=[i]))
             threads[-1].start()
-            wait_for("the next one waits", lambda: len(self.waiters("queue")) == i + 1)  # pylint: disable=cell-var-from-loop
+
+            wait_for("the next one waits", lambda: len(self.waiters("queue")) == i + 1)
         self.assertEqual(self.waiters("queue"), [str(i) for i in range(8)])
         self.assertEqual(take(nodes[1], "queue", "late", wait="200ms").code(), "locked")
         self.assertEqual(self.waiters("queue"), [str(i) for i in range(8)])
@@ -220,7 +249,9 @@ class Locks(SharedCluster):
         """A connection that waits, with its value as idempotency key."""
         waiter, before = node.connect(), newest(node, name + "/")
         self.addCleanup(waiter.close)
-        waiter.http.request("POST", f"/locks/{name}?ttl=5m&wait=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
+        waiter.http.request(
+            "POST", f"/locks/{name}?ttl=5m&wait=5m", json.dumps({"value": value}), {"Idempotency-Key": value}
+        )
         wait_for("it waits", lambda: newest(node, name + "/") > before and self.waiters(name) == queue)
         return waiter
 
@@ -243,7 +274,10 @@ class Locks(SharedCluster):
         late = self.queue_up(nodes[0], "withdraw", "late", ["early", "late"])
 
         def withdraw(value):
-            return nodes[1].request("POST", "/locks/withdraw?ttl=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
+            return nodes[1].request(
+                "POST", "/locks/withdraw?ttl=5m", json.dumps({"value": value}), {"Idempotency-Key": value}
+            )
+
         self.assertEqual(withdraw("early").code(), "locked")
         self.assertEqual(self.waiters("withdraw"), ["late"])
         release(nodes[0], "withdraw", holder)
@@ -258,6 +292,7 @@ class Locks(SharedCluster):
             response = take(nodes[0], "gone", "first", ttl="1s", wait="5m")
             self.assertTrue(response.status == 200 or time.monotonic() - began > 0.99, response)
             return response.status == 200 and (began, response)
+
         begun, first = wait_for("the lock is granted within its ttl", take_briefly)
         second = take(nodes[1], "gone", "second", wait="5m")
         self.assertEqual(second.status, 200)
@@ -318,7 +353,10 @@ class Locks(SharedCluster):
 
     def test_ctrl_c_releases_the_lock_and_stops_a_calling_script(self):
         """A shell continues its script unless the interrupted program dies of SIGINT."""
-        for script, status in ("echo; exec sleep 300", -signal.SIGINT), ("trap 'exit 130' INT; echo; while :; do sleep 0.1; done", 130):
+        for script, status in (
+            ("echo; exec sleep 300", -signal.SIGINT),
+            ("trap 'exit 130' INT; echo; while :; do sleep 0.1; done", 130),
+        ):
             holder = self.start_command("lock", "ctrl-c", "--ttl=5m", "--", "sh", "-c", script)
             holder.stdout.readline()
             holder.send_signal(signal.SIGINT)
@@ -375,7 +413,11 @@ class Locks(SharedCluster):
         process, grandchild = self.start_family("suspended", process_group=0)
 
         def stopped():
-            return {") T " in pathlib.Path(entry, "stat").read_text("utf-8") for entry in (grandchild, f"/proc/{process.pid}")}
+            return {
+                ") T " in pathlib.Path(entry, "stat").read_text("utf-8")
+                for entry in (grandchild, f"/proc/{process.pid}")
+            }
+
         for number in signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU:
             process.send_signal(number)
             wait_for("both stop", lambda: stopped() == {True})
@@ -385,7 +427,9 @@ class Locks(SharedCluster):
         self.assertEqual(process.wait(HANG_S), 128 + signal.SIGTERM)
 
     def test_signals_reach_the_command(self):
-        process = self.start_command("lock", "signals", "--", "sh", "-c", "trap 'exit 9' TERM; echo ready; while :; do sleep 0.05; done")
+        process = self.start_command(
+            "lock", "signals", "--", "sh", "-c", "trap 'exit 9' TERM; echo ready; while :; do sleep 0.05; done"
+        )
         self.assertEqual(process.stdout.readline(), "ready\n")
         process.send_signal(signal.SIGTERM)
         self.assertEqual(process.wait(HANG_S), 9)
@@ -393,11 +437,19 @@ class Locks(SharedCluster):
 
     def test_holders_notice_that_their_key_is_gone(self):
         with self.cluster.client() as db:
-            changes = (db.delete, lambda key: db.put(key, "without a lease"),
-                       lambda key: db.batch([holdfast.op.delete(key), holdfast.op.put(key, "again", lease=key[-16:])]))
+            changes = (
+                db.delete,
+                lambda key: db.put(key, "without a lease"),
+                lambda key: db.batch([holdfast.op.delete(key), holdfast.op.put(key, "again", lease=key[-16:])]),
+            )
             script = "trap '' TERM; echo $HOLDFAST_LOCK_KEY; exec sleep 300"
-            holders = [(self.start_command("lock", f"lost/c{i}", "--ttl=1h", "--", "sh", "-c", script),
-                        db.lock(f"lost/python{i}", ttl=3600)) for i in range(len(changes))]
+            holders = [
+                (
+                    self.start_command("lock", f"lost/c{i}", "--ttl=1h", "--", "sh", "-c", script),
+                    db.lock(f"lost/python{i}", ttl=3600),
+                )
+                for i in range(len(changes))
+            ]
             for change, (process, lock) in zip(changes, holders):
                 lock.acquire()
                 change(lock.key)
@@ -413,8 +465,12 @@ class Locks(SharedCluster):
                 export = self.run_command("export", "--prefix=kept/").stdout
             with db.lock("kept/next", ttl=600):
                 locks = db.list("kept/")[1:-1]
-                for restore in (lambda: db.revert(prefix="kept/", to=then), lambda: self.assertIn(
-                        "skipped 4 ", subprocess.check_output(self.command("import", "-"), input=export, text=True))):
+                for restore in (
+                    lambda: db.revert(prefix="kept/", to=then),
+                    lambda: self.assertIn(
+                        "skipped 4 ", subprocess.check_output(self.command("import", "-"), input=export, text=True)
+                    ),
+                ):
                     db.batch([holdfast.op.put("kept/a", "new"), holdfast.op.delete("kept/z")])
                     restore()
                     first, *others, last = db.list("kept/")
@@ -422,15 +478,22 @@ class Locks(SharedCluster):
 
     def test_an_import_skips_keys_that_have_a_lease_by_now(self):
         with self.cluster.client() as db, db.lease(600) as lease:
-            keys = [(f"since/{kind}/{size}", size, options) for size in (1, 600_000)
-                    for kind, options in (("lease", {"lease": lease.id}), ("ttl", {"ttl": 600}), ("plain", {}))]
+            keys = [
+                (f"since/{kind}/{size}", size, options)
+                for size in (1, 600_000)
+                for kind, options in (("lease", {"lease": lease.id}), ("ttl", {"ttl": 600}), ("plain", {}))
+            ]
             for key, size, _ in keys:
                 db.put(key, "x" * size)
             export = self.run_command("export", "--prefix=since/").stdout
             for key, _, options in keys:
                 db.put(key, "live", **options)
-            self.assertIn("skipped 4 leased keys", subprocess.check_output(self.command("import", "-"), input=export, text=True))
-            self.assertEqual([item.key for item in db.list("since/") if item.text != "live"], ["since/plain/1", "since/plain/600000"])
+            self.assertIn(
+                "skipped 4 leased keys", subprocess.check_output(self.command("import", "-"), input=export, text=True)
+            )
+            self.assertEqual(
+                [item.key for item in db.list("since/") if item.text != "live"], ["since/plain/1", "since/plain/600000"]
+            )
 
     def revoke(self, name):
         lease = self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["lease"]
@@ -454,7 +517,7 @@ class Failures(unittest.TestCase):
     Where a request has only a second or two to get into the queue, no disk is involved."""
 
     def queue(self, node):
-        return ask(node, "GET", "/kv?count_only").json()["count"] - 1 # without "ready"
+        return ask(node, "GET", "/kv?count_only").json()["count"] - 1  # without "ready"
 
     def begin(self, node, path, body, size, headers=None):
         """Sends a request, and waits until it has written its key."""
@@ -474,7 +537,8 @@ class Failures(unittest.TestCase):
         def attempt():
             def is_answered():
                 return select.select([waiter.http.sock], [], [], 0)[0]
-            wait_for("only the holder is there", lambda: node.status()["keys"] == 2) # and "ready"
+
+            wait_for("only the holder is there", lambda: node.status()["keys"] == 2)  # and "ready"
             waiter = node.connect()
             self.addCleanup(waiter.close)
             waiter.http.request("POST", path, json.dumps({"value": ""}))
@@ -486,6 +550,7 @@ class Failures(unittest.TestCase):
             for other in others:
                 other.resume()
             return None
+
         holder = ask(node, "POST", "/locks/job?ttl=1h", {"value": "holder"}, key="holder")
         self.assertEqual(holder.status, 200, holder)
         return wait_for("a request waits when the quorum is lost", attempt), others
@@ -498,8 +563,10 @@ class Failures(unittest.TestCase):
                 take(node, "job", "holder", ttl="1h")
                 first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
                 etcd(node, "lock/lock", name=b64("other"), lease=first)
-                waiters = [self.begin(node, "/locks/job?wait=10m&ttl=1h", {"value": ""}, 3),
-                           self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 4)]
+                waiters = [
+                    self.begin(node, "/locks/job?wait=10m&ttl=1h", {"value": ""}, 3),
+                    self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 4),
+                ]
                 self.assertEqual(node.stop(), 0)
                 self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [503, 503])
                 cluster.wait_ready()
@@ -510,7 +577,10 @@ class Failures(unittest.TestCase):
             node = cluster.wait_ready()
             waiter, others = self.begin_without_quorum(node, "/locks/job?wait=1s&timeout=1s&ttl=1h")
             waiter.close()
-            wait_for("the request has ended", lambda: b"\nholdfast_http_open_requests 1\n" in node.request("GET", "/metrics").body)
+            wait_for(
+                "the request has ended",
+                lambda: b"\nholdfast_http_open_requests 1\n" in node.request("GET", "/metrics").body,
+            )
             wait_for("it no longer leads", lambda: node.status()["state"] != "leader")
             for other in others:
                 other.resume()
@@ -528,8 +598,11 @@ class Failures(unittest.TestCase):
             first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
             etcd(node, "lock/lock", name=b64("other"), lease=first)
             rest = "/locks/job?wait=10m&ttl=1h", {"value": ""}
-            waiters = [self.begin(node, *rest, 3, token), self.begin(node, *rest, 4, {**token, "Idempotency-Key": "k"}),
-                       self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 5, token)]
+            waiters = [
+                self.begin(node, *rest, 3, token),
+                self.begin(node, *rest, 4, {**token, "Idempotency-Key": "k"}),
+                self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 5, token),
+            ]
             node.request("DELETE", "/auth/tokens/waiter")
             self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [401] * 3)
             wait_for("only the holders are left", lambda: self.queue(node) == 2)
@@ -554,8 +627,16 @@ class Failures(unittest.TestCase):
             take(node, "job", "holder", ttl="1h")
             waiter = self.begin(node, *request, 2, {"Idempotency-Key": "a"})
             queued = node.request("GET", "/locks/job").json()["waiters"]
-            wait_for("the history has moved on", lambda: node.put("ready", bytes(1 << 20)) and node.request(
-                "GET", f"/watch?from_revision={queued[0]['since_revision'] + 1}&wait=100ms&key=x").status == 410)
+            wait_for(
+                "the history has moved on",
+                lambda: (
+                    node.put("ready", bytes(1 << 20))
+                    and node.request(
+                        "GET", f"/watch?from_revision={queued[0]['since_revision'] + 1}&wait=100ms&key=x"
+                    ).status
+                    == 410
+                ),
+            )
             closed = time.monotonic()
             waiter.close()
             wait_for("it is removed, since it does not retry", lambda: self.queue(node) == 1)

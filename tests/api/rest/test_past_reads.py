@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A revision reads the same whatever was read before and is written after it."""
+
 import base64
 import json
 import unittest

@@ -1,4 +1,6 @@
-"""POST /revert and holdfast revert.  The model test covers what a revert does to the keys; test_large_revert.py its size."""
+"""POST /revert and holdfast revert.  The model test covers what a revert does to the keys; test_large_revert.py its
+size."""
+
 import json
 import os
 import pty
@@ -53,7 +55,11 @@ class Revert(SharedCluster):
         self.assertEqual((done.revision, done.to, *counts(done)), (latest + 1, before, 2, 1, 0))
         self.assertEqual(self.contents(), {"deleted": "1", "rewritten": "2", "changed": "3"})
         self.assertEqual(self.db.get("elsewhere").text, "stays")
-        events = [("put", self.prefix + "changed"), ("delete", self.prefix + "created"), ("put", self.prefix + "deleted")]
+        events = [
+            ("put", self.prefix + "changed"),
+            ("delete", self.prefix + "created"),
+            ("put", self.prefix + "deleted"),
+        ]
         self.assertEqual(done.keys, events)
         with self.db.watch("", from_revision=latest + 1) as watch:
             self.assertEqual([(event.type, event.key) for event in watch.next(HANG_S).events], events)
@@ -67,7 +73,10 @@ class Revert(SharedCluster):
         self.db.put(key + b"longer", "1")
         first = self.db.put(key, b"\x80")
         made = expect_status(self.post(to=first, dry_run=True), 200)["time"]
-        wait_for("a later millisecond", lambda: self.db.put("tick", "") and self.post(to="now", dry_run=True).json()["time"] > made)
+        wait_for(
+            "a later millisecond",
+            lambda: self.db.put("tick", "") and self.post(to="now", dry_run=True).json()["time"] > made,
+        )
         self.db.delete_prefix(self.prefix)
         self.assertEqual(counts(self.db.revert(key, to=made)), (1, 0, 0))
         self.assertEqual([item.value for item in self.db.list(self.prefix)], [b"\x80"])
@@ -82,13 +91,18 @@ class Revert(SharedCluster):
             preview = expect_status(self.post("preview", to=before, dry_run=True), 200)
             self.assertEqual((preview["put"], preview["deleted"]), (2, 1))
             return leader.status()["log_last_index"] == index
+
         wait_for("a preview leaves the log as it is", leaves_the_log_alone)
         self.assertEqual(self.contents(), mistaken)
 
     def test_it_fails_if_the_keys_changed_after_the_preview(self):
         before = self.make_mistakes()
-        for change in (lambda: self.put("new", "1"), lambda: self.put("changed", "5"), lambda: self.put("created", "5", ttl=600),
-                       lambda: self.db.delete(self.prefix + "rewritten")):
+        for change in (
+            lambda: self.put("new", "1"),
+            lambda: self.put("changed", "5"),
+            lambda: self.put("created", "5", ttl=600),
+            lambda: self.db.delete(self.prefix + "rewritten"),
+        ):
             preview = self.db.revert(prefix=self.prefix, to=before, dry_run=True)
             change()
             contents = self.contents()
@@ -98,7 +112,9 @@ class Revert(SharedCluster):
         preview = self.db.revert(prefix=self.prefix, to=before, dry_run=True)
         self.db.put("elsewhere", "1")
         self.put("heartbeat", "1", ttl=600)
-        self.assertEqual(self.db.revert(prefix=self.prefix, to=before, if_unchanged_since=preview.revision).put, preview.put)
+        self.assertEqual(
+            self.db.revert(prefix=self.prefix, to=before, if_unchanged_since=preview.revision).put, preview.put
+        )
 
     def test_locks_are_neither_revived_nor_broken(self):
         with self.db.lock(self.prefix + "old", ttl=600) as old:
@@ -127,17 +143,26 @@ class Revert(SharedCluster):
         again = self.post("undo", to=before)
         self.assertEqual({**expect_status(again, 200), "time": first["time"]}, first)
         self.assertEqual(again.headers["Idempotency-Replayed"], "true")
-        for response in (self.post("other", to=before), self.post(to=before), self.post(to="1h", dry_run=True),
-                         self.post(to="now", if_unchanged_since=before)):
+        for response in (
+            self.post("other", to=before),
+            self.post(to=before),
+            self.post(to="1h", dry_run=True),
+            self.post(to="now", if_unchanged_since=before),
+        ):
             error = expect_status(response, 410)["error"]
             self.assertEqual((error["oldest_revision"], error["outcome"]), (latest, "not_applied"))
             self.assertIn(error["oldest_time"], error["message"])
         self.assertEqual(self.contents()["changed"], "later")
 
     def test_bad_requests_are_explained(self):
-        for body, status, words in [({}, 400, '"to"'), ({"to": "yesterday"}, 400, "yesterday"), ({"to": 1, "key_b64": "AA=="}, 400, "exactly one"),
-                                    ({"to": 1, "if_unchanged_since": 0}, 400, "above 0"), ({"to": 10**12}, 409, "latest revision"),
-                                    ({"to": "now", "if_unchanged_since": 10**12}, 409, "latest revision")]:
+        for body, status, words in [
+            ({}, 400, '"to"'),
+            ({"to": "yesterday"}, 400, "yesterday"),
+            ({"to": 1, "key_b64": "AA=="}, 400, "exactly one"),
+            ({"to": 1, "if_unchanged_since": 0}, 400, "above 0"),
+            ({"to": 10**12}, 409, "latest revision"),
+            ({"to": "now", "if_unchanged_since": 10**12}, 409, "latest revision"),
+        ]:
             self.assertIn(words, expect_status(self.post(**body), status)["error"]["message"])
 
     def test_it_needs_read_and_write_permission_on_the_whole_range(self):
@@ -146,7 +171,9 @@ class Revert(SharedCluster):
         expect_status(ask(leader, "POST", "/v3/auth/role/add", {"name": "blind"}), 200)
         expect_status(ask(leader, "POST", "/v3/auth/role/grant", write_only), 200)
         set_role(leader, "reader", {"prefix": self.prefix, "access": "read"})
-        set_role(leader, "part", {"prefix": self.prefix, "access": "read"}, {"prefix": self.prefix + "c", "access": "write"})
+        set_role(
+            leader, "part", {"prefix": self.prefix, "access": "read"}, {"prefix": self.prefix + "c", "access": "write"}
+        )
         set_role(leader, "owner", {"prefix": self.prefix, "access": "write"})
         for role, status in ("blind", 403), ("reader", 403), ("part", 403), ("owner", 200):
             headers = {"Authorization": "Bearer " + make_token(leader, role, role)["token"]}
@@ -164,9 +191,11 @@ class Revert(SharedCluster):
         words = (f"--prefix={self.prefix}", f"--to={self.make_mistakes()}")
         self.put("expiring", "6", ttl=600)
         mistaken, p = self.contents(), self.prefix
-        self.assertRegex(self.command(*words, "--dry-run").stdout,
-                         rf"^put\t{p}changed\nput\t{p}deleted\ndelete\t{p}created\nskip\t{p}expiring\n"
-                         r"would revert to revision \d+ \(\S+Z\): put 2, delete 1, skip 1 leased key\n$")
+        self.assertRegex(
+            self.command(*words, "--dry-run").stdout,
+            rf"^put\t{p}changed\nput\t{p}deleted\ndelete\t{p}created\nskip\t{p}expiring\n"
+            r"would revert to revision \d+ \(\S+Z\): put 2, delete 1, skip 1 leased key\n$",
+        )
         self.assertEqual(json.loads(self.command(*words, "--dry-run", "--output=json").stdout)["put"], 2)
         refused = self.command(*words)
         self.assertEqual((refused.returncode, "--yes" in refused.stderr), (2, True))
@@ -176,7 +205,11 @@ class Revert(SharedCluster):
         self.assertRegex(self.command(p + "created", words[1], "--yes").stdout, r"\nput 0, deleted 1, revision \d+\n$")
         self.assertEqual(json.loads(self.command(*words, "--yes", "--output=json").stdout)["put"], 2)
         self.assertIn("nothing to revert", self.command(*words).stdout)
-        for key, status, advice in (p + "changed", 0, "^$"), (p, 1, "use --prefix"), (p + "expiring", 1, "get KEY --at="):
+        for key, status, advice in (
+            (p + "changed", 0, "^$"),
+            (p, 1, "use --prefix"),
+            (p + "expiring", 1, "get KEY --at="),
+        ):
             unchanged = self.command(key, words[1], "--yes")
             self.assertEqual(unchanged.returncode, status, unchanged.stderr)
             self.assertRegex(unchanged.stderr, advice)
@@ -184,9 +217,15 @@ class Revert(SharedCluster):
     def answer(self, text, meanwhile, *words):
         """Runs the command on a terminal; returns its exit status and what it printed after the question."""
         ours, its = pty.openpty()
-        with open(ours, "r+b", buffering=0) as terminal, subprocess.Popen(
-                ["timeout", str(HANG_S), PROGRAM, "revert", *words, *self.connection], stdin=its, stdout=its,
-                stderr=subprocess.PIPE) as process:
+        with (
+            open(ours, "r+b", buffering=0) as terminal,
+            subprocess.Popen(
+                ["timeout", str(HANG_S), PROGRAM, "revert", *words, *self.connection],
+                stdin=its,
+                stdout=its,
+                stderr=subprocess.PIPE,
+            ) as process,
+        ):
             os.close(its)
             question = b"Continue? [y/N] "
             self.assertEqual(process.stderr.read(len(question)), question)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """GET /usage and holdfast usage agree with a model, and count only the keys that the caller may read."""
+
 import base64
 import collections
 import json
@@ -20,14 +21,16 @@ def model(sizes, base):
     for key in sizes:
         for i in range(len(base), len(key)):
             if key[i] in b"/:.-_":
-                groups[key[:i + 1]].append(key)
+                groups[key[: i + 1]].append(key)
     longest = {tuple(keys): prefix for prefix, keys in sorted(groups.items()) if len(keys) > 1}
-    return {**{("key", key): (1, size) for key, size in sizes.items()},
-            **{("prefix", prefix): (len(keys), sum(map(sizes.get, keys))) for keys, prefix in longest.items()}}
+    return {
+        **{("key", key): (1, size) for key, size in sizes.items()},
+        **{("prefix", prefix): (len(keys), sum(map(sizes.get, keys))) for keys, prefix in longest.items()},
+    }
 
 
 def name_of(row):
-    kind, = row.keys() - {"keys", "bytes"}
+    (kind,) = row.keys() - {"keys", "bytes"}
     return kind.removesuffix("_b64"), base64.b64decode(row[kind]) if kind.endswith("_b64") else row[kind].encode()
 
 
@@ -48,20 +51,29 @@ class Usage(SharedCluster):
         puts = [holdfast.op.put(key, "x" * size) for key, size in values.items()]
         with cls.node.client(timeout=40) as db:
             for i in range(0, len(puts), 1000):
-                db.batch(puts[i:i + 1000])
+                db.batch(puts[i : i + 1000])
             db.put("deleted", "x" * 100_000)
             db.delete("deleted")
 
     def usage(self, token=ROOT, **query):
-        return expect_status(self.node.request("GET", "/usage?" + urllib.parse.urlencode(query),
-                                               headers={"Authorization": "Bearer " + token}), 200)
+        return expect_status(
+            self.node.request(
+                "GET", "/usage?" + urllib.parse.urlencode(query), headers={"Authorization": "Bearer " + token}
+            ),
+            200,
+        )
 
     def check(self, token=ROOT, may_read=lambda key: True, prefix=b"", start=b""):
         usage = self.usage(token, prefix=prefix, start=start)
-        sizes = {key: size for key, size in self.sizes.items() if key.startswith(prefix) and key >= start and may_read(key)}
+        sizes = {
+            key: size for key, size in self.sizes.items() if key.startswith(prefix) and key >= start and may_read(key)
+        }
         rows = model(sizes, prefix)
         self.assertEqual((usage["keys"], usage["bytes"]), (len(sizes), sum(sizes.values())))
-        for measure, scores in ("keys", [n for n, _ in rows.values() if n > 1]), ("bytes", [n for _, n in rows.values()]):
+        for measure, scores in (
+            ("keys", [n for n, _ in rows.values() if n > 1]),
+            ("bytes", [n for _, n in rows.values()]),
+        ):
             self.assertEqual([row[measure] for row in usage["by_" + measure]], sorted(scores, reverse=True)[:ROWS])
             for row in usage["by_" + measure]:
                 self.assertEqual((row["keys"], row["bytes"]), rows[name_of(row)])
@@ -77,10 +89,22 @@ class Usage(SharedCluster):
     def test_only_readable_keys_count_and_each_counts_once(self):
         def may_read(key):
             return key.startswith((b"a/", b"\xff")) or b"a/c" <= key < b"ad" or key in (LONGEST, b"bc", b"e")
-        set_role(self.node, "one", {"prefix": "a/b/", "access": "read"}, {"prefix_b64": "/w==", "access": "read"},
-                 {"prefix": "c:", "access": "write-only"}, {"admin": ["operate"]}, {"start": "a/c", "end": "ad", "access": "read"})
-        set_role(self.node, "two", {"prefix": "a/", "access": "write"},
-                 *({"key": key, "access": "read"} for key in (LONGEST.decode(), "bc", "e")))
+
+        set_role(
+            self.node,
+            "one",
+            {"prefix": "a/b/", "access": "read"},
+            {"prefix_b64": "/w==", "access": "read"},
+            {"prefix": "c:", "access": "write-only"},
+            {"admin": ["operate"]},
+            {"start": "a/c", "end": "ad", "access": "read"},
+        )
+        set_role(
+            self.node,
+            "two",
+            {"prefix": "a/", "access": "write"},
+            *({"key": key, "access": "read"} for key in (LONGEST.decode(), "bc", "e")),
+        )
         token = make_token(self.node, "limited", "one", "two")["token"]
         for prefix in b"", b"a", b"a/b", b"b", b"c:", b"e", b"x/":
             self.assertEqual(self.check(token, may_read, prefix)["restricted"], prefix != b"a/b")
@@ -92,6 +116,7 @@ class Usage(SharedCluster):
             with self.node.client(timeout=40) as db:
                 for old, new in [("m/1", "!/1"), ("!/1", "m/1")] * 50:
                     db.batch([holdfast.op.delete(old), holdfast.op.put(new, "")])
+
         with ThreadPoolExecutor() as pool:
             moves = pool.submit(move_a_key)
             while not moves.done():
@@ -101,7 +126,10 @@ class Usage(SharedCluster):
     def test_the_command_prints_both_rankings(self):
         def usage(*words):
             return run("usage", f"--endpoints={self.node.url}", *words, env={"HOLDFAST_TOKEN": ROOT}, check=True).stdout
-        self.assertEqual(usage("x/"), r"""4.0 KiB in 3 keys
+
+        self.assertEqual(
+            usage("x/"),
+            r"""4.0 KiB in 3 keys
 
 most bytes:
       SIZE      KEYS  SHARE  PREFIX OR KEY
@@ -113,7 +141,8 @@ most bytes:
 most keys:
       SIZE      KEYS  SHARE  PREFIX OR KEY
    2.0 KiB         2    67%  x/\xff/
-""")
+""",
+        )
         self.assertRegex(usage("--percent", "--prefix=x/", "--start=x/%FF/2"), r"(?s)in 1 key\n.* x/%FF/2\n$")
         self.assertEqual(json.loads(usage("--output=json", "--consistency=stale")), self.usage())
 

@@ -1,4 +1,5 @@
 """Every node returns keys and values byte for byte, and rejects those that are too large."""
+
 import base64
 import json
 import random
@@ -22,8 +23,7 @@ class Values(SharedCluster):
             self.assertEqual(response.headers["Content-Type"], "application/octet-stream")
             self.assertTrue(response.body == value, f"{key!r}: other bytes came back from {reader.name}")
             shown = reader.get(key, query="").json()
-            in_json = (base64.b64decode(shown["value_b64"]) if "value_b64" in shown
-                       else shown["value"].encode())
+            in_json = base64.b64decode(shown["value_b64"]) if "value_b64" in shown else shown["value"].encode()
             self.assertTrue(in_json == value, f"{key!r}: other bytes in JSON from {reader.name}")
 
     def test_an_empty_value_round_trips(self):
@@ -49,9 +49,26 @@ class Values(SharedCluster):
         self.assertEqual(self.cluster.nodes[-1].get("json").body, value.encode())
 
     def test_keys_with_special_bytes_round_trip(self):
-        for key in (b"a", b"a/b/c", b"/", b"//", b"with space", b"100%", b"%41", b"a+b", b"?x=1&y#z",
-                    "schlüssel".encode(), b"\x00", b"\xff\xfe", b"k" * 8192, bytes(range(1, 256)),
-                    b".", b"..", b"a/../b", b"{\"value\"}"):
+        for key in (
+            b"a",
+            b"a/b/c",
+            b"/",
+            b"//",
+            b"with space",
+            b"100%",
+            b"%41",
+            b"a+b",
+            b"?x=1&y#z",
+            "schlüssel".encode(),
+            b"\x00",
+            b"\xff\xfe",
+            b"k" * 8192,
+            bytes(range(1, 256)),
+            b".",
+            b"..",
+            b"a/../b",
+            b'{"value"}',
+        ):
             with self.subTest(key=key[:20]):
                 self.round_trip(key, b"value of " + key)
 
@@ -70,14 +87,13 @@ class Values(SharedCluster):
         self.assertEqual(self.cluster.nodes[0].get("too-large").status, 404)
 
     def test_a_key_may_contain_a_nul_byte(self):
-        response = self.cluster.nodes[0].request("PUT", "/kv/a%00b", b"x",
-                                               {"Content-Type": "application/octet-stream"})
+        response = self.cluster.nodes[0].request("PUT", "/kv/a%00b", b"x", {"Content-Type": "application/octet-stream"})
         self.assertEqual(response.status, 200, response)
         self.assertEqual(self.cluster.nodes[0].get(b"a\0b").body, b"x")
         self.assertEqual(self.cluster.nodes[0].get(b"a").status, 404)
 
     def test_many_random_values_round_trip(self):
-        for i in range(40):
+        for _ in range(40):
             key = random.randbytes(random.choice((1, 2, 17, 200, 448, 449, 8192)))
             self.round_trip(key, random.randbytes(random.choice((0, 1, 15, 4096, 70000))))
 

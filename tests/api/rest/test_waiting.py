@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""POST /batch?wait= and POST /txn?wait=, and locks with several holders: through HTTP, the Python client and the command line.
+"""POST /batch?wait= and POST /txn?wait=, and locks with several holders: through HTTP, the Python client and the
+command line.
 
 tests/node/requests/test_waiters.c has the order, the cost and the races."""
+
 import concurrent.futures
 import contextlib
 import json
@@ -48,8 +50,13 @@ class Waiting(SharedCluster):
         return future
 
     def command(self, *arguments):
-        return subprocess.run([PROGRAM, *arguments, f"--endpoints={self.node.url}", "--only-endpoints"], text=True,
-                              capture_output=True, env={**os.environ, "HOLDFAST_TOKEN": ROOT}, check=False)
+        return subprocess.run(
+            [PROGRAM, *arguments, f"--endpoints={self.node.url}", "--only-endpoints"],
+            text=True,
+            capture_output=True,
+            env={**os.environ, "HOLDFAST_TOKEN": ROOT},
+            check=False,
+        )
 
     def test_a_pop_waits_on_any_node_and_the_jobs_go_to_the_waiters_in_order(self):
         for node in self.cluster.nodes:
@@ -70,6 +77,7 @@ class Waiting(SharedCluster):
             self.assertEqual((bool(late), self.db.get("gave up").revision), (False, late.revision))
             self.assertIsNone(self.db.pop("empty/", wait=0.01))
             return self.node.log().count("slow request") == slow
+
         wait_for("a request that has waited is not logged as slow", is_not_logged)
 
     def test_the_wait_is_not_part_of_any_timeout(self):
@@ -80,6 +88,7 @@ class Waiting(SharedCluster):
         def finds_nothing():
             with self.node.client(timeout=1) as db, contextlib.suppress(holdfast.Error):
                 return db.pop("empty/", wait=1.5) is None
+
         wait_for("the client waits longer than its timeout", finds_nothing)
 
     def test_a_request_without_anything_to_wait_for_is_applied_at_once(self):
@@ -88,7 +97,9 @@ class Waiting(SharedCluster):
 
     def test_limits(self):
         for wait, status in ("99ms", 400), ("100ms", 200), ("10m", 200), ("600001ms", 400):
-            self.assertEqual(self.node.request("POST", f"/txn?wait={wait}", '{"if":[{"key":"x","exists":false}]}').status, status)
+            self.assertEqual(
+                self.node.request("POST", f"/txn?wait={wait}", '{"if":[{"key":"x","exists":false}]}').status, status
+            )
         absent = [op.compare("x", exists=False)]
         self.assertTrue(self.db.txn(absent * 255, [op.get("x")], wait=600))
         with self.assertRaisesRegex(holdfast.Error, "at most 256"):
@@ -96,9 +107,17 @@ class Waiting(SharedCluster):
         self.assertTrue(self.db.txn(absent, wait=601))
 
     def test_a_poll_applies_nothing_and_the_next_one_keeps_its_place(self):
-        body = json.dumps({"if": [op.compare("polled/", count={"gt": 0})], "then": [op.pop("polled/")], "else": [op.put("too early", "")]})
+        body = json.dumps(
+            {
+                "if": [op.compare("polled/", count={"gt": 0})],
+                "then": [op.pop("polled/")],
+                "else": [op.put("too early", "")],
+            }
+        )
+
         def poll(query):
             return self.node.request("POST", f"/txn?wait=10m&{query}", body, {"Idempotency-Key": "polls"})
+
         answer = poll("poll=100ms")
         self.assertEqual((answer.status, self.db.get("too early")), (202, None))
         self.assertEqual(poll(f"poll=100ms&resume={answer.json()['resume']}").json(), {"resume": f"{200:016x}"})
@@ -110,7 +129,10 @@ class Waiting(SharedCluster):
 
     def test_the_polls_of_a_lock_keep_its_place_without_log_entries(self):
         def poll(node, resume="", query="wait=10m&poll=100ms", token=ROOT):
-            return node.request("POST", f"/locks/polls?ttl=10m&{query}{resume}", headers={"Authorization": f"Bearer {token}"})
+            return node.request(
+                "POST", f"/locks/polls?ttl=10m&{query}{resume}", headers={"Authorization": f"Bearer {token}"}
+            )
+
         holder = self.db.lock("polls", ttl=600)
         holder.acquire()
         first, second = (f"&resume={poll(self.node).json()['resume']}" for _ in range(2))
@@ -122,17 +144,21 @@ class Waiting(SharedCluster):
         holder.release()
         self.assertEqual(poll(self.node, second).status, 202)
         self.assertEqual("&resume=" + poll(self.node, first).json()["lease"], first)
-        self.assertEqual([poll(self.node, second, query).code() for query in ("timeout=1m", "wait=10m&poll=1s")], ["locked"] * 2)
+        self.assertEqual(
+            [poll(self.node, second, query).code() for query in ("timeout=1m", "wait=10m&poll=1s")], ["locked"] * 2
+        )
         self.assertEqual((self.db.count("polls/"), poll(self.node, query="poll=10m").status), (1, 400))
 
     def test_a_client_that_has_disconnected_takes_no_job(self):
         for node in self.cluster.nodes:
             body = pop("left/")
             with socket.create_connection((node.host, node.http_port), HANG_S) as connection:
-                connection.sendall(f"POST /batch?wait=10m HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n"
-                                   f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+                connection.sendall(
+                    f"POST /batch?wait=10m HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n"
+                    f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+                )
                 wait_for("the request waits", lambda: waiting_on(node) == 1)
-            node.status() # a request behind the end of the connection
+            node.status()  # a request behind the end of the connection
             key = self.db.append("left/", "job")
             wait_for("the request is dropped", lambda: waiting_on(node) == 0)
             self.assertEqual(self.db.pop("left/").key, key)
@@ -140,11 +166,13 @@ class Waiting(SharedCluster):
     def test_a_client_that_has_closed_its_sending_side_learns_why_its_wait_has_ended(self):
         body = pop("empty/")
         with socket.create_connection((self.node.host, self.node.http_port), HANG_S) as connection:
-            connection.sendall(f"POST /batch?wait=10m HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n"
-                               f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+            connection.sendall(
+                f"POST /batch?wait=10m HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n"
+                f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+            )
             connection.shutdown(socket.SHUT_WR)
             response = connection.makefile("rb").read()
-        if response: # the server may also close the connection without a response
+        if response:  # the server may also close the connection without a response
             self.assertIn(b"closed its sending side", response)
 
     def test_a_retry_returns_the_stored_result_at_once(self):
@@ -171,6 +199,7 @@ class Waiting(SharedCluster):
         def lines():
             with open(self.audit, encoding="utf-8") as file:
                 return [line for line in file if "audited/" in line]
+
         waiter = self.begin(self.node, self.db.pop, "audited/", wait=600)
         with self.cluster.nodes[1].client() as db:
             db.append("audited/", "job")
@@ -195,18 +224,20 @@ class Waiting(SharedCluster):
             locks.append(self.enterContext(self.cluster.nodes[i % 3].client()).lock("pool", ttl=300, limit=3))
             acquired.append(self.threads.submit(locks[i].acquire))
             wait_for("the client is in the queue", lambda: self.queue_of("pool") == i + 1)
-        for released, admitted in (None, 2), (1, 3), (3, 4), (0, 5), (5, 6): # not the oldest holders first
+        for released, admitted in (None, 2), (1, 3), (3, 4), (0, 5), (5, 6):  # not the oldest holders first
             if released is not None:
                 locks[released].release()
-            for future in acquired[:admitted + 1]:
+            for future in acquired[: admitted + 1]:
                 future.result()
             with self.assertRaises(holdfast.Locked):
                 self.db.lock("pool", limit=3, wait=0.1).acquire()
             self.assertEqual([future.done() for future in acquired], [i <= admitted for i in range(7)])
             if released is None:
                 state = self.node.request("GET", "/locks/pool?limit=3").json()
-                self.assertEqual([(holder["key"], holder["token"], holder["lease"]) for holder in [state, *state["other_holders"]]],
-                                 [(lock.key, lock.token, lock.id) for lock in locks[:3]])
+                self.assertEqual(
+                    [(holder["key"], holder["token"], holder["lease"]) for holder in [state, *state["other_holders"]]],
+                    [(lock.key, lock.token, lock.id) for lock in locks[:3]],
+                )
                 self.assertEqual(len(state["waiters"]), 4)
         self.assertEqual(self.queue_of("pool"), 3)
         for lock in locks:
@@ -215,14 +246,24 @@ class Waiting(SharedCluster):
     def test_the_limit_of_a_lock_without_waiting(self):
         def take(limit):
             return self.node.request("POST", f"/locks/now?ttl=1h&limit={limit}").status
+
         self.assertEqual([take(limit) for limit in (2, 2, 2, 256, 257, 0)], [200, 200, 409, 200, 400, 400])
         for method, limit in ("POST", 0), ("POST", 257), ("POST", 1001), ("GET", 0):
-            self.assertIn("from 1 to 256", self.node.request(method, f"/locks/now?limit={limit}").json()["error"]["message"])
+            self.assertIn(
+                "from 1 to 256", self.node.request(method, f"/locks/now?limit={limit}").json()["error"]["message"]
+            )
         for limit, status in (3, 1), (4, 0):
             command = [PROGRAM, "lock", "now", f"--limit={limit}", "--wait=0", "--timeout=60s", "--", "true"]
-            self.assertEqual(subprocess.run(command, check=False,
-                                            env={**self.cluster.client_environment(), "HOLDFAST_TOKEN": ROOT},
-                                            capture_output=True).returncode != 0, bool(status))
+            self.assertEqual(
+                subprocess.run(
+                    command,
+                    check=False,
+                    env={**self.cluster.client_environment(), "HOLDFAST_TOKEN": ROOT},
+                    capture_output=True,
+                ).returncode
+                != 0,
+                bool(status),
+            )
 
 
 class Failover(SharedCluster):
@@ -233,9 +274,16 @@ class Failover(SharedCluster):
                 db.put("learn", "the leader")
                 python = threads.submit(db.pop, "python/", wait=600)
                 command = [PROGRAM, "batch", "--wait=10m", "--timeout=60s", "pop", "shell/"]
-                shell = threads.submit(subprocess.run, command, text=True,
-                                       capture_output=True, env={**os.environ, "HOLDFAST_ENDPOINTS": ",".join(
-                                           each.url for each in [node, *self.cluster.followers()])})
+                shell = threads.submit(
+                    subprocess.run,
+                    command,
+                    text=True,
+                    capture_output=True,
+                    env={
+                        **os.environ,
+                        "HOLDFAST_ENDPOINTS": ",".join(each.url for each in [node, *self.cluster.followers()]),
+                    },
+                )
                 wait_for("both wait on the leader", lambda: waiting_on(node) == 2)
                 getattr(node, end)()
                 db.batch([op.append("python/", end), op.append("shell/", end)])

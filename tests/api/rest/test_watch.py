@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A watch delivers every change of its keys once, in order and in whole revisions, from any node."""
+
 import json
 import os
 import socket
@@ -37,17 +38,40 @@ class Watching(SharedCluster):
         watches = [Watch(node, prefix="live/", previous="") for node in nodes]
         first = put(nodes[0], "live/a", "1")
         put(nodes[0], "elsewhere")
-        second = batch(nodes[1], {"type": "set", "key": "live/a", "value": "2"}, {"type": "set", "key": "other", "value": ""},
-                       {"type": "set", "key": "live/b", "value": "3"}, {"type": "delete", "key": "live/b"})
+        second = batch(
+            nodes[1],
+            {"type": "set", "key": "live/a", "value": "2"},
+            {"type": "set", "key": "other", "value": ""},
+            {"type": "set", "key": "live/b", "value": "3"},
+            {"type": "delete", "key": "live/b"},
+        )
         for watch in watches:
             with watch:
                 self.assertEqual(watch.headers["Content-Type"], "application/x-ndjson")
-                self.assertEqual(watch.take(2), [
-                    (first, [{"type": "put", "key": "live/a", "value": "1", "create_revision": first, "version": 1}]),
-                    (second, [{"type": "put", "key": "live/a", "value": "2", "create_revision": first, "version": 2,
-                               "previous": "1"},
-                              {"type": "put", "key": "live/b", "value": "3", "create_revision": second, "version": 1},
-                              {"type": "delete", "key": "live/b", "previous": "3"}])])
+                self.assertEqual(
+                    watch.take(2),
+                    [
+                        (
+                            first,
+                            [{"type": "put", "key": "live/a", "value": "1", "create_revision": first, "version": 1}],
+                        ),
+                        (
+                            second,
+                            [
+                                {
+                                    "type": "put",
+                                    "key": "live/a",
+                                    "value": "2",
+                                    "create_revision": first,
+                                    "version": 2,
+                                    "previous": "1",
+                                },
+                                {"type": "put", "key": "live/b", "value": "3", "create_revision": second, "version": 1},
+                                {"type": "delete", "key": "live/b", "previous": "3"},
+                            ],
+                        ),
+                    ],
+                )
 
     def test_keys_only_omits_the_values(self):
         node = self.cluster.nodes[0]
@@ -60,9 +84,13 @@ class Watching(SharedCluster):
 
     def test_a_watch_delivers_only_its_range(self):
         node = self.cluster.nodes[0]
-        asked = {"key": ({"key": "r/b"}, ["r/b"]), "prefix": ({"prefix": "r/b"}, ["r/b", "r/b0", "r/bb"]),
-                 "range": ({"start": "r/b0", "end": "r/c"}, ["r/b0", "r/bb"]), "rest": ({"start": "r/c"}, ["r/c", "r/end"]),
-                 "both": ({"prefix": "r/", "start": "r/c"}, ["r/c", "r/end"])}
+        asked = {
+            "key": ({"key": "r/b"}, ["r/b"]),
+            "prefix": ({"prefix": "r/b"}, ["r/b", "r/b0", "r/bb"]),
+            "range": ({"start": "r/b0", "end": "r/c"}, ["r/b0", "r/bb"]),
+            "rest": ({"start": "r/c"}, ["r/c", "r/end"]),
+            "both": ({"prefix": "r/", "start": "r/c"}, ["r/c", "r/end"]),
+        }
         watches = {name: Watch(node, **parameters) for name, (parameters, _) in asked.items()}
         for key in ["r/a", "r/b", "r/b0", "r/bb", "r/c", "r/end"]:
             put(node, key)
@@ -84,22 +112,27 @@ class Watching(SharedCluster):
         with Watch(node, key="quiet", heartbeat="100ms") as watch:
             self.assertEqual(set(watch.line()), {"revision", "timeline"})
             revision = put(node, "loud")
+
             def has_passed():
                 line = watch.line()
                 self.assertEqual(set(line), {"revision", "timeline"})
                 return line["revision"] >= revision
+
             wait_for("a heartbeat has the new revision", has_passed)
 
     def test_a_long_poll_returns_the_first_changes(self):
         node = self.cluster.nodes[2]
         revision = put(node, "poll/a")
         response = poll(node, prefix="poll/", from_revision=revision, wait="10m").json()
-        self.assertEqual(names((c["revision"], c["events"]) for c in response["changes"]), [(revision, [("put", "poll/a")])])
+        self.assertEqual(
+            names((c["revision"], c["events"]) for c in response["changes"]), [(revision, [("put", "poll/a")])]
+        )
         following = response["revision"] + 1
         self.assertEqual(poll(node, prefix="poll/", from_revision=following, wait="100ms").json()["changes"], [])
         responses = []
-        waiting = threading.Thread(target=lambda: responses.append(
-            poll(node, prefix="poll/", from_revision=following, wait="10m").json()))
+        waiting = threading.Thread(
+            target=lambda: responses.append(poll(node, prefix="poll/", from_revision=following, wait="10m").json())
+        )
         waiting.start()
         revision = put(node, "poll/b")
         waiting.join()
@@ -108,7 +141,9 @@ class Watching(SharedCluster):
     def test_a_large_revision_is_split_into_fragments(self):
         node, value = self.cluster.nodes[0], "v" * 100
         for i in range(0, 20000, 1000):
-            batch(node, *({"type": "set", "key": f"many/{j:05}-{'k' * 100}", "value": value} for j in range(i, i + 1000)))
+            batch(
+                node, *({"type": "set", "key": f"many/{j:05}-{'k' * 100}", "value": value} for j in range(i, i + 1000))
+            )
         with Watch(node, prefix="many/") as watch, Watch(node, key=f"many/00007-{'k' * 100}") as one:
             revision = node.request("DELETE", "/kv?prefix=many/").json()["revision"]
             lines = []
@@ -135,11 +170,13 @@ class Watching(SharedCluster):
         node, accept = self.cluster.nodes[0], {"Accept": "text/event-stream"}
         with Watch(node, accept, prefix="sse/", initial="") as watch:
             self.assertEqual(watch.headers["Content-Type"], "text/event-stream")
+
             def event():
                 lines = []
                 while line := watch.response.readline().decode().rstrip("\n"):
                     lines.append(line.partition(": ")[::2])
                 return dict(lines)
+
             synced = event()
             self.assertTrue(json.loads(synced["data"])["synced"])
             revision = put(node, "sse/a", "line\nfeed")
@@ -153,7 +190,9 @@ class Watching(SharedCluster):
                 pass
             self.assertEqual(int(got["id"].partition("@")[0]), next_revision)
         for malformed in "2@", "2@zz", "abc", str(2**64 - 2):
-            self.assertEqual(node.request("GET", "/watch?prefix=sse/", None, {**accept, "Last-Event-ID": malformed}).status, 400)
+            self.assertEqual(
+                node.request("GET", "/watch?prefix=sse/", None, {**accept, "Last-Event-ID": malformed}).status, 400
+            )
 
     def test_old_revisions_can_be_read(self):
         nodes = self.cluster.nodes
@@ -162,31 +201,47 @@ class Watching(SharedCluster):
         second = put(nodes[0], "then/a", "2")
         third = nodes[0].request("DELETE", "/kv?prefix=then/").json()["revision"]
         for node in nodes:
+
             def value(key, revision):
                 response = node.request("GET", f"/kv/then/{key}?revision={revision}")
                 return response.json()["value"] if response.status == 200 else response.status
-            self.assertEqual([value("a", revision) for revision in (first - 1, first, second, third)], [404, "1", "2", 404])
+
+            self.assertEqual(
+                [value("a", revision) for revision in (first - 1, first, second, third)], [404, "1", "2", 404]
+            )
             self.assertEqual(value("b", second), "1")
             listed = node.request("GET", f"/kv?prefix=then/&revision={second}").json()
-            self.assertEqual(([(kv["key"], kv["value"]) for kv in listed["kvs"]], listed["revision"]),
-                             ([("then/a", "2"), ("then/b", "1")], second))
-            counts = [node.request("GET", f"/kv?prefix=then/&count_only&revision={revision}").json()
-                      for revision in (first, second, third)]
-            self.assertEqual([(each["count"], each["revision"]) for each in counts],
-                             [(1, first), (2, second), (0, third)])
+            self.assertEqual(
+                ([(kv["key"], kv["value"]) for kv in listed["kvs"]], listed["revision"]),
+                ([("then/a", "2"), ("then/b", "1")], second),
+            )
+            counts = [
+                node.request("GET", f"/kv?prefix=then/&count_only&revision={revision}").json()
+                for revision in (first, second, third)
+            ]
+            self.assertEqual(
+                [(each["count"], each["revision"]) for each in counts], [(1, first), (2, second), (0, third)]
+            )
         self.assertEqual(nodes[0].request("GET", f"/kv/a?revision={third + 1000}&timeout=100ms").status, 504)
 
     def test_the_pages_of_a_list_show_one_revision(self):
         for i in range(0, 3000, 500):
-            batch(self.cluster.nodes[0], *({"type": "set", "key": f"list/{j:04}", "value": "old"} for j in range(i, i + 500)))
+            batch(
+                self.cluster.nodes[0],
+                *({"type": "set", "key": f"list/{j:04}", "value": "old"} for j in range(i, i + 500)),
+            )
         kvs, query, pages = [], "", set()
         while query is not None:
             page = self.cluster.nodes[len(pages) % 3].request("GET", f"/kv?prefix=list/&limit=700{query}").json()
             kvs += [(kv["key"], kv["value"]) for kv in page["kvs"]]
             pages.add((len(kvs), page["revision"]))
             query = f"&cursor={page['cursor']}" if page["more"] else None
-            batch(self.cluster.nodes[0], {"type": "delete", "key": f"list/{len(pages):04}"},
-                  {"type": "set", "key": "list/2900", "value": "new"}, {"type": "set", "key": "list/2900x", "value": "new"})
+            batch(
+                self.cluster.nodes[0],
+                {"type": "delete", "key": f"list/{len(pages):04}"},
+                {"type": "set", "key": "list/2900", "value": "new"},
+                {"type": "set", "key": "list/2900x", "value": "new"},
+            )
         self.assertEqual(kvs, [(f"list/{i:04}", "old") for i in range(3000)])
         self.assertEqual((len(pages), len({revision for _, revision in pages})), (5, 1))
 
@@ -200,6 +255,7 @@ class Watching(SharedCluster):
             while not stop.is_set():
                 i = len(written) % 2500
                 written[f"sync/{i:04}"] = str(put(node, f"sync/{i:04}", str(len(written))))
+
         writer = threading.Thread(target=write)
         writer.start()
         self.addCleanup(stop.set)
@@ -222,8 +278,10 @@ class Watching(SharedCluster):
                 for event in events:
                     self.assertGreater(revision, state[event["key"]])
                     state[event["key"]] = revision
-        self.assertEqual({key: revision for key, revision in state.items() if key in written},
-                         {key: int(revision) for key, revision in written.items()})
+        self.assertEqual(
+            {key: revision for key, revision in state.items() if key in written},
+            {key: int(revision) for key, revision in written.items()},
+        )
         put(node, "single", "1")
         with Watch(node, key="single", initial="") as watch:
             self.assertEqual([event["value"] for event in watch.line()["events"]], ["1"])
@@ -244,9 +302,21 @@ class Watching(SharedCluster):
 
     def test_invalid_parameters_are_rejected(self):
         node = self.cluster.nodes[0]
-        for query in ["key=a&prefix=b", "from_revision=0", "from_revision=x", "heartbeat=1ms", "wait=1h", "limit=3",
-                      "wait=1s&heartbeat=1s", "key=", "initial&wait=1s", "initial&from_revision=3",
-                      "keys_only&previous", f"timeline={'1' * 16}", "from_revision=2&timeline=x"]:
+        for query in [
+            "key=a&prefix=b",
+            "from_revision=0",
+            "from_revision=x",
+            "heartbeat=1ms",
+            "wait=1h",
+            "limit=3",
+            "wait=1s&heartbeat=1s",
+            "key=",
+            "initial&wait=1s",
+            "initial&from_revision=3",
+            "keys_only&previous",
+            f"timeline={'1' * 16}",
+            "from_revision=2&timeline=x",
+        ]:
             response = node.request("GET", f"/watch?{query}")
             self.assertEqual((response.status, response.code()), (400, "bad_request"), query)
 
@@ -254,9 +324,11 @@ class Watching(SharedCluster):
 class History(unittest.TestCase):
     def test_history_survives_restarts_and_snapshots(self):
         with Cluster(3, "--log-keep=10", "--flush-interval=200ms", environment=STABLE_LEADER) as cluster:
+
             def write(n):
                 with cluster.client(cluster.running()) as db:
                     return [db.put(f"past/{i % 10}", str(i)) for i in range(n)]
+
             cluster.wait_ready()
             behind = cluster.followers()[0]
             written = write(50)
@@ -264,7 +336,10 @@ class History(unittest.TestCase):
             behind.kill()
             missed = max(node.status()["log_last_index"] for node in cluster.running()) + 100
             written += write(500)
-            wait_for("the logs are shortened", lambda: all(node.status()["log_first_index"] > missed for node in cluster.running()))
+            wait_for(
+                "the logs are shortened",
+                lambda: all(node.status()["log_first_index"] > missed for node in cluster.running()),
+            )
             written += write(50)
             behind.start()
             cluster.wait_applied()
@@ -280,7 +355,9 @@ class History(unittest.TestCase):
             for node in cluster.nodes:
                 with Watch(node, prefix="past/", from_revision=written[0]) as watch:
                     self.assertEqual([revision for revision, _ in watch.take(len(written))], written, node.name)
-                self.assertEqual(poll(node, from_revision=written[-1], timeline=timeline, wait="1s").status, 200, node.name)
+                self.assertEqual(
+                    poll(node, from_revision=written[-1], timeline=timeline, wait="1s").status, 200, node.name
+                )
 
     def test_watching_from_a_compacted_revision_fails(self):
         with Cluster(1, "--history-size=20000", "--flush-interval=100ms", environment=PATIENT) as cluster:
@@ -297,8 +374,10 @@ class History(unittest.TestCase):
             self.assertEqual(node.status()["compacted_revision"], oldest)
             self.assertEqual(node.request("GET", f"/kv?count_only&revision={oldest - 1}").status, 410)
             with Watch(node, from_revision=oldest, key="a", previous="") as watch:
-                self.assertEqual([(revision, events[0]["previous"]) for revision, events in watch.take(2)],
-                                 [(oldest, None), (oldest + 1, "x" * 100)])
+                self.assertEqual(
+                    [(revision, events[0]["previous"]) for revision, events in watch.take(2)],
+                    [(oldest, None), (oldest + 1, "x" * 100)],
+                )
 
 
 class Failover(unittest.TestCase):
@@ -307,13 +386,23 @@ class Failover(unittest.TestCase):
             cluster.wait_ready()
             written = [put(cluster.wait_leader(), "hops/first")]
             endpoints = ",".join(node.url for node in cluster.nodes)
-            command = [PROGRAM, "watch", "hops/", f"--from-revision={written[0]}", f"--endpoints={endpoints}", "--timeout=60s"]
+            command = [
+                PROGRAM,
+                "watch",
+                "hops/",
+                f"--from-revision={written[0]}",
+                f"--endpoints={endpoints}",
+                "--timeout=60s",
+            ]
             with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watch:
                 got = [json.loads(watch.stdout.readline())]
                 for i in range(12):
                     if i % 4 == 1:
-                        served = [node for node in cluster.running()
-                                  if node.request("GET", "/stats").json()["connections"]["open"] > 1]
+                        served = [
+                            node
+                            for node in cluster.running()
+                            if node.request("GET", "/stats").json()["connections"]["open"] > 1
+                        ]
                         victim = (served or cluster.running())[0]
                         victim.kill()
                         victim.start()
@@ -327,20 +416,32 @@ class Failover(unittest.TestCase):
         with ChaosCluster(3, "--timeout=30s") as cluster:
             node = cluster.wait_ready()
             others = [other for other in cluster.nodes if other is not node]
-            command = [PROGRAM, "watch", "cut", f"--from-revision={put(node, 'cut')}",
-                       "--timeout=60s", "--endpoints=" + ",".join(n.url for n in [node, *others])]
-            with subprocess.Popen(["timeout", str(HANG_S), *command], stdout=subprocess.PIPE) as moves, \
-                    Watch(node, key="x", from_revision=2) as ends, \
-                    Watch(node, key="cut", consistency="stale") as stays:
+            command = [
+                PROGRAM,
+                "watch",
+                "cut",
+                f"--from-revision={put(node, 'cut')}",
+                "--timeout=60s",
+                "--endpoints=" + ",".join(n.url for n in [node, *others]),
+            ]
+            with (
+                subprocess.Popen(["timeout", str(HANG_S), *command], stdout=subprocess.PIPE) as moves,
+                Watch(node, key="x", from_revision=2) as ends,
+                Watch(node, key="cut", consistency="stale") as stays,
+            ):
                 moves.stdout.readline()
                 cluster.isolate(node)
                 revision = put(others[0], "cut")
                 self.assertEqual(json.loads(moves.stdout.readline())["revision"], revision)
                 moves.terminate()
                 self.assertEqual(ends.next()["error"]["code"], "no_leader")
-                for consistency in "linearizable", "stale": # it lacks this position, but must not call it invalid
-                    self.assertEqual(poll(node, from_revision=revision + 1, wait="1s", timeout="100ms",
-                                          consistency=consistency).code(), "no_leader")
+                for consistency in "linearizable", "stale":  # it lacks this position, but must not call it invalid
+                    self.assertEqual(
+                        poll(
+                            node, from_revision=revision + 1, wait="1s", timeout="100ms", consistency=consistency
+                        ).code(),
+                        "no_leader",
+                    )
                 cluster.heal_all()
                 self.assertEqual(ask(node, "GET", f"/watch?from_revision={revision + 1}&wait=100ms").status, 200)
                 while stays.next()[0] != revision:
@@ -370,7 +471,10 @@ class Termination(unittest.TestCase):
                 with Watch(node, {"Accept": "text/event-stream"}) as watch:
                     self.assertEqual(watch.status, 200)
                     return "Retry-After" in watch.headers and b"overloaded" in (body := watch.response.read()) and body
-            self.assertRegex(wait_for("a watch is refused", refusal), rb'^retry: \d+000\nevent: end\ndata: {"error":.*}\n\n$')
+
+            self.assertRegex(
+                wait_for("a watch is refused", refusal), rb'^retry: \d+000\nevent: end\ndata: {"error":.*}\n\n$'
+            )
 
     def test_watches_do_not_block_other_clients_from_connecting(self):
         with Cluster(1, "--max-connections=64", environment=PATIENT) as cluster:
@@ -385,9 +489,10 @@ class Termination(unittest.TestCase):
         with Cluster(1, "--http-threads=1", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             for _ in range(200):
-                Watch(node, key="a", heartbeat="10m").close() # so no failed write reveals the end
-            wait_for("only this connection is open",
-                     lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 1)
+                Watch(node, key="a", heartbeat="10m").close()  # so no failed write reveals the end
+            wait_for(
+                "only this connection is open", lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 1
+            )
             put(node, "a")
 
 
@@ -417,8 +522,9 @@ class Permissions(unittest.TestCase):
         return {"permissions": [{"prefix": prefix, "access": "read"}]}
 
     def ask(self, method, path, body=None):
-        return self.node.request(method, path, json.dumps(body) if body is not None else None,
-                                 {"Authorization": f"Bearer {self.ROOT}"})
+        return self.node.request(
+            method, path, json.dumps(body) if body is not None else None, {"Authorization": f"Bearer {self.ROOT}"}
+        )
 
     def watch(self, name, prefix, from_revision=None, **more):
         token = self.ask("POST", "/auth/tokens", {"name": name, "roles": ["app"], **more}).json()["token"]

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Each form of a watch, in each client, gets every event or an error that it can act on.  All watchers run side by side
 through each scene.  Also what only a real browser shows: its cookies and its cache."""
+
 import asyncio
 import base64
 import contextlib
@@ -49,11 +50,12 @@ def setUpModule():
 
 # ---- the watchers
 
+
 class Watcher:
     """`seen` has the key of each event, then the code of the error that has ended the watch."""
 
     def __init__(self, node, revision):
-        self.node, self.next, self.seen = copy.copy(node), revision, [] # it keeps this port
+        self.node, self.next, self.seen = copy.copy(node), revision, []  # it keeps this port
         self.retries, self.ended = [], threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
@@ -140,7 +142,10 @@ class Asyncio(Watcher):
         asyncio.run(self.follow_async())
 
     async def follow_async(self):
-        async with self.node.client(kind=holdfast.AsyncClient) as db, db.watch(PREFIX, from_revision=self.next) as watch:
+        async with (
+            self.node.client(kind=holdfast.AsyncClient) as db,
+            db.watch(PREFIX, from_revision=self.next) as watch,
+        ):
             while not self.ended.is_set():
                 if change := await watch.next(0.2):
                     self.advance(change.revision, [event.key for event in change.events])
@@ -148,6 +153,7 @@ class Asyncio(Watcher):
 
 class Grpc(Watcher):
     """Resumes as etcd's Go client does.  `latest` is the revision at which the node has last accepted the watch."""
+
     latest = None
 
     def responses(self):
@@ -201,15 +207,27 @@ class Library(Program):
 class Command(Program):
     def __init__(self, node, revision):
         # It outlasts this timeout by starting new watches.
-        super().__init__(os.environ, PROGRAM, "watch", PREFIX, f"--from-revision={revision}", f"--endpoints={node.url}",
-                         "--only-endpoints", "--output=json", "--timeout=8s")
+        super().__init__(
+            os.environ,
+            PROGRAM,
+            "watch",
+            PREFIX,
+            f"--from-revision={revision}",
+            f"--endpoints={node.url}",
+            "--only-endpoints",
+            "--output=json",
+            "--timeout=8s",
+        )
         self.close = self.end
 
     @property
     def seen(self):
         lines = [json.loads(line) for line in self.lines if line.startswith("{")]
-        return [name for line in lines for name in
-                ([line["error"]["code"]] if "error" in line else [event["key"] for event in line["events"]])]
+        return [
+            name
+            for line in lines
+            for name in ([line["error"]["code"]] if "error" in line else [event["key"] for event in line["events"]])
+        ]
 
 
 class EventSource:
@@ -227,13 +245,16 @@ class EventSource:
 
 
 def shown_by_console():
-    return browser.run("return [...document.querySelectorAll('#list .entry .mono')].map(e => arguments[0] + e.textContent)", PREFIX)
+    return browser.run(
+        "return [...document.querySelectorAll('#list .entry .mono')].map(e => arguments[0] + e.textContent)", PREFIX
+    )
 
 
 WATCHERS = Stream, LongPoll, ServerSent, Blocking, Asyncio, Grpc, Gateway, Library, Command, EventSource
 
 
 # ---- the scenes.  The watchers use the first node, and have seen FIRST.  LAST is written afterwards.
+
 
 def put(node, key, value=""):
     return ask(node, "PUT", f"/kv/{key}", {"value": value}, os.urandom(8).hex()).json()["revision"]
@@ -307,9 +328,8 @@ def rebuilt(node, watchers, writes=0):
             put(node, "other")
         if writes:
             watchers[Command].prints(".*waiting for the cluster")
-    for kind in Grpc, Gateway: # they can see that the revision has fallen
-        wait_for(f"{kind.__name__} is accepted",
-                 lambda etcd=watchers[kind]: writes or etcd.latest < etcd.next - 1)
+    for kind in Grpc, Gateway:  # they can see that the revision has fallen
+        wait_for(f"{kind.__name__} is accepted", lambda etcd=watchers[kind]: writes or etcd.latest < etcd.next - 1)
 
 
 def rebuilt_and_ahead(node, watchers):
@@ -323,7 +343,7 @@ def before_large_revision(node):
     """The keys alone fill several lines.  With the values, the long poll gets 24 MB."""
     with node.client() as db:
         for at in range(0, len(LARGE), 15):
-            db.batch([holdfast.op.put(key, "v" * 72_000) for key in LARGE[at:at + 15]])
+            db.batch([holdfast.op.put(key, "v" * 72_000) for key in LARGE[at : at + 15]])
 
 
 def large_revision(node, _):
@@ -353,16 +373,21 @@ class Page(unittest.TestCase):
     def until(self, who, read, expected):
         with contextlib.suppress(AssertionError):
             wait_for(who, lambda: read() == expected, every=0.1)
-            return # a second look may find the console empty: it reloads its view when a leader returns
+            return  # a second look may find the console empty: it reloads its view when a leader returns
         got = read()
-        self.assertTrue(got == expected, f"{who} has {[name[:50] for name in got[:9]]}, {len(got)} in all; "
-                                         f"expected: {[name[:50] for name in expected[:9]]}, {len(expected)} in all")
+        self.assertTrue(
+            got == expected,
+            f"{who} has {[name[:50] for name in got[:9]]}, {len(got)} in all; "
+            f"expected: {[name[:50] for name in expected[:9]]}, {len(expected)} in all",
+        )
 
 
 class Scenes(Page):
     def play(self, nodes, prepare, disturb, expected, expected_by_etcd):
-        with contextlib.ExitStack() as stack, \
-                Cluster(nodes, "--watch-progress-interval=200ms", environment=STABLE_LEADER) as cluster:
+        with (
+            contextlib.ExitStack() as stack,
+            Cluster(nodes, "--watch-progress-interval=200ms", environment=STABLE_LEADER) as cluster,
+        ):
             node = cluster.nodes[0]
             cluster.wait_ready()
             prepare(node)
@@ -375,14 +400,22 @@ class Scenes(Page):
 
             disturb(node, watchers)
             cluster.wait_ready()
-            keys, relists = [kv["key"] for kv in ask(node, "GET", f"/kv?prefix={PREFIX}").json()["kvs"]], expected == [COMPACTED]
+            keys, relists = (
+                [kv["key"] for kv in ask(node, "GET", f"/kv?prefix={PREFIX}").json()["kvs"]],
+                expected == [COMPACTED],
+            )
             if relists:
                 self.until("EventSource", lambda: watchers[EventSource].seen, [FIRST, COMPACTED, *keys, "synced"])
             put(node, LAST)
             self.until("the console", shown_by_console, sorted([*keys, LAST]))
             for kind, watcher in watchers.items():
-                own = ([COMPACTED, *keys, "synced", LAST] if kind is EventSource and relists else
-                       expected_by_etcd if issubclass(kind, Grpc) and expected_by_etcd is not None else expected)
+                own = (
+                    [COMPACTED, *keys, "synced", LAST]
+                    if kind is EventSource and relists
+                    else expected_by_etcd
+                    if issubclass(kind, Grpc) and expected_by_etcd is not None
+                    else expected
+                )
                 self.until(kind.__name__, lambda watcher=watcher: watcher.seen, [FIRST, *own])
 
 
@@ -391,6 +424,7 @@ for scene_name, scene in SCENES.items():
 
 
 # ---- pages of other origins
+
 
 class EmptyPage(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
@@ -408,7 +442,12 @@ class OtherOrigin(Page):
     def setUp(self):
         self.origin, cluster = self.serve_page(), Cluster(1)
         self.audit = os.path.join(cluster.directory, "audit")
-        cluster.extra = "--auth", f"--root-token-file={root_file(cluster)}", f"--allow-origin={self.origin}", f"--audit-log={self.audit}"
+        cluster.extra = (
+            "--auth",
+            f"--root-token-file={root_file(cluster)}",
+            f"--allow-origin={self.origin}",
+            f"--audit-log={self.audit}",
+        )
         cluster.token = ROOT
         self.node = self.enterContext(cluster).wait_ready()
         browser.open(self.origin)
@@ -416,8 +455,11 @@ class OtherOrigin(Page):
     def fetch(self, path, token=None, headers=None, **options):
         """The status and the body; [0] if the browser hides the response."""
         headers = {**(headers or {}), **({"Authorization": f"Bearer {token}"} if token else {})}
-        return browser.run("return fetch(...arguments).then(async r => [r.status, await r.text()], () => [0])",
-                           self.node.url + path, {"headers": headers, **options})
+        return browser.run(
+            "return fetch(...arguments).then(async r => [r.status, await r.text()], () => [0])",
+            self.node.url + path,
+            {"headers": headers, **options},
+        )
 
     def watch(self, prefix, *expected):
         browser.run("window.source?.close();" + EVENT_SOURCE, f"{self.node.url}/watch?initial&prefix={prefix}")
@@ -440,20 +482,25 @@ class OtherOrigin(Page):
         put(node, LAST)
         self.see(FIRST, "synced", LAST)
 
-        browser.open(self.serve_page() + "/watch/") # the browser sends the cookie for this page, too
+        browser.open(self.serve_page() + "/watch/")  # the browser sends the cookie for this page, too
         self.assertEqual(browser.run("return document.cookie"), "")
         self.watch(PREFIX, "closed")
         browser.open(self.origin)
         self.assertEqual(self.fetch("/watch/cookie", method="DELETE", credentials="include")[0], 200)
         self.watch(PREFIX, "closed")
 
-        cookie = node.request("POST", "/watch/cookie", None, {"Authorization": f"Bearer {token}"}).headers["Set-Cookie"].split(";")[0]
+        cookie = (
+            node.request("POST", "/watch/cookie", None, {"Authorization": f"Bearer {token}"})
+            .headers["Set-Cookie"]
+            .split(";")[0]
+        )
         headers = {"Cookie": f"a=b; {cookie}; c=d", "Accept": "text/event-stream"}
 
         def status(method, path):
             with contextlib.closing(node.connect()) as connection:
                 connection.http.request(method, path, b"" if method != "GET" else None, headers)
                 return connection.http.getresponse().status
+
         self.assertEqual(status("GET", "/watch?prefix=s/"), 200)
         headers["Origin"] = self.origin
         self.assertEqual(status("GET", "/watch?prefix=s/"), 401, "the cookie of another origin")
@@ -475,8 +522,14 @@ class OtherOrigin(Page):
             self.assertEqual(body if headers else json.loads(body)["value"], "hello")
         tags = [self.node.request("GET", "/kv/a", None, headers).headers for headers in (None, raw)]
         self.assertEqual([each["Cache-Control"] for each in tags], ["no-store"] * 2)
-        self.assertEqual([self.node.request("GET", "/kv/a", None, {**raw, "If-None-Match": each["ETag"]}).status for each in tags], [200, 304])
-        self.assertEqual([self.node.request("PUT", "/kv/a?raw", b"", {"If-Match": tags[1]["ETag"]}).status for _ in range(2)], [200, 412])
+        self.assertEqual(
+            [self.node.request("GET", "/kv/a", None, {**raw, "If-None-Match": each["ETag"]}).status for each in tags],
+            [200, 304],
+        )
+        self.assertEqual(
+            [self.node.request("PUT", "/kv/a?raw", b"", {"If-Match": tags[1]["ETag"]}).status for _ in range(2)],
+            [200, 412],
+        )
 
         poll = f"/watch?wait=100ms&from_revision={put(self.node, 'a') + 2}"
         self.assertEqual(self.fetch(poll, ROOT)[0], 410)

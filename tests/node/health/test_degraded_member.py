@@ -2,6 +2,7 @@
 """A member with a bad disk, network or clock is reported as degraded, and gives up leadership.
 
 HOLDFAST_STRICT=1 adds the disk, which needs a machine whose own disk is not overloaded."""
+
 import re
 import subprocess
 import unittest
@@ -28,13 +29,14 @@ class Degradation(unittest.TestCase):
                 leads = cluster.leader() is victim
                 if series(metrics(victim))["holdfast_degraded_handovers_total"] > 0:
                     return not leads
-                if not leads: # an election came first
+                if not leads:  # an election came first
                     other.request("POST", "/cluster/leader", f'{{"to":"{victim.name}"}}')
                 return False
 
             def diagnosed():
-                output = subprocess.run([PROGRAM, "doctor", f"--endpoints={other.url}"], text=True,
-                                      capture_output=True, check=False).stdout
+                output = subprocess.run(
+                    [PROGRAM, "doctor", f"--endpoints={other.url}"], text=True, capture_output=True, check=False
+                ).stdout
                 return re.search(f"{victim.name}: alarm {alarm}: .*{finding}", output)
 
             set_fault(cluster, victim, True)
@@ -49,6 +51,7 @@ class Degradation(unittest.TestCase):
     def test_a_leader_with_a_wrong_clock_transfers_leadership(self):
         def set_fault(_, node, bad):
             node.faults.set(disk_faults.WALL_MS, -3600 * 1000 * bad)
+
         seconds = self.degrade("clock", "clock_wrong", set_fault, r" (\d{3,}\.\d) s behind")
         self.assertAlmostEqual(seconds, 3600, delta=60)
 
@@ -57,6 +60,7 @@ class Degradation(unittest.TestCase):
             for pair in cluster.pairs():
                 if node in pair:
                     cluster.network.delay(*pair, 170 * bad)
+
         took_ms = self.degrade("network", "network_slow", set_fault, r"takes ([1-9]\d*) ms")
         self.assertGreater(took_ms, 300)
 
@@ -64,6 +68,7 @@ class Degradation(unittest.TestCase):
     def test_a_leader_with_a_slow_disk_transfers_leadership(self):
         def set_fault(_, node, bad):
             node.faults.set(disk_faults.SYNC_DELAY_MS, 90 * bad)
+
         self.assertGreater(self.degrade("disk", "disk_slow", set_fault, r"takes (\d+) ms"), 50)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """--leader-priority chooses the leader, unless an operator has chosen another."""
+
 import pathlib
 import time
 
@@ -24,8 +25,11 @@ class Priority(SharedCluster):
 
     def reload(self, node, priority):
         def is_known(other):
-            return (node.name, priority) in [(member["name"], member["leader_priority"])
-                                             for member in other.request("GET", "/cluster/info").json()["members"]]
+            return (node.name, priority) in [
+                (member["name"], member["leader_priority"])
+                for member in other.request("GET", "/cluster/info").json()["members"]
+            ]
+
         configure(node, priority)
         self.assertEqual(node.request("POST", "/admin/reload").json()["changed"], ["leader-priority"])
         wait_for("all know the priority", lambda: all(map(is_known, self.cluster.nodes)), every=0.1)

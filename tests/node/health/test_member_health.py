@@ -1,6 +1,7 @@
 """Changes of the members, the leadership and the member lists follow each member's health.
 
 Tier 3 of the simulator has all combinations."""
+
 import json
 import os
 import unittest
@@ -30,7 +31,7 @@ class MemberHealth(unittest.TestCase):
     def test_a_voter_with_a_hung_disk_does_not_count(self):
         with ChaosCluster(3, environment=PATIENT) as cluster:
             leader, hung, other = settle(cluster)
-            hang(hung) # the cluster is idle, so no report shows it
+            hang(hung)  # the cluster is idle, so no report shows it
             refusal = leader.request("DELETE", f"/cluster/members/{other.name}?force")
             self.assertEqual(refusal.code(), "quorum_at_risk")
             self.assertIn(f"holdfast member remove {hung.raft_addr}", refusal.body.decode())
@@ -47,8 +48,12 @@ class MemberHealth(unittest.TestCase):
             done = run("defrag", f"--endpoints={leader.url}")
             self.assertEqual((done.returncode, done.stdout.count(": from ")), (3, 2), done)
             self.assertIn(f"{hung.url}: skipped", done.stderr)
-            self.assertNotIn("?timeout", run("get", "k", "--min-revision=999", "--timeout=500ms",
-                                             f"--endpoints={leader.url}", "--only-endpoints").stderr)
+            self.assertNotIn(
+                "?timeout",
+                run(
+                    "get", "k", "--min-revision=999", "--timeout=500ms", f"--endpoints={leader.url}", "--only-endpoints"
+                ).stderr,
+            )
 
             hung.kill()
             wait_for("it is down", lambda: health(leader)[hung.name] == "down")
@@ -59,14 +64,17 @@ class MemberHealth(unittest.TestCase):
         with ChaosCluster(3, environment=PATIENT) as cluster:
             leader = settle(cluster)[0]
             lease = etcd(leader, "lease/grant", TTL=3600)["ID"]
-            self.assertEqual(etcd(leader, "lease/keepalive", ID=lease)["result"]["TTL"], "3600") # the first is logged
+            self.assertEqual(etcd(leader, "lease/keepalive", ID=lease)["result"]["TTL"], "3600")  # the first is logged
             self.assertEqual(leader.put("k", b"v").status, 200)
             settle(cluster)
             for node in cluster.nodes:
                 hang(node)
             self.assertEqual(leader.put("k", b"w", "?timeout=1s").outcome(), "unknown")
-            wait_for("all disks have stalled",
-                     lambda: all("disk_stalled" in node.status()["alarms"] for node in cluster.nodes), every=0.2)
+            wait_for(
+                "all disks have stalled",
+                lambda: all("disk_stalled" in node.status()["alarms"] for node in cluster.nodes),
+                every=0.2,
+            )
             for node in cluster.nodes:
                 self.assertEqual(node.get("k").body, b"v")
                 self.assertEqual(etcd(node, "lease/keepalive", ID=lease)["result"]["TTL"], "3600")
@@ -75,13 +83,16 @@ class MemberHealth(unittest.TestCase):
                 node.kill()
 
     def test_etcd_lists_a_joiner_as_unstarted_until_it_votes(self):
-        with Cluster(1, "--log-keep=1", "--flush-interval=50ms", environment={"HOLDFAST_SNAPSHOT_RATE": "1KiB"}) as cluster:
+        with Cluster(
+            1, "--log-keep=1", "--flush-interval=50ms", environment={"HOLDFAST_SNAPSHOT_RATE": "1KiB"}
+        ) as cluster:
             first = cluster.wait_ready()
 
             def started():
                 listed = etcd(first, "cluster/member/list")["members"]
                 self.assertEqual([member.get("isLearner", False) for member in listed], [False, False])
                 return sorted(member["name"] for member in listed if "name" in member or "clientURLs" in member)
+
             self.assertEqual(first.put("large", os.urandom(1 << 20)).status, 200)
             last = first.status()["log_last_index"]
             wait_for("the log has dropped it", lambda: first.put("k", b"") and first.status()["log_first_index"] > last)

@@ -1,4 +1,5 @@
 """A damaged state is found, never served or copied, and repaired from another member."""
+
 import http.client
 import os
 import shutil
@@ -35,14 +36,20 @@ def enlarge(node):
 
 def wait_flushed(cluster):
     cluster.wait_applied()
-    wait_for("everything is in the state files", lambda: all(
-        (status := node.status()) and status["durable_index"] == status["applied_index"]
-        for node in cluster.running()))
+    wait_for(
+        "everything is in the state files",
+        lambda: all(
+            (status := node.status()) and status["durable_index"] == status["applied_index"]
+            for node in cluster.running()
+        ),
+    )
 
 
 def wait_log_dropped(node):
-    wait_for(f"{node.name} has dropped its log",
-             lambda: (status := node.status()) and status["log_first_index"] > status["log_last_index"])
+    wait_for(
+        f"{node.name} has dropped its log",
+        lambda: (status := node.status()) and status["log_first_index"] > status["log_last_index"],
+    )
 
 
 def fill(cluster):
@@ -67,8 +74,10 @@ def try_get(node, key, query="?raw&consistency=stale"):
 
 
 def wait_alarm(node):
-    return wait_for(f"{node.name} raises the alarm",
-                    lambda: (status := node.status()) and "state_damaged" in status["alarms"] and status)
+    return wait_for(
+        f"{node.name} raises the alarm",
+        lambda: (status := node.status()) and "state_damaged" in status["alarms"] and status,
+    )
 
 
 def exit_status(node):
@@ -77,21 +86,23 @@ def exit_status(node):
 
 
 def holdfast(node, *arguments):
-    return subprocess.run([PROGRAM, *arguments, f"--endpoints={node.url}"], capture_output=True, text=True,
-                          timeout=HANG_S)
+    return subprocess.run(
+        [PROGRAM, *arguments, f"--endpoints={node.url}"], capture_output=True, text=True, timeout=HANG_S
+    )
 
 
 class Repair(unittest.TestCase):
     def expect_repaired(self, node, repairs):
-        wait_for(f"{node.name} has made repair {repairs}",
-                 lambda: (status := node.status()) and status["repairs"] == repairs)
+        wait_for(
+            f"{node.name} has made repair {repairs}", lambda: (status := node.status()) and status["repairs"] == repairs
+        )
         self.assertNotIn("state_damaged", node.status()["alarms"])
         self.assertEqual(read_all(node), VALUES)
         self.assertFalse({"CHECK", "state.empty", "state.old"} & set(os.listdir(node.data)))
 
     def test_a_flipped_value_or_key_is_never_served_and_the_node_repairs_itself(self):
         with Cluster(3, *FLAGS) as cluster:
-            node = fill(cluster) # it leads the first time
+            node = fill(cluster)  # it leads the first time
             identity, process = node.status()["id"], node.process
             for repairs, (text, key) in enumerate(((b"value-0011", "key-0011"), (b"key-0007", "key-0007")), 1):
                 flip(state_file(node), text)
@@ -133,13 +144,19 @@ class Repair(unittest.TestCase):
         def zero_meta_pages(path):
             with open(path, "r+b") as file:
                 file.write(bytes(8192))
+
         with Cluster(3, *FLAGS) as cluster:
             fill(cluster)
             node = cluster.followers()[0]
-            kinds = (lambda path: flip(path, b"value-0003"), lambda path: flip(path, b"applied_index"),
-                     lambda path: flip(path, b"holdfast-state"), zero_meta_pages,
-                     lambda path: os.truncate(path, 8192), os.unlink,
-                     lambda path: (flip(path, b" voter,incarnation"), enlarge(node)))
+            kinds = (
+                lambda path: flip(path, b"value-0003"),
+                lambda path: flip(path, b"applied_index"),
+                lambda path: flip(path, b"holdfast-state"),
+                zero_meta_pages,
+                lambda path: os.truncate(path, 8192),
+                os.unlink,
+                lambda path: (flip(path, b" voter,incarnation"), enlarge(node)),
+            )
             for repairs, damage in enumerate(kinds, 1):
                 node.kill()
                 damage(state_file(node))
@@ -159,24 +176,30 @@ class Repair(unittest.TestCase):
             wait_log_dropped(node)
             last = node.status()["log_last_index"]
             node.kill()
-            for other in others: # only a state that its log continues from can repair it
-                wait_for(f"{other.name} has stored entry {last}",
-                         lambda other=other: (status := other.status()) and status["durable_index"] >= last)
+            for other in others:  # only a state that its log continues from can repair it
+                wait_for(
+                    f"{other.name} has stored entry {last}",
+                    lambda other=other: (status := other.status()) and status["durable_index"] >= last,
+                )
             for other in others:
                 other.kill()
             flip(state_file(node), b"value-0011")
             damaged = read_file(state_file(node))
             node.start()
             term = wait_alarm(node)["term"]
-            for response in (node.get("key-0003", "?consistency=stale"), node.put("new", b"x"),
-                             node.request("GET", "/snapshot"), node.request("GET", "/health")):
+            for response in (
+                node.get("key-0003", "?consistency=stale"),
+                node.put("new", b"x"),
+                node.request("GET", "/snapshot"),
+                node.request("GET", "/health"),
+            ):
                 self.assertEqual(response.status, 503)
                 self.assertIn(b"repairing its damaged state", response.body)
             self.assertEqual(series(metrics(node))['holdfast_alarm{alarm="state_damaged"}'], 1)
             doctor = holdfast(node, "doctor")
             self.assertEqual(doctor.returncode, 1)
             self.assertIn("alarm state_damaged", doctor.stdout)
-            time.sleep(3) # several election timeouts, in which nothing may happen
+            time.sleep(3)  # several election timeouts, in which nothing may happen
             status = node.status()
             self.assertEqual((status["state"], status["term"], status["leader"]), ("follower", term, None))
             self.assertEqual(read_file(state_file(node)), damaged, "the damaged file is kept")
@@ -195,7 +218,7 @@ class Repair(unittest.TestCase):
                 each.kill()
             flip(state_file(node), b"value-0011")
             node.start()
-            for _ in range(2): # also after a restart
+            for _ in range(2):  # also after a restart
                 wait_for("it has a state", lambda: wait_alarm(node)["applied_index"] > 0)
                 self.assertEqual(node.get("key-0003", "?consistency=stale").status, 503)
                 node.kill()
@@ -225,7 +248,7 @@ class Repair(unittest.TestCase):
             self.expect_repaired(node, 1)
 
     def test_a_damaged_state_becomes_neither_a_backup_nor_a_snapshot(self):
-        with Cluster(3, *FLAGS, environment=PATIENT) as cluster: # only the leader is asked for a snapshot
+        with Cluster(3, *FLAGS, environment=PATIENT) as cluster:  # only the leader is asked for a snapshot
             _, behind, _ = settle(cluster)
             behind.kill()
             leader = fill(cluster)
@@ -242,12 +265,16 @@ class Repair(unittest.TestCase):
             try:
                 self.assertEqual(behind.request("GET", "/snapshot").status, 500)
             except (OSError, http.client.HTTPException):
-                pass # it restarted before it could answer
+                pass  # it restarted before it could answer
             self.expect_repaired(behind, 1)
 
     def test_a_large_state_is_checked_only_after_a_crash(self):
-        with Cluster(3, *FLAGS, wrapper=("prlimit", "--core=0"),
-                     environment={"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":handle_segv=0"}) as cluster:
+        with Cluster(
+            3,
+            *FLAGS,
+            wrapper=("prlimit", "--core=0"),
+            environment={"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":handle_segv=0"},
+        ) as cluster:
             fill(cluster)
             node = cluster.followers()[0]
             node.kill()
@@ -286,14 +313,16 @@ class SingleNode(unittest.TestCase):
             self.assertEqual(node.stop(), 0)
             data = bytearray(read_file(log))
             for page in range(2 * 4096, len(data), 4096):
-                if b"incarnation" in data[page:page + 4096]:
-                    data[page + 16] ^= 8 # the offset of its first row
+                if b"incarnation" in data[page : page + 4096]:
+                    data[page + 16] ^= 8  # the offset of its first row
                     data[page + 19] ^= 0x80
             with open(log, "wb") as file:
                 file.write(data)
             self.assertEqual(exit_status(node.start()), CORRUPT)
             self.assertIn("is damaged", node.log())
-            self.assertEqual(subprocess.run([PROGRAM, "resume", *node.flags()], capture_output=True).returncode, CORRUPT)
+            self.assertEqual(
+                subprocess.run([PROGRAM, "resume", *node.flags()], capture_output=True).returncode, CORRUPT
+            )
 
     def test_a_zeroed_page_ends_in_all_keys_or_a_message(self):
         with Cluster(1, FLAGS[0]) as cluster:
@@ -302,7 +331,7 @@ class SingleNode(unittest.TestCase):
             sound = shutil.copytree(node.data, os.path.join(cluster.directory, "sound"))
             for name in ("state", "log"):
                 data = read_file(os.path.join(sound, name, "data.mdb"))
-                for page in (page for page in range(2, len(data) // 4096) if any(data[page * 4096:][:4096])):
+                for page in (page for page in range(2, len(data) // 4096) if any(data[page * 4096 :][:4096])):
                     shutil.rmtree(node.data)
                     shutil.copytree(sound, node.data)
                     with open(os.path.join(node.data, name, "data.mdb"), "r+b") as file:

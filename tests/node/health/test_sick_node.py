@@ -1,13 +1,15 @@
 """A node that cannot serve sends away all clients that wait on it, in both APIs, and they go on at another node.
 
 test_serving.c tries each kind of fault.  Here the leader has too little space for what the others can store."""
+
 import contextlib
 import json
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from support import grpc_client as g, ram_disk
+from support import grpc_client as g
+from support import ram_disk
 from support.cluster import HANG_S, Cluster, ask, main, wait_for
 from support.etcd_channels import WithChannels, under
 from support.members import lead
@@ -50,13 +52,20 @@ class SickNode(WithChannels):
             leases = [at_healthy.call(g.GRANT, TTL=600)["ID"] for _ in range(2)]
             held = at_healthy.call(g.LOCK, name=b"etcd", lease=leases[0])["key"]
 
-            requests = [pool.submit(sick.request, *request) for request in (
-                ("POST", "/locks/rest?ttl=10m&wait=10m"),
-                ("POST", "/batch?wait=10m", POP))]
-            streams = [self.watch(at_sick, {"key": b"a"}), self.watch(at_sick, {"key": b"a"}, hasleader="true"),
-                       at_sick.start(g.OBSERVE, name=b"election")]
+            requests = [
+                pool.submit(sick.request, *request)
+                for request in (("POST", "/locks/rest?ttl=10m&wait=10m"), ("POST", "/batch?wait=10m", POP))
+            ]
+            streams = [
+                self.watch(at_sick, {"key": b"a"}),
+                self.watch(at_sick, {"key": b"a"}, hasleader="true"),
+                at_sick.start(g.OBSERVE, name=b"election"),
+            ]
             locking = at_sick.start(g.LOCK, name=b"etcd", lease=leases[1])
-            wait_for("both locks have a waiter", lambda: queue_length(at_healthy, b"rest") + queue_length(at_healthy, b"etcd") == 4)
+            wait_for(
+                "both locks have a waiter",
+                lambda: queue_length(at_healthy, b"rest") + queue_length(at_healthy, b"etcd") == 4,
+            )
             with Watch(sick, key="a") as watch:
                 overfill(healthy)
                 self.assertIn(WHY, watch.next()["error"]["message"])
@@ -76,13 +85,27 @@ class SickNode(WithChannels):
             self.assertNotIn("kvs", at_healthy.call(g.RANGE, key=b"refused"))
             self.assertIn("header", at_sick.call(g.PUT, key=b"plain"), "the leader answers that")
             if shutil.which("etcdctl"):
-                for _ in range(6): # the client takes the nodes in turn
-                    subprocess.run(["etcdctl", f"--endpoints={sick.url},{healthy.url}", f"--command-timeout={HANG_S}s", "lock", "free", "true"],
-                                   check=True, capture_output=True, timeout=HANG_S)
+                for _ in range(6):  # the client takes the nodes in turn
+                    subprocess.run(
+                        [
+                            "etcdctl",
+                            f"--endpoints={sick.url},{healthy.url}",
+                            f"--command-timeout={HANG_S}s",
+                            "lock",
+                            "free",
+                            "true",
+                        ],
+                        check=True,
+                        capture_output=True,
+                        timeout=HANG_S,
+                    )
 
             ask(healthy, "DELETE", f"/locks/rest?lease={holder['lease']}")
             at_healthy.call(g.UNLOCK, key=held)
-            wait_for("nobody blocks the locks", lambda: queue_length(at_healthy, b"rest") + queue_length(at_healthy, b"etcd") == 0)
+            wait_for(
+                "nobody blocks the locks",
+                lambda: queue_length(at_healthy, b"rest") + queue_length(at_healthy, b"etcd") == 0,
+            )
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """A node whose state has diverged raises an alarm, serves no client and does not lead, also after a restart. It
 still votes, so the others continue."""
+
 import os
 import subprocess
 import unittest
@@ -15,10 +16,15 @@ class Divergence(unittest.TestCase):
 
     def agreed(self):
         """Waits until all running nodes have the same digest at the same index, and no alarm."""
+
         def same():
             statuses = [node.status() for node in self.cluster.running()]
-            return all(statuses) and not any(s["alarms"] for s in statuses) and \
-                len({(s["applied_index"], s["digest"]) for s in statuses}) == 1
+            return (
+                all(statuses)
+                and not any(s["alarms"] for s in statuses)
+                and len({(s["applied_index"], s["digest"]) for s in statuses}) == 1
+            )
+
         wait_for("all nodes report the same digest", same)
 
     def lose(self, node, key):
@@ -28,8 +34,10 @@ class Divergence(unittest.TestCase):
         node.start()
 
     def expect_alarm(self, node):
-        wait_for(f"{node.name} finds that its data differs",
-                 lambda: "state_differs" in (node.status() or {"alarms": ()})["alarms"])
+        wait_for(
+            f"{node.name} finds that its data differs",
+            lambda: "state_differs" in (node.status() or {"alarms": ()})["alarms"],
+        )
         self.expect_no_service(node)
         wait_for("it logs why", lambda: "this node's data differs" in node.log())
 
@@ -37,8 +45,11 @@ class Divergence(unittest.TestCase):
         for query in ("?raw", "?raw&consistency=lease", "?raw&consistency=stale"):
             response = node.get("kept", query)
             self.assertEqual((response.status, response.code()), (503, "state_differs"), response)
-        for response in (node.put("new", b"x"), node.request("GET", "/kv?consistency=stale"),
-                       node.request("DELETE", "/kv/kept")):
+        for response in (
+            node.put("new", b"x"),
+            node.request("GET", "/kv?consistency=stale"),
+            node.request("DELETE", "/kv/kept"),
+        ):
             self.assertEqual((response.status, response.code()), (503, "state_differs"), response)
             self.assertTrue(response.json()["error"]["hint"])
         self.assertEqual(node.request("GET", "/health").json()["code"], "state_differs")
@@ -87,8 +98,7 @@ class Divergence(unittest.TestCase):
             self.agreed()
             for node in cluster.nodes:  # stop all, so that the diverged node can be elected again
                 self.assertEqual(node.stop(), 0)
-            subprocess.run([LOSE_KEY, leader.data, "lost"], check=True, timeout=HANG_S,
-                           stderr=subprocess.DEVNULL)
+            subprocess.run([LOSE_KEY, leader.data, "lost"], check=True, timeout=HANG_S, stderr=subprocess.DEVNULL)
             for node in cluster.nodes:
                 node.start()
             self.expect_alarm(leader)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Disks are lost, or replaced by old copies, at the moments when that could lose a write."""
+
 import os
 import re
 import shutil
@@ -33,6 +34,7 @@ def wait_voters(node, n):
     def voters():
         members = node.request("GET", "/cluster/members").json()["members"]
         return sum(member["role"] != "learner" for member in members) == n
+
     wait_for(f"{n} members vote", voters)
 
 
@@ -48,8 +50,10 @@ class LostDisk(unittest.TestCase):
         with Cluster(1) as cluster:
             first = cluster.wait_ready()
             node = JoinedNode(cluster, "node2", cluster.ports.take(), cluster.ports.take())
-            wait_for("the member is added", lambda: first.request(
-                "POST", "/cluster/members", f'{{"raft_addr":"{node.raft_addr}"}}').status == 200)
+            wait_for(
+                "the member is added",
+                lambda: first.request("POST", "/cluster/members", f'{{"raft_addr":"{node.raft_addr}"}}').status == 200,
+            )
             cluster.nodes.append(node.start("--replace=node2"))
             wait_voters(first, 2)
 
@@ -58,8 +62,11 @@ class LostDisk(unittest.TestCase):
             first = cluster.wait_ready()
             for i in range(8):
                 self.assertEqual(ask(first, "PUT", f"/kv/{i}", {"value": "x" * 500000}).status, 200)
-            wait_for("a new member needs a snapshot",
-                     lambda: accepts_write(first, "a") and first.status()["log_first_index"] > 1, every=0.1)
+            wait_for(
+                "a new member needs a snapshot",
+                lambda: accepts_write(first, "a") and first.status()["log_first_index"] > 1,
+                every=0.1,
+            )
             node = JoinedNode(cluster, "node2", cluster.ports.take(), cluster.ports.take())
             cluster.nodes.append(node.start("--rejoin", "--learner"))
             path = "/cluster/members/" + wait_for("it has joined", node.status)["id"] + "?until_restart"
@@ -78,7 +85,7 @@ class LostDisk(unittest.TestCase):
         lost.start()
         lagging.start()
         wait_for("the lagging node is back", lagging.status)
-        if not isinstance(lost, JoinedNode): # a joiner tries to join again, and waits for a leader
+        if not isinstance(lost, JoinedNode):  # a joiner tries to join again, and waits for a leader
             self.assertEqual(lost.process.wait(HANG_S), 77, "it is refused")
         self.assertEqual(lagging.get("W", "?timeout=5s").status, 503, "no node may report W as absent")
         leader.start()
@@ -93,8 +100,12 @@ class LostDisk(unittest.TestCase):
         cluster, first = (int(re.search(word + "=([0-9a-f]{16})", lost.log())[1], 16) for word in ("cluster", "id"))
         head = peer_protocol.envelope(cluster, first, 4711, b"a new directory ")
         connection = Connection(node.raft_port)
-        response = connection.request("POST", "/raft/control", head, {
-            "Content-Type": "application/octet-stream", "Holdfast-Raft-Addr": lost.raft_addr})
+        response = connection.request(
+            "POST",
+            "/raft/control",
+            head,
+            {"Content-Type": "application/octet-stream", "Holdfast-Raft-Addr": lost.raft_addr},
+        )
         connection.close()
         self.assertEqual((response.status, response.code()), (409, "replaced"), response)
 
@@ -123,7 +134,7 @@ class LostDisk(unittest.TestCase):
 
     def test_a_wiped_single_initial_member_is_refused(self):
         """It bootstraps a second cluster, until the first one contacts it."""
-        for restored in (False, True): # then the two clusters have different ids
+        for restored in (False, True):  # then the two clusters have different ids
             with self.subTest(restored=restored):
                 self.wipe_founder(restored)
 
@@ -133,19 +144,24 @@ class LostDisk(unittest.TestCase):
             flags = first.flags()
             if restored:
                 backup = os.path.join(cluster.directory, "backup")
-                subprocess.run([PROGRAM, "backup", f"--endpoints={first.http_addr}", "--timeout=60s", backup],
-                               check=True)
+                subprocess.run(
+                    [PROGRAM, "backup", f"--endpoints={first.http_addr}", "--timeout=60s", backup], check=True
+                )
                 self.assertEqual(first.stop(), 0)
                 shutil.rmtree(first.data)
                 subprocess.run([PROGRAM, "restore", backup, *flags], check=True)
                 first.start()
                 cluster.wait_ready()
             for n in (2, 3):
-                cluster.nodes.append(JoinedNode(cluster, f"node{n}", cluster.ports.take(), cluster.ports.take()).start())
-                wait_for("all know that it votes", lambda n=n: all(
-                    f"voters={n} members={n} joint=no" in node.log() for node in cluster.nodes))
+                cluster.nodes.append(
+                    JoinedNode(cluster, f"node{n}", cluster.ports.take(), cluster.ports.take()).start()
+                )
+                wait_for(
+                    "all know that it votes",
+                    lambda n=n: all(f"voters={n} members={n} joint=no" in node.log() for node in cluster.nodes),
+                )
             self.wipe_and_restart(first, flags)
-            if restored: # again, now that its id differs from the one that its flags imply
+            if restored:  # again, now that its id differs from the one that its flags imply
                 rejoin(first)
                 wait_for("it is a voter again", first.votes)
                 self.wipe_and_restart(first, flags)
@@ -154,7 +170,7 @@ class LostDisk(unittest.TestCase):
         """Wipes the node's disk, and restarts it with its original flags."""
         node.kill()
         shutil.rmtree(node.data)
-        shutil.rmtree(node.data + ".old", ignore_errors=True) # from an earlier rejoin, on the same disk
+        shutil.rmtree(node.data + ".old", ignore_errors=True)  # from an earlier rejoin, on the same disk
         node.launch([PROGRAM, "server", *flags])
         self.assertEqual(node.process.wait(HANG_S), 77)
 
@@ -168,8 +184,10 @@ class LostDisk(unittest.TestCase):
             lagging.kill()
             for i in range(20):
                 self.assertEqual(ask(holder, "PUT", f"/kv/W{i}", {"value": "1"}).status, 200)
-            wait_for("they are in the state on disk",
-                     lambda: (status := holder.status()) and status["durable_index"] == status["log_last_index"])
+            wait_for(
+                "they are in the state on disk",
+                lambda: (status := holder.status()) and status["durable_index"] == status["log_last_index"],
+            )
             copied.kill()
             term = holder.status()["term"]
             holder.kill()
@@ -177,16 +195,17 @@ class LostDisk(unittest.TestCase):
             shutil.move(copied.data + ".old", copied.data)
             copied.start()
             lagging.start()
-            while (leader := cluster.wait_ready()).status()["term"] <= term: # the holder may have seen elections
+            while (leader := cluster.wait_ready()).status()["term"] <= term:  # the holder may have seen elections
                 lead(cluster, copied if leader is lagging else lagging)
-            for i in range(40): # what is not known to be lost is overwritten
+            for i in range(40):  # what is not known to be lost is overwritten
                 wait_for("the two go on", lambda i=i: accepts_write(lagging, f"X{i}"))
             holder.start()
             # If the others happen to compare digests at its last entry, that comes first, and decides against it.
-            wait_for("the one that has them all raises the alarm",
-                     lambda: {"state_undecided", "state_differs"} & set((holder.status() or {}).get("alarms", ())))
-            wait_for("it says why",
-                     lambda: "a leader's log differs from what is committed here" in holder.log())
+            wait_for(
+                "the one that has them all raises the alarm",
+                lambda: {"state_undecided", "state_differs"} & set((holder.status() or {}).get("alarms", ())),
+            )
+            wait_for("it says why", lambda: "a leader's log differs from what is committed here" in holder.log())
             self.assertEqual(holder.get("W1", "?raw&consistency=stale").status, 503)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Whatever one peer says in its refusals, no node with data exits.  At most it stops serving, and returns by itself."""
+
 import contextlib
 import http.server
 import itertools
@@ -18,8 +19,8 @@ CLAIMS += [{"code": "removed", "cause": "dead", "voters": 1}]
 
 @contextlib.contextmanager
 def liar_at(node, refusals):
-    """Takes the raft port of a stopped node, and answers greetings with each of the refusals in turn.  Yields a function
-    that says whether a node has been sent all of them."""
+    """Takes the raft port of a stopped node, and answers greetings with each of the refusals in turn.  Yields a
+    function that says whether a node has been sent all of them."""
     turns, sent = {}, {}
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -42,7 +43,7 @@ def liar_at(node, refusals):
             pass
 
     with http.server.ThreadingHTTPServer(("127.0.0.1", node.raft_port), Handler) as server:
-        server.handle_error = lambda *_: None # a node may close its connection at any time
+        server.handle_error = lambda *_: None  # a node may close its connection at any time
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
             yield lambda other: sent.get(other.raft_addr, 0) > len(refusals)

@@ -1,4 +1,5 @@
 """Old members that return after `recover` or `restore` do not form a second cluster, and copies fence nothing."""
+
 import os
 import re
 import shutil
@@ -10,7 +11,7 @@ from support.commands import backup, doctor_problems, output_of, run
 from support.members import Joiner, lead, settle, wait_fenced, wait_members
 from support.witness import wait_redundant
 
-OVERDUE_MS = 14_000 # more than three of the longest election timeouts of STABLE_LEADER
+OVERDUE_MS = 14_000  # more than three of the longest election timeouts of STABLE_LEADER
 
 
 def alarms(node):
@@ -75,7 +76,7 @@ class Split(unittest.TestCase):
             self.assertEqual(set(re.findall(r"127[\d.:]+", first)), {lost.raft_addr, witness.raft_addr})
             self.expect_fence(witness)
 
-            survivor.stop() # so only the witness's disk knows
+            survivor.stop()  # so only the witness's disk knows
             self.expect_fence(witness.start())
             self.assertIn("this node is fenced", run("doctor", f"--data-dir={witness.data}").stdout)
             wait_for("it answers", lost.start().status)
@@ -100,7 +101,7 @@ class Split(unittest.TestCase):
             for node in [node.start() for node in old]:
                 wait_fenced(node)
             self.expect_fence_is_explained(old)
-            survivor.stop() # as the way back begins
+            survivor.stop()  # as the way back begins
             self.assertEqual(self.expect_fence_is_explained(old).count("\n"), 1, "no advice to start more voters")
             start_alone(survivor)
             self.expect_fence(*old)
@@ -149,12 +150,17 @@ class Split(unittest.TestCase):
             cluster.nodes = nodes[:2]
             lead(cluster, other)
             self.assertEqual(ask(other, "PUT", "/kv/after", {"value": "an election"}).status, 200)
-            (remove,) = advice.quoted(next(line for line in doctor_problems(other).splitlines() if "alarm split" in line))
+            (remove,) = advice.quoted(
+                next(line for line in doctor_problems(other).splitlines() if "alarm split" in line)
+            )
             cluster.nodes = nodes
             mistake.stop()
             self.assertEqual(advice.paste(remove + " --timeout=60s").returncode, 0)
             self.assertEqual(len(ask(other, "GET", "/cluster/members").json()["members"]), 2)
-            wait_for("the end is logged", lambda: "the other cluster no longer answers" in other.log().rpartition("at a voter's address")[2])
+            wait_for(
+                "the end is logged",
+                lambda: "the other cluster no longer answers" in other.log().rpartition("at a voter's address")[2],
+            )
 
     def test_copies_and_older_clusters_fence_no_member_even_without_a_leader(self):
         with Cluster(1, environment=STABLE_LEADER) as cluster:
@@ -178,8 +184,10 @@ class Split(unittest.TestCase):
             os.rename(first.data + ".older", first.data)
             start_alone(first)
             member.start()
-            wait_for("it has been refused, and without a leader for long", lambda: "lineage" in member.log() and
-                     (member.status() or {}).get("uptime_ms", 0) > OVERDUE_MS)
+            wait_for(
+                "it has been refused, and without a leader for long",
+                lambda: "lineage" in member.log() and (member.status() or {}).get("uptime_ms", 0) > OVERDUE_MS,
+            )
             self.assertNotIn("split", alarms(member))
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A cluster that forms on the addresses of an earlier one is noticed on both sides, and doctor's way out works."""
+
 import json
 import os
 import shutil
@@ -74,11 +75,16 @@ class EmptyCluster(unittest.TestCase):
             behind.start()
             ahead.start()
             wait_for("all raise the alarm", lambda: all(map(has_alarm, cluster.nodes)))
-            wait_for("the new cluster knows both survivors", lambda: all(survivors(node) == {"behind", "ahead"} for node in first))
+            wait_for(
+                "the new cluster knows both survivors",
+                lambda: all(survivors(node) == {"behind", "ahead"} for node in first),
+            )
             self.assertEqual(ahead.status()["cluster_id"], first[0].status()["cluster_id"])
             for node in behind, ahead, first[0]:
                 (finding,) = doctor_problems(node).splitlines()
-                self.assertRegex(finding, f"alarm split: the earlier cluster's data .* ahead at {ahead.raft_addr} has the most")
+                self.assertRegex(
+                    finding, f"alarm split: the earlier cluster's data .* ahead at {ahead.raft_addr} has the most"
+                )
             export, recover, join = advice.quoted(finding)
 
             self.assertEqual(advice.paste(f"cd {cluster.directory} && {export}").returncode, 0)
@@ -94,7 +100,9 @@ class EmptyCluster(unittest.TestCase):
             wait_members(cluster, [node.name for node in cluster.nodes])
             saved = os.path.join(cluster.directory, "new-cluster.keys")
             self.assertEqual(run("import", saved, f"--endpoints={ahead.url}", "--timeout=60s").returncode, 0)
-            self.assertEqual([ask(first[0], "GET", f"/kv/{key}?raw").body for key in ("precious", "later")], [b"1", b"2"])
+            self.assertEqual(
+                [ask(first[0], "GET", f"/kv/{key}?raw").body for key in ("precious", "later")], [b"1", b"2"]
+            )
             self.assertFalse(any(map(has_alarm, cluster.nodes)))
 
     def test_a_new_cluster_with_another_id_is_noticed_and_the_earlier_directories_repair_it(self):
@@ -131,14 +139,21 @@ class Restores(unittest.TestCase):
             file, witness = os.path.join(cluster.directory, "backup"), cluster.witness
             self.assertEqual(backup(wait_redundant(cluster)[0], file).returncode, 0)
             for _ in range(2):
-                wait_for("the witness knows the members", lambda: len(witness.status()["can_lead"]) == 2 and all(
-                    name.startswith("node") for name in witness.status()["can_lead"]))
+                wait_for(
+                    "the witness knows the members",
+                    lambda: (
+                        len(witness.status()["can_lead"]) == 2
+                        and all(name.startswith("node") for name in witness.status()["can_lead"])
+                    ),
+                )
                 for node in witness, *cluster.data_nodes():
                     node.stop()
                 wipe(*cluster.data_nodes())
                 restore(cluster, file)
                 cluster.start()
-                wait_for("all know of the witness", lambda: all(survivors(node) == {witness.name} for node in cluster.nodes))
+                wait_for(
+                    "all know of the witness", lambda: all(survivors(node) == {witness.name} for node in cluster.nodes)
+                )
                 self.assertFalse(any(map(has_alarm, cluster.nodes)), "only one cluster could serve")
                 for node in cluster.nodes[0], witness:
                     (finding,) = doctor_problems(node).splitlines()
@@ -156,18 +171,36 @@ class Notices(unittest.TestCase):
             node = cluster.wait_ready()
 
             def send(content_type="application/json", **changes):
-                notice = {"name": "old", "raft_addr": "127.0.0.1:1", "new_cluster_addr": node.raft_addr, "new_cluster_has_leader": True}
+                notice = {
+                    "name": "old",
+                    "raft_addr": "127.0.0.1:1",
+                    "new_cluster_addr": node.raft_addr,
+                    "new_cluster_has_leader": True,
+                }
                 connection = Connection(node.raft_port)
                 self.addCleanup(connection.close)
-                return connection.request("POST", "/raft/survivor", json.dumps({**notice, **changes}),
-                                          {"Content-Type": content_type}).status
+                return connection.request(
+                    "POST", "/raft/survivor", json.dumps({**notice, **changes}), {"Content-Type": content_type}
+                ).status
 
-            for wrong in ({"content_type": "text/plain"}, {"name": "a\nb"}, {"name": None}, {"raft_addr": "$(id):1"},
-                          {"new_cluster_addr": 7}, {"padding": "x" * 8192}):
+            for wrong in (
+                {"content_type": "text/plain"},
+                {"name": "a\nb"},
+                {"name": None},
+                {"raft_addr": "$(id):1"},
+                {"new_cluster_addr": 7},
+                {"padding": "x" * 8192},
+            ):
                 self.assertEqual(send(**wrong), 400, wrong)
             self.assertFalse(has_alarm(node))
             longest = "/" + "x" * 254
-            for path, is_listed in (longest, True), (longest + "x", False), ("/a`id`", False), ("/a\nb", False), ("-a", False):
+            for path, is_listed in (
+                (longest, True),
+                (longest + "x", False),
+                ("/a`id`", False),
+                ("/a\nb", False),
+                ("-a", False),
+            ):
                 self.assertEqual(send(data_dir=path), 200)
                 self.assertEqual("data_dir" in node.status()["survivors"][0], is_listed, path)
             self.assertEqual(send(data_dir="/a $(id)/old"), 200)

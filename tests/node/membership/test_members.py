@@ -1,4 +1,5 @@
 """Membership changes under load: joining, replacing a dead node, removing the leader, and concurrent changes."""
+
 import json
 import os
 import re
@@ -19,8 +20,12 @@ ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
 
 class Founder(Node):
     def flags(self):
-        return [f"--id={self.name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
-                f"--data-dir={os.path.join(self.cluster.directory, 'data')}"]
+        return [
+            f"--id={self.name}",
+            f"--raft-addr={self.raft_addr}",
+            f"--http-addr={self.http_addr}",
+            f"--data-dir={os.path.join(self.cluster.directory, 'data')}",
+        ]
 
 
 def one_node():
@@ -38,8 +43,7 @@ def join(cluster, *extra):
 def command(cluster, *words, first=None):
     """Runs `holdfast WORDS` against the running nodes; returns its exit status and output."""
     endpoints = ",".join(node.http_addr for node in sorted(cluster.running(), key=lambda node: node is not first))
-    run = subprocess.run([PROGRAM, *words, f"--endpoints={endpoints}",
-                          "--timeout=60s"], capture_output=True, text=True)
+    run = subprocess.run([PROGRAM, *words, f"--endpoints={endpoints}", "--timeout=60s"], capture_output=True, text=True)
     return run.returncode, run.stdout + run.stderr
 
 
@@ -90,7 +94,7 @@ class Members(unittest.TestCase):
                     join(cluster)
                     wait_members(cluster, [f"node{i}" for i in range(1, n + 1)])
                     if n == 2 or n == 4:
-                        continue # on to three, and to five
+                        continue  # on to three, and to five
                     # Restart each node with the same flags.
                     for node in cluster.nodes:
                         self.assertEqual(node.stop(), 0)
@@ -115,12 +119,11 @@ class Members(unittest.TestCase):
             # Every acknowledged write is there, on each of the three.
             for node in remaining[1:]:
                 for writer in load.writers:
-                    for i in writer.acknowledged[::max(1, len(writer.acknowledged) // 50)]:
+                    for i in writer.acknowledged[:: max(1, len(writer.acknowledged) // 50)]:
                         response = ask(node, "GET", f"/kv/{writer.key(i)}?raw")
                         self.assertEqual((response.status, response.body), (200, writer.value(i)))
             # A removed node refuses to start.
-            again = subprocess.run([PROGRAM, "server", *leader.flags()], capture_output=True, text=True,
-                                   timeout=HANG_S)
+            again = subprocess.run([PROGRAM, "server", *leader.flags()], capture_output=True, text=True, timeout=HANG_S)
             self.assertEqual(again.returncode, 77, again.stderr)
             self.assertIn("removed", again.stderr)
             # The command that it names makes it a member again.
@@ -187,7 +190,7 @@ class Members(unittest.TestCase):
             new = Joiner(cluster, "node5", "--replace=node4").start()
             self.addCleanup(new.kill)
             wait_for("it waits", lambda: "waiting to join" in new.log())
-            new.pause() # it gives up after twenty tries, and a join may take longer
+            new.pause()  # it gives up after twenty tries, and a join may take longer
             late = join(cluster)
             wait_members(cluster, ["node1", "node2", "node3", "node4"])
             cluster.nodes.append(new)
@@ -202,7 +205,7 @@ class Members(unittest.TestCase):
             leader, a, b, *_ = settle(cluster)
             accepted = refused = 0
             connections = [node.connect() for node in (leader, leader)]
-            leader.pause() # so that both arrive before one is done
+            leader.pause()  # so that both arrive before one is done
             for connection, node in zip(connections, (a, b)):
                 connection.http.request("DELETE", f"/cluster/members/{node.name}")
             leader.resume()
@@ -231,29 +234,38 @@ class Members(unittest.TestCase):
                 response = leader.request("POST", "/cluster/members", namesake)
                 self.assertEqual(response.code(), "member_exists")
                 return "is running" in response.json()["error"]["message"] and response
+
             self.assertNotIn("replace", wait_for("the error says that it runs", refused_as_running).body.decode())
             dead.kill()
             cluster.wait_ready()
             # Only the leader would be left of two.
-            wait_for("the leader misses it", lambda: cluster.wait_leader().request(
-                "DELETE", f"/cluster/members/{other.name}?force").code() == "quorum_at_risk")
+            wait_for(
+                "the leader misses it",
+                lambda: (
+                    cluster.wait_leader().request("DELETE", f"/cluster/members/{other.name}?force").code()
+                    == "quorum_at_risk"
+                ),
+            )
             self.assertEqual(leader.request("DELETE", "/cluster/members/nobody").code(), "no_such_member")
             response = leader.request("POST", "/cluster/members", json.dumps({"raft_addr": other.raft_addr}))
             self.assertEqual(response.code(), "member_exists")
             # A node that once replaced a member has lost its disk, and rejoins with the same flags.
-            response = leader.request("POST", "/cluster/members", json.dumps(
-                {"name": other.name, "raft_addr": other.raft_addr, "replace": "one-that-is-gone"}))
+            response = leader.request(
+                "POST",
+                "/cluster/members",
+                json.dumps({"name": other.name, "raft_addr": other.raft_addr, "replace": "one-that-is-gone"}),
+            )
             self.assertEqual(response.code(), "member_exists")
             self.assertRegex(response.json()["error"]["message"], "--replace=[0-9a-f]{16}")
             late = Joiner(cluster, dead.name)
-            late.line[-1] += "2" # on another disk, that is
+            late.line[-1] += "2"  # on another disk, that is
 
             def advised():
                 """The advice appears once the dead member has been silent for a second."""
-                run = subprocess.run([PROGRAM, "server", *late.flags()], capture_output=True, text=True,
-                                     timeout=HANG_S)
+                run = subprocess.run([PROGRAM, "server", *late.flags()], capture_output=True, text=True, timeout=HANG_S)
                 self.assertEqual(run.returncode, 2)
                 return "--replace" in run.stderr
+
             wait_for("the advice is to replace it", advised)
             # The advice works: first the dead one, then the other.
             status, output = command(cluster, "member", "remove", other.name, "--force")
@@ -267,24 +279,38 @@ class Members(unittest.TestCase):
 
     def test_a_name_that_several_members_share_selects_none_of_them(self):
         cluster = Cluster(3, environment=STABLE_LEADER)
-        for node in cluster.nodes: # as on machines from one template
+        for node in cluster.nodes:  # as on machines from one template
             node.flags = lambda flags=node.flags(), node=node: [
-                "--id=clone", f"--data-dir={node.data}", *(flag for flag in flags if not flag.startswith(("--id", "--data-dir")))]
+                "--id=clone",
+                f"--data-dir={node.data}",
+                *(flag for flag in flags if not flag.startswith(("--id", "--data-dir"))),
+            ]
 
         def listed():
             return leader.request("GET", "/cluster/members").json().get("members", [])
 
         def wait_names(*names):
-            wait_for(f"the voters are {names}", lambda: sorted(
-                member["name"] or "" for member in listed() if member["role"] != "learner") == list(names) and len(listed()) == 3)
+            wait_for(
+                f"the voters are {names}",
+                lambda: (
+                    sorted(member["name"] or "" for member in listed() if member["role"] != "learner") == list(names)
+                    and len(listed()) == 3
+                ),
+            )
 
         with cluster:
             leader = cluster.wait_ready()
             wait_names("clone", "clone", "clone")
             ids = {member["raft_addr"]: member["id"] for member in listed()}
             some_id = ids[leader.raft_addr]
-            for words in ("member remove clone", "member promote clone", f"member replace clone {some_id}",
-                          f"member replace {some_id} clone", "member replace clone 127.0.0.1:1", "leader transfer clone"):
+            for words in (
+                "member remove clone",
+                "member promote clone",
+                f"member replace clone {some_id}",
+                f"member replace {some_id} clone",
+                "member replace clone 127.0.0.1:1",
+                "leader transfer clone",
+            ):
                 refused = advice.paste(f"holdfast {words} --endpoints={leader.url}")
                 self.assertNotEqual(refused.returncode, 0, words)
                 for raft_addr, member_id in ids.items():
@@ -295,15 +321,21 @@ class Members(unittest.TestCase):
 
             wiped = next(node for node in reversed(cluster.nodes) if node is not leader)
             wiped.kill()
-            wait_for("doctor names the member by its id", lambda: f"--replace={ids[wiped.raft_addr]}" in doctor_problems(leader))
+            wait_for(
+                "doctor names the member by its id",
+                lambda: f"--replace={ids[wiped.raft_addr]}" in doctor_problems(leader),
+            )
             shutil.rmtree(wiped.data)
             advice.start_with(wiped, f"--join={leader.raft_addr} --replace=clone")
             wait_for("the wiped member has replaced itself", wiped.votes)
             wait_names("clone", "clone", "clone")
             self.assertEqual(set(ids.values()) - {member["id"] for member in listed()}, {ids[wiped.raft_addr]})
 
-            warning = next(line for line in doctor_problems(leader, "warning").splitlines()
-                           if "share this name" in line and f"rename the member at {leader.raft_addr}" not in line)
+            warning = next(
+                line
+                for line in doctor_problems(leader, "warning").splitlines()
+                if "share this name" in line and f"rename the member at {leader.raft_addr}" not in line
+            )
             renamed = next(node for node in cluster.nodes if f"rename the member at {node.raft_addr} " in warning)
             renamed.stop()
             shutil.rmtree(renamed.data)
@@ -329,13 +361,15 @@ class Members(unittest.TestCase):
             wait_members(cluster, ["node1", "node2", "node3"])
             second.stop()
             port = cluster.ports.take()
-            second.line = [f"--raft-addr=127.0.0.1:{port}" if flag.startswith("--raft-addr") else flag
-                           for flag in second.line]
+            second.line = [
+                f"--raft-addr=127.0.0.1:{port}" if flag.startswith("--raft-addr") else flag for flag in second.line
+            ]
             second.start()
 
             def moved():
                 response = third.request("GET", "/cluster/members").json()
                 return f"127.0.0.1:{port}" in [m["raft_addr"] for m in response["members"]]
+
             wait_for("the others know its new address", moved)
             cluster.wait_ready()
 
@@ -353,7 +387,7 @@ class Members(unittest.TestCase):
             leader = cluster.wait_ready()
             response = send_raw(leader.http_port, b"POST /cluster/leader HTTP/1.1\r\nHost: a\r\nAccept: */*\r\n\r\n")
             self.assertEqual(response, [200])
-            _, output = command(cluster, "member", "promote", node.name) # a voter already
+            _, output = command(cluster, "member", "promote", node.name)  # a voter already
             self.assertNotIn("Content-Length", output)
 
 

@@ -1,4 +1,5 @@
 """A cluster whose members all return on new addresses comes back with its data; failed links name their step."""
+
 import os
 import shutil
 import unittest
@@ -17,8 +18,14 @@ def keyed_cluster():
 
 
 def certified_cluster():
-    cluster = SecureCluster(3, lambda node: [f"--peer-cert={node.file('crt')}", f"--peer-key={node.file('key')}",
-                                             f"--peer-ca={cluster.path('ca.crt')}"])
+    cluster = SecureCluster(
+        3,
+        lambda node: [
+            f"--peer-cert={node.file('crt')}",
+            f"--peer-key={node.file('key')}",
+            f"--peer-ca={cluster.path('ca.crt')}",
+        ],
+    )
     cluster.make("cert", "init")
     for node in cluster.nodes:
         issue(node, "127.0.0.1")
@@ -62,7 +69,7 @@ class NewAddresses(unittest.TestCase):
                 start_with_join(node)
             self.check_data(cluster)
 
-            write_and_kill_all(cluster) # the state files may still have the old addresses
+            write_and_kill_all(cluster)  # the state files may still have the old addresses
             cluster.start()
             self.check_data(cluster)
 
@@ -81,8 +88,10 @@ class NewAddresses(unittest.TestCase):
             start_with_join(moved)
             # On a new disk: next to the others' directories, it would refuse to start empty.
             wiped.start(f"--data-dir={cluster.directory}/new-disk")
-            wait_for("the first node gives up waiting", lambda: "waiting for a majority" in moved.log() and
-                     "belongs to another cluster" in moved.log())
+            wait_for(
+                "the first node gives up waiting",
+                lambda: "waiting for a majority" in moved.log() and "belongs to another cluster" in moved.log(),
+            )
             self.assertIsNone(cluster.leader())
             wiped.kill()
             start_with_join(late)
@@ -113,14 +122,21 @@ class NewAddresses(unittest.TestCase):
             shutil.copy(cluster.path("other"), node.file("key"))
             node.start()
             reason = "TLS failed: the other side does not have the same cluster key"
-            wait_for("the log names the step", lambda: f'step=tls why="{reason}' in node.log() and reason in leader.log())
+            wait_for(
+                "the log names the step", lambda: f'step=tls why="{reason}' in node.log() and reason in leader.log()
+            )
             self.assertIn(f"cannot reach it at {node.raft_addr}: {reason}", doctor_problems(leader))
 
             node.kill()
             shutil.rmtree(node.data)
             start_with_join(node)
-            wait_for("a join names the key", lambda: any(
-                "waiting to join" in line and "cluster key" in line.partition("check=")[2] for line in node.log().splitlines()))
+            wait_for(
+                "a join names the key",
+                lambda: any(
+                    "waiting to join" in line and "cluster key" in line.partition("check=")[2]
+                    for line in node.log().splitlines()
+                ),
+            )
 
     def test_a_new_address_that_does_not_resolve_is_the_one_reported(self):
         with keyed_cluster() as cluster:
@@ -128,12 +144,18 @@ class NewAddresses(unittest.TestCase):
             node.kill()
             address = "nosuch.invalid:" + node.raft_addr.rpartition(":")[2]
             start_with_join(node, f"--raft-addr={address}", f"--raft-listen={node.raft_addr}")
-            wait_for("the status names it", lambda: [(link["raft_addr"], link["step"])
-                     for link in leader.status()["unreachable"]] == [(address, "resolve")])
+            wait_for(
+                "the status names it",
+                lambda: (
+                    [(link["raft_addr"], link["step"]) for link in leader.status()["unreachable"]]
+                    == [(address, "resolve")]
+                ),
+            )
             self.assertIn(address, output_of("member", "list", f"--endpoints={leader.url}"))
             wait_for("it calls back", lambda: all(calls_back(each) == {address: "resolve"} for each in (leader, other)))
-            self.assertRegex(doctor_problems(leader, "warning"),
-                             f"cannot dial it at {address} .*getent hosts nosuch.invalid\n")
+            self.assertRegex(
+                doctor_problems(leader, "warning"), f"cannot dial it at {address} .*getent hosts nosuch.invalid\n"
+            )
 
 
 if __name__ == "__main__":

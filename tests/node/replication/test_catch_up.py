@@ -3,6 +3,7 @@
 HOLDFAST_WRITES: how many it misses (8,000; 100,000 in check-long).
 HOLDFAST_STRICT: with default timeouts (check-long); else with longer ones, since a busy machine
 may stop a whole process for longer than the default election timeout."""
+
 import json
 import threading
 import time
@@ -18,6 +19,7 @@ CONNECTIONS = 16  # each write is an entry; several at a time, or it would take 
 
 def write_many(node, count):
     """`count` single writes, over some connections at once."""
+
     def worker(share):
         connection = node.connect()
         for i in range(share):
@@ -53,6 +55,7 @@ class CatchUp(unittest.TestCase):
                 def caught_up():
                     status = lagging.status()
                     return status and status["applied_index"] >= missed
+
                 wait_for(f"it has applied the {WRITES} entries it missed", caught_up, progress=CatchUpProgress(cluster))
                 print(f"caught up with {WRITES} entries in {time.monotonic() - began:.1f} s")
             cluster.wait_applied()

@@ -1,8 +1,10 @@
 """A change of leader, with default timeouts: whether clients of the other nodes notice it, and how long it takes.
 
-The unit of time is a tick: a pause of 50 ms, and then a write to a second, healthy cluster.  So a slow machine has long ticks.
+The unit of time is a tick: a pause of 50 ms, and then a write to a second, healthy cluster.  So a slow machine has long
+ticks.
 
 HOLDFAST_ROUNDS: how often (4; 20 in check-long)."""
+
 import json
 import statistics
 import threading
@@ -14,7 +16,7 @@ from support.cluster import DEFAULT_TIMEOUTS, Cluster, Node, ask, env_int, main,
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 4)
 TICK_PAUSE_S = 0.05
-MEDIAN_TICKS_MAX = 60 # the aim is 20
+MEDIAN_TICKS_MAX = 60  # the aim is 20
 
 
 def write(node):
@@ -43,7 +45,9 @@ class Counter:
 
     def run(self, node, key):
         while not self.stop.is_set():
-            self.responses.append(node.request("POST", "/batch?timeout=30s", json.dumps({"operations": [{"type": "add", "key": key}]})))
+            self.responses.append(
+                node.request("POST", "/batch?timeout=30s", json.dumps({"operations": [{"type": "add", "key": key}]}))
+            )
 
     def wait_for_more(self):
         goal = len(self.responses) + 50

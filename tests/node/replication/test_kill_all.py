@@ -2,6 +2,7 @@
 
 HOLDFAST_ROUNDS: how often with three nodes (3; 20 in check-long);
 HOLDFAST_ROUNDS_ALONE: how often with one (8; 50)."""
+
 import os
 import random
 import time

@@ -1,6 +1,7 @@
 """kill -9 of the leader, again and again, under writers: nothing acknowledged is lost.
 
 HOLDFAST_ROUNDS: how often (4; 20 in check-long)."""
+
 import unittest
 
 from support.cluster import DEFAULT_TIMEOUTS, Cluster, env_int, main

@@ -2,6 +2,7 @@
 (B40 in docs/internals/TESTING.md), also if its whole machine was suspended. A paused follower respects max_stale.
 
 HOLDFAST_PAUSED_ROUNDS: how often (5; 30 in check-long)."""
+
 import http.client
 import os
 import threading
@@ -63,6 +64,7 @@ class Reading(threading.Thread):
 class PausedLeader(unittest.TestCase):
     def write_elsewhere(self, cluster, paused, key, value):
         """Through a node that runs; acknowledged by a majority without the paused one."""
+
         def acknowledged():
             for node in cluster.nodes:
                 if node is paused:
@@ -73,6 +75,7 @@ class PausedLeader(unittest.TestCase):
                 except (OSError, http.client.HTTPException):
                     pass
             return False
+
         wait_for("the others elect a leader that takes a write", acknowledged)
 
     def round(self, cluster, suspended, rng, i, counts):
@@ -97,9 +100,11 @@ class PausedLeader(unittest.TestCase):
             counts["answered" if reading.value is not None else "refused"] += 1
             if reading.value is not None:
                 self.assertGreaterEqual(
-                    reading.value, reading.minimum,
+                    reading.value,
+                    reading.minimum,
                     f"round {i}: a {reading.consistency} read at the leader of term {term}, which was stopped, "
-                    f"returned {reading.value} after {reading.minimum} was acknowledged elsewhere")
+                    f"returned {reading.value} after {reading.minimum} was acknowledged elsewhere",
+                )
 
     def test_a_paused_leader_never_serves_a_stale_read(self):
         rng, counts = seeded(SEED, "paused"), {"answered": 0, "refused": 0}
@@ -118,8 +123,10 @@ class PausedLeader(unittest.TestCase):
                 leader = cluster.wait_ready()
                 follower = next(node for node in cluster.nodes if node is not leader)
                 self.assertEqual(ask(leader, "PUT", "/kv/key", {"value": str(2 * i)}).status, 200)
-                wait_for("the follower has it", lambda: follower.get("key", "?raw&consistency=stale").body
-                         == str(2 * i).encode())
+                wait_for(
+                    "the follower has it",
+                    lambda: follower.get("key", "?raw&consistency=stale").body == str(2 * i).encode(),
+                )
                 follower.pause()
                 try:
                     self.assertEqual(ask(leader, "PUT", "/kv/key", {"value": str(2 * i + 1)}).status, 200)

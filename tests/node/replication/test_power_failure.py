@@ -2,6 +2,7 @@
 
 After kill -9 the kernel still has what a node wrote, so test_kill_all.py would pass without a single flush.  Here the
 pages that were not flushed get their old contents back."""
+
 import mmap
 import pathlib
 import random
@@ -16,8 +17,8 @@ from support.machine import Machine
 setUpModule = ram_disk.use_in_module
 
 HOUR_MS = 3600_000
-WRITES = 20 # between two power failures
-CUTS_MAX = 100 # about every second one interrupts a flush
+WRITES = 20  # between two power failures
+CUTS_MAX = 100  # about every second one interrupts a flush
 
 
 def forgetful_cluster(nodes):
@@ -31,7 +32,7 @@ def forgetful_cluster(nodes):
 def cut_power(cluster, chance):
     """Each unflushed page is lost with this probability.  Returns the number of lost pages."""
     for node in cluster.nodes:
-        node.pause() # no node finishes its flush while another one is being killed
+        node.pause()  # no node finishes its flush while another one is being killed
     return sum(node.lose_power(random, chance)[1] for node in cluster.nodes)
 
 

@@ -1,5 +1,6 @@
 """A restarted node does not show an older state than it has shown, and a lagging node does not report progress that
 lies behind a watcher."""
+
 import contextlib
 import os
 import unittest
@@ -22,7 +23,9 @@ class Restart(unittest.TestCase):
         for stream in streams:
             with self.assertRaises(grpc_client.Status) as refusal:
                 stream.receive()
-            self.assertEqual(refusal.exception.args, (14, "no leader" if stream.method is WATCH else "etcdserver: no leader"))
+            self.assertEqual(
+                refusal.exception.args, (14, "no leader" if stream.method is WATCH else "etcdserver: no leader")
+            )
 
     def crash_with_unflushed_writes(self, cluster):
         """Kills all nodes, and starts one.  Returns it and the revision that it has shown."""
@@ -50,7 +53,8 @@ class Restart(unittest.TestCase):
                     channel.start(RANGE, key=b"key", serializable=1, revision=1),
                     channel.start(SNAPSHOT),
                     channel.open(WATCH).send(create_request={"key": b"key"}),
-                    channel.open(WATCH).send(create_request={"key": b"key", "start_revision": revision + 1}))
+                    channel.open(WATCH).send(create_request={"key": b"key", "start_revision": revision + 1}),
+                )
             with Watch(node, key="key", from_revision=2) as watch:
                 self.assertEqual(watch.status, 503)
             self.assertEqual(node.request("GET", "/watch?from_revision=2&wait=10m").status, 503)

@@ -2,6 +2,7 @@
 the others costs its node the leadership.
 
 HOLDFAST_FLUSH_MS: how slow (200; 1000 in check-long)."""
+
 import concurrent.futures
 import contextlib
 import http.client
@@ -35,6 +36,7 @@ def takes_write(node):
 class SlowMachines(unittest.TestCase):
     def keeps_its_leader(self, cluster, writes=1, value=b"v"):
         """Concurrent clients write and read at each node.  A busy test machine may cause an election of its own."""
+
         def client(number):
             node = cluster.nodes[number % len(cluster.nodes)]
             statuses = [node.put(f"{number}/{i}", value).status for i in range(writes)]
@@ -45,6 +47,7 @@ class SlowMachines(unittest.TestCase):
             with concurrent.futures.ThreadPoolExecutor(6) as pool:
                 statuses = set().union(*pool.map(client, range(6)))
             return statuses == {200} and cluster.nodes[0].status()["term"] == before
+
         wait_for("all requests succeed in one term", undisturbed)
 
     def fails_over(self, cluster):
@@ -90,6 +93,7 @@ class SlowMachines(unittest.TestCase):
             def replaced():
                 other.put("probe", b"", "?timeout=200ms")
                 return cluster.leader() not in (leader, None)
+
             wait_for("another node leads", replaced)
             wait_for("it takes a write", lambda: takes_write(other))
             wait_for("the alarm is raised", lambda: "disk_stalled" in leader.status()["alarms"])

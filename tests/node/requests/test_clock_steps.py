@@ -1,4 +1,5 @@
 """Setting the wall clocks forward or back makes nothing expire early, and no time name the wrong state."""
+
 import datetime
 import os
 import time
@@ -37,14 +38,18 @@ class ClockSteps(unittest.TestCase):
         def set_clocks(days):
             for each in cluster.nodes:
                 each.faults.set(WALL_MS, days * DAY_MS)
-            wait_for("the idle cluster follows", lambda: all(
-                round((each.status()["cluster_time_ms"] - time.time() * 1000) / DAY_MS) == days
-                for each in cluster.nodes))
+            wait_for(
+                "the idle cluster follows",
+                lambda: all(
+                    round((each.status()["cluster_time_ms"] - time.time() * 1000) / DAY_MS) == days
+                    for each in cluster.nodes
+                ),
+            )
 
         def put(value):
             """Returns the revision, and its time."""
             db.put("k", value)
-            change, = db.history("k", limit=1)
+            (change,) = db.history("k", limit=1)
             time.sleep(0.02)
             return change.revision, change.time
 
@@ -60,11 +65,16 @@ class ClockSteps(unittest.TestCase):
             mistake, _ = put("mistake")
             endpoints, file = "--endpoints=" + cluster.nodes[0].url, os.path.join(cluster.directory, "backup")
             self.assertEqual(run(endpoints, "backup", file).returncode, 0)
-            for moment, why in ((slow_time + datetime.timedelta(days=1), f"skipped that time at revision {slow}"),
-                                (fast_time, f"more than once: at revision {fast} and {mistake}")):
-                for *command, flag in (("get", endpoints, "k", "--at"), ("compact", endpoints, "--yes", "--to"),
-                                       ("revert", endpoints, "k", "--yes", "--to"),
-                                       ("export", f"--backup={file}", "--at")):
+            for moment, why in (
+                (slow_time + datetime.timedelta(days=1), f"skipped that time at revision {slow}"),
+                (fast_time, f"more than once: at revision {fast} and {mistake}"),
+            ):
+                for *command, flag in (
+                    ("get", endpoints, "k", "--at"),
+                    ("compact", endpoints, "--yes", "--to"),
+                    ("revert", endpoints, "k", "--yes", "--to"),
+                    ("export", f"--backup={file}", "--at"),
+                ):
                     result = run(*command, f"{flag}={moment.isoformat()}")
                     self.assertIn(why, result.stderr)
                     self.assertNotEqual(result.returncode, 0)

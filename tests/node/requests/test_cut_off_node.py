@@ -1,4 +1,5 @@
 """A node that is cut off from the others never passes its old data off as current: not in a read, nor in a backup."""
+
 import os
 import time
 import unittest
@@ -7,7 +8,7 @@ from support.chaos_cluster import ChaosCluster
 from support.cluster import ask, main
 from support.commands import run
 
-UNAVAILABLE = 3 # an exit status
+UNAVAILABLE = 3  # an exit status
 
 
 class CutOffNode(unittest.TestCase):

@@ -2,6 +2,7 @@
 
 HOLDFAST_DELETE_KEYS: how many (150,000, with the smallest write buffer; a million in check-long, with the one that
 128 MiB of memory imply)."""
+
 import contextlib
 import http.client
 import json
@@ -20,7 +21,7 @@ from support.members import settle
 from support.overload import put_leased
 
 KEYS = env_int("HOLDFAST_DELETE_KEYS", 150_000)
-SECONDS = HANG_S + KEYS // 2000 # the delete is one step
+SECONDS = HANG_S + KEYS // 2000  # the delete is one step
 MEMORY = 128 << 20
 FLAGS = (f"--memory={MEMORY}", "--max-timeout=1h", *(["--write-buffer=8MiB"] if KEYS < 1_000_000 else []))
 LONG = f"timeout={SECONDS}s"
@@ -80,6 +81,7 @@ class LargeDelete(unittest.TestCase):
                 for node in cluster.running():
                     with contextlib.suppress(OSError):
                         most = max(most, private_bytes(node.process.pid))
+
         thread = threading.Thread(target=measure)
         thread.start()
         try:
@@ -101,8 +103,11 @@ class LargeDelete(unittest.TestCase):
 
     def wait_middle(self, node):
         """The node's state file stays there."""
-        wait_for(f"{node.name} has flushed a part",
-                 lambda: node.faults.step_state_until(lambda: is_half_done(node.data + "/state")), seconds=SECONDS)
+        wait_for(
+            f"{node.name} has flushed a part",
+            lambda: node.faults.step_state_until(lambda: is_half_done(node.data + "/state")),
+            seconds=SECONDS,
+        )
 
     def kill_in_the_middle(self, nodes):
         for node in nodes:
@@ -137,6 +142,7 @@ class LargeDelete(unittest.TestCase):
                         return reads
                     reads += 1
                     node.faults.hold_state()  # one more flush
+
             # The leader last: once it has finished it appends further entries, and those wait for the delete.
             self.wait_middle(leader)
             reads = [*self.pool.map(read, followers), read(leader)]
@@ -188,11 +194,13 @@ class LargeDelete(unittest.TestCase):
         A backup waits for an entry that its node is applying.  So the stale one comes from a node that was killed
         in the middle, and restarts alone: it does not know that the entry is committed."""
         with self.cluster() as (cluster, leader, first, second):
+
             def take(node, consistency):
                 file = os.path.join(cluster.directory, consistency)
                 taken = backup(node, file, f"--{LONG}", f"--consistency={consistency}")
                 self.assertEqual(taken.returncode, 0, taken.stderr)
                 return file
+
             begin(leader)
             self.wait_middle(second)
             taking = self.pool.submit(take, second, "linearizable")
@@ -206,7 +214,7 @@ class LargeDelete(unittest.TestCase):
             wait_for("it answers", first.status, seconds=SECONDS)
             stale = take(first, "stale")
             with open(stale, "rb") as file:
-                self.assertIn(b"unfinished_changes", file.read(64 * 1024)) # the first block has `meta`
+                self.assertIn(b"unfinished_changes", file.read(64 * 1024))  # the first block has `meta`
             self.expect_restored(stale, KEYS)
             self.expect_restored(linearizable, 0)
 

@@ -1,6 +1,7 @@
 """Very many keys are deleted and reverted byte for byte: while other clients run, and across a crash.
 
 HOLDFAST_REVERT_KEYS: how many, of 2,000 bytes each (6,000; in check-long 100,000, and the default election timeout)."""
+
 import contextlib
 import hashlib
 import json
@@ -15,7 +16,7 @@ from support.cluster import DEFAULT_TIMEOUTS, HANG_S, PATIENT, Cluster, env_int,
 from support.commands import run
 
 KEYS = env_int("HOLDFAST_REVERT_KEYS", 6000)
-SECONDS = HANG_S + KEYS // 500 # the revert is one step
+SECONDS = HANG_S + KEYS // 500  # the revert is one step
 BATCH = 500
 
 
@@ -29,12 +30,16 @@ def value_of(i):
 
 def fill(db):
     for first in range(0, KEYS, BATCH):
-        revision = db.batch(holdfast.op.put(key_of(i), value_of(i)) for i in range(first, min(first + BATCH, KEYS))).revision
+        revision = db.batch(
+            holdfast.op.put(key_of(i), value_of(i)) for i in range(first, min(first + BATCH, KEYS))
+        ).revision
     return revision
 
 
 def is_half_done(node):
-    dump = subprocess.run(["mdb_dump", "-p", "-s", "meta", node.data + "/state"], capture_output=True, text=True, check=True)
+    dump = subprocess.run(
+        ["mdb_dump", "-p", "-s", "meta", node.data + "/state"], capture_output=True, text=True, check=True
+    )
     return "unfinished_changes" in dump.stdout
 
 
@@ -45,12 +50,17 @@ class LargeRevert(unittest.TestCase):
         self.assertEqual(len(items), KEYS)
         for i, item in enumerate(items):
             self.assertTrue((item.key, item.value) == (key_of(i), value_of(i)), item.key)
-        wait_for("the digests are equal", lambda: len({(node.status() or {}).get("digest", node.name)
-                                                        for node in cluster.nodes}) == 1, seconds=SECONDS)
+        wait_for(
+            "the digests are equal",
+            lambda: len({(node.status() or {}).get("digest", node.name) for node in cluster.nodes}) == 1,
+            seconds=SECONDS,
+        )
 
     def command(self, cluster, *words):
         began = time.monotonic()
-        done = run(*words, "--endpoints=" + ",".join(node.url for node in cluster.nodes), "--output=json", "--timeout=60s")
+        done = run(
+            *words, "--endpoints=" + ",".join(node.url for node in cluster.nodes), "--output=json", "--timeout=60s"
+        )
         self.assertEqual(done.returncode, 0, done.stderr)
         print(f"{words[0]} took {time.monotonic() - began:.2f} s")
         return json.loads(done.stdout)
@@ -77,7 +87,9 @@ class LargeRevert(unittest.TestCase):
 
             def others_write():
                 then = list(written)
-                wait_for("the others write", lambda: all(now > old + 1 for now, old in zip(written, then)), seconds=SECONDS)
+                wait_for(
+                    "the others write", lambda: all(now > old + 1 for now, old in zip(written, then)), seconds=SECONDS
+                )
 
             def follow():
                 while "last" not in copy:
@@ -86,6 +98,7 @@ class LargeRevert(unittest.TestCase):
                             copy[event.key] = event.value
                         else:
                             del copy[event.key]
+
             term = cluster.wait_leader().status()["term"]
             writers, watcher = [pool.submit(write, number) for number in range(2)], pool.submit(follow)
             stack.callback(watch.close)
@@ -109,22 +122,39 @@ class LargeRevert(unittest.TestCase):
             self.assertEqual(db.revert(prefix="many/", to=done["revision"] - 1).deleted, KEYS)
 
     def test_a_revert_larger_than_the_cache_and_the_history_survives_a_crash(self):
-        with ChaosCluster(3, "--write-buffer=8MiB", f"--history-size={KEYS * 700}", environment=PATIENT) as cluster, \
-                cluster.client(timeout=SECONDS) as db, ThreadPoolExecutor() as pool:
+        with (
+            ChaosCluster(3, "--write-buffer=8MiB", f"--history-size={KEYS * 700}", environment=PATIENT) as cluster,
+            cluster.client(timeout=SECONDS) as db,
+            ThreadPoolExecutor() as pool,
+        ):
             cluster.wait_ready()
             before = fill(db)
             db.delete_prefix("many/")
             slow = cluster.followers()[0]
-            wait_for("it has flushed the delete", lambda: (status := slow.status()) and status["revision"] > before and
-                     status["durable_index"] == status["applied_index"], seconds=SECONDS)
+            wait_for(
+                "it has flushed the delete",
+                lambda: (
+                    (status := slow.status())
+                    and status["revision"] > before
+                    and status["durable_index"] == status["applied_index"]
+                ),
+                seconds=SECONDS,
+            )
             slow.faults.hold_state()
             first = pool.submit(db.revert, prefix="many/", to=before, idempotency_key="undo")
-            wait_for("it has flushed a part", lambda: slow.faults.step_state_until(lambda: is_half_done(slow)), seconds=SECONDS)
+            wait_for(
+                "it has flushed a part",
+                lambda: slow.faults.step_state_until(lambda: is_half_done(slow)),
+                seconds=SECONDS,
+            )
             slow.kill()
             self.assertTrue(is_half_done(slow))
             done = first.result()
-            wait_for("the source is compacted",
-                     lambda: (cluster.wait_leader().status() or {}).get("compacted_revision", 0) > before, seconds=SECONDS)
+            wait_for(
+                "the source is compacted",
+                lambda: (cluster.wait_leader().status() or {}).get("compacted_revision", 0) > before,
+                seconds=SECONDS,
+            )
             slow.faults.release_state()
             slow.start()
             self.expect_restored(cluster)

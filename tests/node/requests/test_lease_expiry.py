@@ -7,15 +7,16 @@ A watch at each node notes when their keys are deleted. Each round is one fault.
 HOLDFAST_LEASE_ROUNDS: the number of faults (4).
 HOLDFAST_STRICT: pauses last up to 10 times the lease, and an end that is 1 s late is a failure.
 """
+
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import os
 import random
 import threading
 import time
 import unittest
-import http.client
 
 from support import ram_disk
 from support.chaos_cluster import ChaosCluster, seeded
@@ -71,12 +72,10 @@ class Holders:
 
     def margins(self, meanwhile):
         """For each lease, how long after its promised time it ended."""
-        with concurrent.futures.ThreadPoolExecutor(HOLDERS + 3) as pool, \
-                contextlib.ExitStack() as stack:
+        with concurrent.futures.ThreadPoolExecutor(HOLDERS + 3) as pool, contextlib.ExitStack() as stack:
             stack.callback(self.stopping.set)
             clients = [stack.enter_context(node.client()) for node in self.cluster.nodes]
-            watchers = [pool.submit(self.note_ends, stack.enter_context(db.watch("held/")))
-                        for db in clients]
+            watchers = [pool.submit(self.note_ends, stack.enter_context(db.watch("held/"))) for db in clients]
             holders = [pool.submit(self.hold, seeded(SEED, i)) for i in range(HOLDERS)]
             wait_for("leases are renewed", lambda: len(self.renewals) >= HOLDERS, progress=lambda: len(self.renewals))
             meanwhile()
@@ -90,8 +89,10 @@ class Holders:
         for key, margin in zip(self.promised, margins):
             if margin < 0:
                 print(f"{key} ended {-margin:.4f} s early")
-        print(f"{len(margins)} leases with {len(self.renewals)} renewals ended "
-              f"{min(margins):.4f} to {max(margins):.3f} s after their time")
+        print(
+            f"{len(margins)} leases with {len(self.renewals)} renewals ended "
+            f"{min(margins):.4f} to {max(margins):.3f} s after their time"
+        )
         return margins
 
 
@@ -163,8 +164,12 @@ class LeaseTimes(unittest.TestCase):
             db.put("works", "again")
             outages.append((begun, time.monotonic()))
 
-        with ChaosCluster(3, environment=DEFAULT_TIMEOUTS) as cluster, cluster.client() as db, \
-                concurrent.futures.ThreadPoolExecutor(1) as pool, db.watch("ttl/") as watch:
+        with (
+            ChaosCluster(3, environment=DEFAULT_TIMEOUTS) as cluster,
+            cluster.client() as db,
+            concurrent.futures.ThreadPoolExecutor(1) as pool,
+            db.watch("ttl/") as watch,
+        ):
             pool.submit(note_ends, watch)
             for second in range(30):
                 put(f"ttl/{second}")
@@ -173,8 +178,13 @@ class LeaseTimes(unittest.TestCase):
                     kill(cluster.nodes if second == 24 else [cluster.wait_leader()])
             wait_for("all keys expire", lambda: len(ended) == len(sent))
         lived = {key: ended[key] - sent[key] for key in sent}
-        led = [lived[key] - sum(end - begin for begin, end in outages if sent[key] < begin < ended[key]) for key in sent]
-        print(f"the keys lived {min(lived.values()):.1f} to {max(lived.values()):.1f} s, at most {max(led):.1f} s with a leader")
+        led = [
+            lived[key] - sum(end - begin for begin, end in outages if sent[key] < begin < ended[key]) for key in sent
+        ]
+        print(
+            f"the keys lived {min(lived.values()):.1f} to {max(lived.values()):.1f} s, at most {max(led):.1f} s with a"
+            " leader"
+        )
         self.assertGreaterEqual(min(lived.values()), 30)
         self.assertLessEqual(max(led), 36)
 

@@ -3,6 +3,7 @@ state holds, and both environments use their pages again.
 
 HOLDFAST_OVERWRITES: how many (160,000; 30 million in the long form).
 HOLDFAST_STEPS: how many samples of the file sizes (8; 10)."""
+
 import contextlib
 import json
 import os
@@ -12,7 +13,7 @@ import subprocess
 import threading
 import unittest
 
-from support.cluster import SEED, PATIENT, Cluster, env_int, main, wait_for
+from support.cluster import PATIENT, SEED, Cluster, env_int, main, wait_for
 
 OVERWRITES = env_int("HOLDFAST_OVERWRITES", 160_000)
 STEPS = env_int("HOLDFAST_STEPS", 8)
@@ -20,7 +21,7 @@ KEYS = 10000
 BATCH = 20
 WRITERS = 8
 LOG_KEEP = 2000
-FLAGS = (f"--log-keep={LOG_KEEP}", "--flush-interval=200ms", "--history-size=0") # it has bounds of its own
+FLAGS = (f"--log-keep={LOG_KEEP}", "--flush-interval=200ms", "--history-size=0")  # it has bounds of its own
 SLACK = 8 << 20  # pages that a flush and a compaction hold at any moment
 
 
@@ -33,8 +34,14 @@ class Overwriter(threading.Thread):
     def run(self):
         connection = self.node.connect()
         while not self.stopping.is_set():
-            operations = [{"type": "set", "key": f"k{self.random.randrange(KEYS):05d}",
-                           "value": "v" * self.random.randrange(50, 250)} for _ in range(BATCH)]
+            operations = [
+                {
+                    "type": "set",
+                    "key": f"k{self.random.randrange(KEYS):05d}",
+                    "value": "v" * self.random.randrange(50, 250),
+                }
+                for _ in range(BATCH)
+            ]
             response = connection.request("POST", "/batch", json.dumps({"operations": operations}))
             if response.status != 200:
                 self.problem = response
@@ -64,36 +71,49 @@ class Compaction(unittest.TestCase):
             def overwrite(count):
                 target = written() + count
                 wait_for(f"{count} more keys are written", lambda: written() >= target, progress=written)
+
             overwrite(LOG_KEEP * BATCH)
             wait_for("the log has its full length", lambda: leader.status()["log_first_index"] > 1)
             samples = []
             for _ in range(STEPS):
                 overwrite(OVERWRITES // STEPS)
                 samples.append(pages(cluster))
-                print(f"{written():9d} writes  log {samples[-1][0] / 2**20:6.1f} MiB  "
-                      f"state {samples[-1][1] / 2**20:6.1f} MiB")
+                print(
+                    f"{written():9d} writes  log {samples[-1][0] / 2**20:6.1f} MiB  "
+                    f"state {samples[-1][1] / 2**20:6.1f} MiB"
+                )
             for part, name in enumerate(("log", "state")):
-                early = max(sample[part] for sample in samples[STEPS // 4:STEPS // 2])
+                early = max(sample[part] for sample in samples[STEPS // 4 : STEPS // 2])
                 # The writers keep running: a leak would stay, the backlog of one slow flush does not.
-                wait_for(f"the {name} has levelled off",
-                         lambda part=part, early=early: pages(cluster)[part] <= 1.25 * early + SLACK)
+                wait_for(
+                    f"the {name} has levelled off",
+                    lambda part=part, early=early: pages(cluster)[part] <= 1.25 * early + SLACK,
+                )
             for writer in writers:
                 writer.stopping.set()
             for writer in writers:
                 writer.join()
                 self.assertIsNone(writer.problem)
             for node in cluster.nodes:
+
                 def trimmed(node=node):
                     status = node.status()
                     return status and status["log_last_index"] - status["log_first_index"] <= 2 * LOG_KEEP
+
                 wait_for(f"the log of {node.name} keeps little more than --log-keep", trimmed)
 
     def test_the_log_is_retained_until_a_small_disk_is_nearly_full(self):
         cluster = Cluster(1, "--flush-interval=200ms", environment=PATIENT)
         disk = os.path.dirname(cluster.nodes[0].data)
         os.mkdir(disk)
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m,mode=700", "none", disk],
-                          stderr=subprocess.DEVNULL, check=False).returncode != 0:
+        if (
+            subprocess.run(
+                ["mount", "-t", "tmpfs", "-o", "size=256m,mode=700", "none", disk],
+                stderr=subprocess.DEVNULL,
+                check=False,
+            ).returncode
+            != 0
+        ):
             cluster.close()
             self.skipTest("a small disk cannot be mounted: needs root")
         with cluster, contextlib.ExitStack() as cleanup:
@@ -104,7 +124,7 @@ class Compaction(unittest.TestCase):
             wait_for("the state is flushed", lambda: (s := node.status())["durable_index"] == s["log_last_index"])
             self.assertEqual(node.status()["log_first_index"], 1)
 
-            with open(os.path.join(disk, "other"), "wb") as other: # leaves the reserve of 16 MiB, and 2 more
+            with open(os.path.join(disk, "other"), "wb") as other:  # leaves the reserve of 16 MiB, and 2 more
                 os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - (18 << 20))
             wait_for("old entries are dropped", lambda: node.status()["log_first_index"] > 16)
             log = os.path.join(node.data, "log", "data.mdb")

@@ -2,6 +2,7 @@
 A backup needs no space on the node.
 
 HOLDFAST_DEFRAG_MB (16): the data that is deleted.  HOLDFAST_DEFRAG_KILLS (3): defragmentations that a kill -9 meets."""
+
 import contextlib
 import http.client
 import json
@@ -35,12 +36,15 @@ def size_of(path):
 
 
 def with_secret(path):
-    return sorted(name for name, has_it in of_each_file(path, lambda file: SECRET in file.read_bytes()).items() if has_it)
+    return sorted(
+        name for name, has_it in of_each_file(path, lambda file: SECRET in file.read_bytes()).items() if has_it
+    )
 
 
 def wait_flushed(node):
-    wait_for(f"{node.name} flushes", lambda: (status := node.status()) and
-             status["durable_index"] == status["applied_index"])
+    wait_for(
+        f"{node.name} flushes", lambda: (status := node.status()) and status["durable_index"] == status["applied_index"]
+    )
 
 
 def fill(db, prefix, mb):
@@ -50,20 +54,23 @@ def fill(db, prefix, mb):
 
 def leave_free(node, size):
     """Fills the rest of the node's disk with a file."""
+
     def is_settled():
         disk = os.statvfs(node.data)
         allocated = sum(of_each_file(node.data, lambda file: 512 * file.stat().st_blocks).values())
         return (disk.f_blocks - disk.f_bfree) * disk.f_frsize <= allocated + MIB // 4
+
     wait_for("the node has closed the files that it has removed", is_settled)
 
     def is_filled():
-        with open(node.data + "/filler", "ab") as filler, contextlib.suppress(OSError): # the node allocates too
+        with open(node.data + "/filler", "ab") as filler, contextlib.suppress(OSError):  # the node allocates too
             disk = os.statvfs(node.data)
             wanted = 512 * os.fstat(filler.fileno()).st_blocks + disk.f_bavail * disk.f_frsize - size
             filler.truncate(wanted)
             os.posix_fallocate(filler.fileno(), 0, wanted)
             return True
         return False
+
     wait_for("the disk is filled", is_filled)
 
 
@@ -81,7 +88,7 @@ class Defrag(unittest.TestCase):
     def test_secrets_leave_the_backups_and_then_the_files_which_shrink_under_load(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster, cluster.client() as db:
             cluster.wait_ready()
-            for i, copies in enumerate(3 * [1, 20, 200, 400, 9000]): # within a page, in one page, and in many
+            for i, copies in enumerate(3 * [1, 20, 200, 400, 9000]):  # within a page, in one page, and in many
                 for kind in "deleted", "replaced":
                     db.put(f"{i}/{kind}", SECRET * copies)
                 db.put(f"{i}/kept", b"k" * 12 * copies)
@@ -117,8 +124,9 @@ class Defrag(unittest.TestCase):
                 self.assertEqual(run("doctor", *node.flags()[::4]).returncode, 0)
             cluster.start().wait_ready()
             load.verify(self)
-            self.assertEqual([item for item in db.list() if item.key[0].isdigit()],
-                             [item for item in kept if item.key[0].isdigit()])
+            self.assertEqual(
+                [item for item in db.list() if item.key[0].isdigit()], [item for item in kept if item.key[0].isdigit()]
+            )
 
             # A member that is down is reported, and catches up from logs that no longer have its entries.
             down = cluster.nodes[2]
@@ -143,7 +151,7 @@ class Defrag(unittest.TestCase):
                     load.wait_progress(5)
                     with contextlib.closing(node.connect()) as connection:
                         connection.http.request("POST", "/defrag")
-                        time.sleep(random.uniform(0, took)) # any moment will do
+                        time.sleep(random.uniform(0, took))  # any moment will do
                         node.kill()
                     cluster.start().wait_ready()
             load.verify(self)
@@ -166,6 +174,7 @@ class Defrag(unittest.TestCase):
                 revision = node.put("other", b"").json()["revision"]
                 self.assertEqual(ask(node, "POST", "/v3/kv/compaction", {"revision": revision}).status, 200)
                 return SECRET not in self.saved(node)
+
             wait_for("backups no longer have it", is_gone, every=0.6)
 
     @contextlib.contextmanager
@@ -196,7 +205,9 @@ class Defrag(unittest.TestCase):
             leave_free(node, 6 * MIB)
             refused = node.request("POST", "/defrag")
             self.assertEqual(refused.code(), "no_space")
-            self.assertRegex(refused.json()["error"]["message"], r"no space for a copy of its data, which takes 1\d.\d MiB")
+            self.assertRegex(
+                refused.json()["error"]["message"], r"no space for a copy of its data, which takes 1\d.\d MiB"
+            )
             self.assertFalse(os.path.exists(node.data + "/snapshot.incoming"))
             os.remove(node.data + "/filler")
             wait_for("writes work again", lambda: node.put("again", b"1").status == 200)
@@ -218,6 +229,7 @@ class Defrag(unittest.TestCase):
                         with open(node.data + "/filler", "ab", buffering=0) as filler, contextlib.suppress(OSError):
                             filler.write(bytes(32 * MIB))
                         return "ended a backup" in node.log()
+
                     wait_for("it is cancelled on a full disk", is_cancelled)
                     self.assertRaises((http.client.IncompleteRead, ConnectionError), response.read)
 
@@ -228,7 +240,7 @@ class Defrag(unittest.TestCase):
                 stalled.http.request("GET", "/snapshot")
                 response = stalled.http.getresponse()
                 self.assertEqual(response.status, 200)
-                for i in range(1600): # four times the size of the disk
+                for i in range(1600):  # four times the size of the disk
                     written = node.put(f"data/{i % 80}", bytes(250_000), "?timeout=30s")
                     if "ended a backup" in node.log() or "download was interrupted" in node.log():
                         break

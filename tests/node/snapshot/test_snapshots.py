@@ -4,6 +4,7 @@ sender or the receiver is killed during the transfer.
 HOLDFAST_MISSED: writes that it misses (20,000; 1,000,000 in the long form).
 HOLDFAST_ROUNDS_SNAPSHOT: kills at random moments of a transfer (5; 50).
 HOLDFAST_STRICT: the leader's p99 must stay below three times its usual while a follower fetches."""
+
 import http.client
 import json
 import random
@@ -45,8 +46,12 @@ class Client(threading.Thread):
                         continue
                     connection = leader.connect()
                 began = time.monotonic()
-                response = connection.request("PUT", f"/kv/load/{self.name_of_client}/{i % 500}",
-                                            b"x" * 200, {"Content-Type": "application/octet-stream"})
+                response = connection.request(
+                    "PUT",
+                    f"/kv/load/{self.name_of_client}/{i % 500}",
+                    b"x" * 200,
+                    {"Content-Type": "application/octet-stream"},
+                )
                 if response.status == 200:
                     self.took.append((began, time.monotonic() - began))
                 elif response.outcome() is None:
@@ -91,8 +96,10 @@ def write_keys(node, first, count, batch=BATCH, round_number=0):
     def worker(begin, end):
         connection = node.connect()
         for i in range(begin, end, batch):
-            operations = [{"type": "set", "key": f"w{k:08d}", "value": value_of(k, round_number)}
-                          for k in range(i, min(i + batch, end))]
+            operations = [
+                {"type": "set", "key": f"w{k:08d}", "value": value_of(k, round_number)}
+                for k in range(i, min(i + batch, end))
+            ]
             response = connection.request("POST", "/batch", json.dumps({"operations": operations}))
             if response.status != 200:
                 problems.append(response)
@@ -100,8 +107,10 @@ def write_keys(node, first, count, batch=BATCH, round_number=0):
         connection.close()
 
     share = -(-count // 8)
-    workers = [threading.Thread(target=worker, args=(b, min(b + share, first + count)))
-               for b in range(first, first + count, share)]
+    workers = [
+        threading.Thread(target=worker, args=(b, min(b + share, first + count)))
+        for b in range(first, first + count, share)
+    ]
     for thread in workers:
         thread.start()
     for thread in workers:
@@ -150,24 +159,29 @@ class Snapshots(unittest.TestCase):
             missed_from = leader.status()["log_last_index"]
             # one write in ten holds ten keys: as many entries, and a state worth fetching
             self.assertEqual(write_keys(leader, 0, MISSED, batch=1 if MISSED <= 20000 else 10), [])
-            wait_for("the log no longer holds what it missed",
-                     lambda: compacted_beyond(leader, missed_from))
+            wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
             with Clients(cluster) as clients:
                 begun = time.monotonic()
                 time.sleep(3 if STRICT else 1)
                 usual, n = clients.p99_ms(begun + 0.5, time.monotonic())
                 since = time.monotonic()
                 lagging.start()
-                wait_for("it has installed a snapshot", lambda: fetched(lagging), every=0.05,
-                         progress=CatchUpProgress(cluster))
+                wait_for(
+                    "it has installed a snapshot",
+                    lambda: fetched(lagging),
+                    every=0.05,
+                    progress=CatchUpProgress(cluster),
+                )
                 until = time.monotonic()
                 during, m = clients.p99_ms(since, until)
             took = snapshots(lagging)
             mib = took["bytes_in"] / 2**20
             seconds = max(took["install_ms_total"], 1) / 1000
-            print(f"{MISSED} writes missed: {mib:.1f} MiB fetched and installed in {seconds:.2f} s "
-                  f"({mib / seconds:.1f} MiB/s); p99 of the leader's writes {usual:.1f} ms before "
-                  f"({n} writes), {during:.1f} ms meanwhile ({m} writes)")
+            print(
+                f"{MISSED} writes missed: {mib:.1f} MiB fetched and installed in {seconds:.2f} s "
+                f"({mib / seconds:.1f} MiB/s); p99 of the leader's writes {usual:.1f} ms before "
+                f"({n} writes), {during:.1f} ms meanwhile ({m} writes)"
+            )
             for client in clients.clients:
                 self.assertEqual(client.problems[:3], [])
             self.assertGreaterEqual(snapshots(leader)["sent"], 1)
@@ -188,22 +202,26 @@ class Snapshots(unittest.TestCase):
                 lagging.kill()
                 missed_from = leader.status()["log_last_index"]
                 self.assertEqual(write_keys(leader, 0, again, batch=1, round_number=round_number), [])
-                wait_for("the log no longer holds what it missed",
-                         lambda: compacted_beyond(leader, missed_from))
+                wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
                 lagging.start()
-                wait_for("it fetches", lambda: (lagging.status() or {}).get("snapshot_fetch")
-                         or fetched(lagging), every=0.02)
+                wait_for(
+                    "it fetches", lambda: (lagging.status() or {}).get("snapshot_fetch") or fetched(lagging), every=0.02
+                )
                 # a transfer takes about two seconds at this rate; verifying and installing belong to it
                 time.sleep(random.uniform(0, 3))
                 interrupted += not fetched(lagging)
                 victim = random.choice((lagging, leader))
                 victim.kill()
                 victim.start()
-                wait_for(f"round {round_number}: it is up to date again",
-                         lambda: (lagging.status() or {}).get("applied_index", 0) >= missed_from + again)
+                wait_for(
+                    f"round {round_number}: it is up to date again",
+                    lambda: (lagging.status() or {}).get("applied_index", 0) >= missed_from + again,
+                )
                 resumed += snapshots(lagging)["resumed"]
-                print(f"round {round_number}: {'sender' if victim is leader else 'receiver'} killed; "
-                      f"resumed so far {resumed}")
+                print(
+                    f"round {round_number}: {'sender' if victim is leader else 'receiver'} killed; "
+                    f"resumed so far {resumed}"
+                )
             print(f"{ROUNDS} kills, {interrupted} in the middle of a transfer, {resumed} resumed")
             content = self.assert_same_content(cluster)
             self.assertEqual(len(content), total)
@@ -221,8 +239,7 @@ class Snapshots(unittest.TestCase):
             lagging.kill()
             missed_from = leader.status()["log_last_index"]
             self.assertEqual(write_keys(leader, 0, 100000), [])
-            wait_for("the log no longer holds what it missed",
-                     lambda: compacted_beyond(leader, missed_from))
+            wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
             lagging.start()
             wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, every=0.02)
             lagging.kill()

@@ -1,5 +1,6 @@
 """A node on a file system that needs new blocks to overwrite old ones: btrfs, and XFS after a copy with reflinks.
 Needs root.  test_fill.py has whole clusters."""
+
 import contextlib
 import itertools
 import os
@@ -29,7 +30,10 @@ class CopyOnWrite(unittest.TestCase):
             yield
 
     def wait_flushed(self):
-        wait_for("all is in the state", lambda: (status := self.node.status()) and status["durable_index"] == status["log_last_index"])
+        wait_for(
+            "all is in the state",
+            lambda: (status := self.node.status()) and status["durable_index"] == status["log_last_index"],
+        )
 
     def fill(self, prefix):
         """Returns the bytes that fit."""
@@ -60,8 +64,8 @@ class CopyOnWrite(unittest.TestCase):
             self.expect_refill(first)
 
     def test_btrfs_keeps_few_blocks_that_belong_to_no_file(self):
-        """btrfs frees the blocks of one fallocate call only together.  The store allocates 1 MiB at a time, so each of the
-        two data files can keep at most that much."""
+        """btrfs frees the blocks of one fallocate call only together.  The store allocates 1 MiB at a time, so each of
+        the two data files can keep at most that much."""
         with self.node_on("btrfs"):
             for number in range(3):
                 self.assertEqual(self.node.put(f"key{number}", "value").status, 200)
@@ -136,7 +140,9 @@ class CopyOnWrite(unittest.TestCase):
             first = self.fill("first")
             self.assertEqual(self.node.stop(), 0)
             self.disk.take_snapshot()
-            self.disk.take_space(leave_bytes=8 * MIB) # the first copy may pin all of the reserve: there is no ballast yet
+            self.disk.take_space(
+                leave_bytes=8 * MIB
+            )  # the first copy may pin all of the reserve: there is no ballast yet
             self.node.start().cluster.wait_leader()
             self.delete("first")
             self.wait_flushed()

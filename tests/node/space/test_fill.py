@@ -1,11 +1,12 @@
 """Fills and empties a cluster on small file systems of different sizes, with every kind of write.
 
 The writes come in bursts from hundreds of connections, while another program takes and releases the disks' space,
-snapshots of the file systems come and go, and nodes are killed.  No node may exit unless its file system fails a flush, the
-digests must agree, a refused write must leave nothing behind, and the space must be usable again.
+snapshots of the file systems come and go, and nodes are killed.  No node may exit unless its file system fails a flush,
+the digests must agree, a refused write must leave nothing behind, and the space must be usable again.
 
 HOLDFAST_FILL_SECONDS: how long to continue after the first two rounds (0).
 HOLDFAST_FILL_DISKS: the file systems to draw from, as far as they can be mounted (tmpfs,ext4,xfs,btrfs)."""
+
 import base64
 import collections
 import contextlib
@@ -30,7 +31,8 @@ KINDS = os.environ.get("HOLDFAST_FILL_DISKS", ",".join(Disk.KINDS)).split(",")
 ROUNDS_PER_CLUSTER = 6
 CONNECTIONS = 200
 BURSTS_MAX = 1000
-# btrfs frees the pages of one flush only together, so about 40 KiB of each flush stay allocated although no file holds them.
+# btrfs frees the pages of one flush only together, so about 40 KiB of each flush stay allocated although no file holds
+# them.
 # A slow machine flushes more often.  The test excuses the loss that it measures, up to that of 128 flushes.
 BTRFS_LOSS_MAX = 128 * (40 << 10)
 KEY_SIZES = (0, 0, 0, 440, 450, 2050, 8100)
@@ -45,6 +47,7 @@ def encoded(text):
 
 class Writes:
     """Draws the writes of one round.  Those that are checked use a name of their own."""
+
     numbers = itertools.count(1)
 
     def __init__(self, lease, revision):
@@ -70,14 +73,28 @@ class Writes:
     def draw_batch(self):
         key, value = self.key(), self.value()
         keys = [f"{key}{i}" for i in range(min(1000, 1 + 300_000 // (len(key) + len(value))))]
-        return Write("POST", "/batch", {"operations": [{"type": "set", "key": key, "value": value} for key in keys]},
-                     "/kv/" + random.choice((keys[0], keys[-1])))
+        return Write(
+            "POST",
+            "/batch",
+            {"operations": [{"type": "set", "key": key, "value": value} for key in keys]},
+            "/kv/" + random.choice((keys[0], keys[-1])),
+        )
 
     def draw_transaction(self):
         key = self.key()
-        return Write("POST", "/txn", {"if": [{"key": key, "exists": False}], "then": [
-            {"type": "delete_prefix", "prefix": "fill/hot/1"}, {"type": "add", "key": key, "by": 1},
-            {"type": "get", "key": "fill/large"}]}, "/kv/" + key)
+        return Write(
+            "POST",
+            "/txn",
+            {
+                "if": [{"key": key, "exists": False}],
+                "then": [
+                    {"type": "delete_prefix", "prefix": "fill/hot/1"},
+                    {"type": "add", "key": key, "by": 1},
+                    {"type": "get", "key": "fill/large"},
+                ],
+            },
+            "/kv/" + key,
+        )
 
     def draw_overwrite(self):
         return Write("PUT", f"/kv/fill/hot/{random.randrange(40)}", {"value": self.value()})
@@ -101,7 +118,11 @@ class Writes:
         return Write("POST", f"/locks/fill/lock{next(self.numbers)}?ttl=2s", None)
 
     def draw_role(self):
-        return Write("PUT", f"/auth/roles/r{random.randrange(20)}", {"permissions": [{"key": self.key()[:400], "access": "read"}]})
+        return Write(
+            "PUT",
+            f"/auth/roles/r{random.randrange(20)}",
+            {"permissions": [{"key": self.key()[:400], "access": "read"}]},
+        )
 
 
 def send(node, write, headers):
@@ -141,11 +162,16 @@ class Fill(unittest.TestCase):
 
     def describe_failure(self, problem, *_):
         for node in self.cluster.nodes if problem else ():
-            print(node.name, node.status(), self.disks[node].free_bytes(),
-                  subprocess.getoutput(f"cd {node.data} && du -sk * */ballast */data.mdb -l | xargs"))
+            print(
+                node.name,
+                node.status(),
+                self.disks[node].free_bytes(),
+                subprocess.getoutput(f"cd {node.data} && du -sk * */ballast */data.mdb -l | xargs"),
+            )
 
     def must(self, method, path, body=None):
         """Asks the leader until the answer is final.  A node that has no space does not serve."""
+
         def final():
             self.expect_running()
             with contextlib.suppress(OSError, http.client.HTTPException):
@@ -153,10 +179,13 @@ class Fill(unittest.TestCase):
                 response = leader and leader.request(method, path, body and json.dumps(body))
                 if response and response.status not in (429, 503, 504):
                     return response
-                self.assertFalse(response and method == "DELETE" and response.code() == "no_space" and not self.pinned, response)
+                self.assertFalse(
+                    response and method == "DELETE" and response.code() == "no_space" and not self.pinned, response
+                )
             if time.monotonic() > began + 2:
                 self.return_pinned_space()
             return None
+
         began = time.monotonic()
         return wait_for(f"{method} {path[:50]} is answered", final)
 
@@ -164,7 +193,11 @@ class Fill(unittest.TestCase):
         """Only if no majority can release its reserves.  A node that has fallen behind has used up its own."""
         statuses = {node: node.status() for node in self.cluster.nodes}
         commit = max(status["commit_index"] if status else 0 for status in statuses.values())
-        able = [node for node, status in statuses.items() if node not in self.pinned and (not status or status["applied_index"] >= commit)]
+        able = [
+            node
+            for node, status in statuses.items()
+            if node not in self.pinned and (not status or status["applied_index"] >= commit)
+        ]
         for node in list(self.pinned) if len(able) < 2 else ():
             self.free_disk(node)
             self.counts["pinned reserves returned"] += 1
@@ -208,9 +241,15 @@ class Fill(unittest.TestCase):
     def burst(self, writes):
         """True if most of the space is gone."""
         drawn = [writes.draw() for _ in range(CONNECTIONS)]
-        futures = [self.pool.submit(send, random.choice(self.cluster.nodes), write,
-                                    {"Idempotency-Key": f"k{next(Writes.numbers)}"} if random.random() < 0.3 else {})
-                   for write in drawn]
+        futures = [
+            self.pool.submit(
+                send,
+                random.choice(self.cluster.nodes),
+                write,
+                {"Idempotency-Key": f"k{next(Writes.numbers)}"} if random.random() < 0.3 else {},
+            )
+            for write in drawn
+        ]
         fault = random.choice((self.take_space, self.take_space, self.release_space, self.restart))
         for node in random.sample(self.cluster.nodes, random.choice((0, 1, 1, 3))):
             fault(node)
@@ -221,8 +260,11 @@ class Fill(unittest.TestCase):
         self.counts.update(outcomes)
         for write, outcome in zip(drawn, outcomes):
             if write.probe and outcome != "unknown":
-                self.assertEqual(self.must("HEAD", write.probe).status, 200 if outcome == "applied" else 404,
-                                 f"{write.path[:50]} was {outcome}")
+                self.assertEqual(
+                    self.must("HEAD", write.probe).status,
+                    200 if outcome == "applied" else 404,
+                    f"{write.path[:50]} was {outcome}",
+                )
         return outcomes.count("no_space") > CONNECTIONS // 10
 
     def fill(self, writes):
@@ -233,17 +275,19 @@ class Fill(unittest.TestCase):
         revision = self.must("PUT", "/kv/fill/hot/1", {"value": "v" * 500_000}).json()["revision"]
         lease = self.must("POST", "/leases", {"ttl": "1h"}).json()["lease"]
         self.fill(Writes(lease, revision))
-        for part in random.sample(range(16), 8): # scatters the free pages
+        for part in random.sample(range(16), 8):  # scatters the free pages
             self.assertEqual(self.must("DELETE", f"/kv?prefix=fill/{part:x}/").status, 200)
         self.fill(Writes(lease, revision))
         for node in self.cluster.nodes:
             self.take_space(node)
-        self.assertIn(self.must("DELETE", f"/leases/{lease}").status, (200, 404)) # 404: a retry
+        self.assertIn(self.must("DELETE", f"/leases/{lease}").status, (200, 404))  # 404: a retry
         self.empty()
 
     def empty(self):
-        """Afterwards all nodes have caught up, and agree.  The history, which holds the deleted values, is not shortened
-        for a minority.  So if a node keeps reporting that the snapshot does not fit, this compacts, as doctor advises."""
+        """Afterwards all nodes have caught up, and agree.  The history, which holds the deleted values, is not
+        shortened for a minority.  So if a node keeps reporting that the snapshot does not fit, this compacts, as doctor
+        advises.
+        """
         self.assertEqual(self.must("DELETE", "/kv?prefix=fill/").status, 200)
         for node in self.cluster.nodes:
             self.free_disk(node)
@@ -253,19 +297,22 @@ class Fill(unittest.TestCase):
             time.sleep(0.1)
             statuses = [node.status() for node in self.cluster.nodes]
             if time.monotonic() > began + 8 and any(
-                    status and "largest_snapshot_bytes" in status["space"] for status in statuses):
+                status and "largest_snapshot_bytes" in status["space"] for status in statuses
+            ):
                 self.must("POST", "/compact", {"to": "now"})
                 self.counts["compactions for a minority"] += 1
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
+
         began = time.monotonic()
         statuses = wait_for("all nodes have applied the same entries", at_one_index)
         self.assertEqual(len({status["digest"] for status in statuses}), 1, statuses)
         self.pinned.clear()
 
     def capacity(self):
-        """The bytes of values that fit, and the bytes that the file system has lost on the disk that limits the cluster."""
+        """The bytes of values that fit, and the bytes that the file system has lost on the disk that limits the
+        cluster."""
         value, stored, refusals = b"v" * 100_000, 0, 0
-        while refusals <= 20: # at least two seconds, so stored results and leases have expired
+        while refusals <= 20:  # at least two seconds, so stored results and leases have expired
             self.expect_running()
             with contextlib.suppress(OSError, http.client.HTTPException):
                 response = self.cluster.wait_leader().put(f"fill/capacity/{stored}", value)
@@ -279,18 +326,22 @@ class Fill(unittest.TestCase):
         return stored * len(value), lost_bytes
 
     def limiting_node(self):
-        """A write needs space on two of the three nodes, so the median decides.  The fullest node may lack some of the data."""
+        """A write needs space on two of the three nodes, so the median decides.  The fullest node may lack some of the
+        data."""
+
         def all_statuses():
             self.expect_running()
             statuses = {node: node.status() for node in self.cluster.nodes}
             return all(statuses.values()) and statuses
+
         statuses = wait_for("all nodes answer", all_statuses)
         space = {node: status["space"] for node, status in statuses.items()}
         return sorted(space, key=lambda node: (space[node]["data_bytes"], space[node]["free_bytes"]))[1]
 
     def run_cluster(self, end):
-        self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", "--timeout=20s",
-                               environment=STABLE_LEADER)
+        self.cluster = Cluster(
+            3, "--idempotency-window=1s", "--scrub-interval=2s", "--timeout=20s", environment=STABLE_LEADER
+        )
         with contextlib.ExitStack() as stack:
             stack.push(self.cluster)
             self.mount_disks(stack)
@@ -302,7 +353,10 @@ class Fill(unittest.TestCase):
                 self.round()
                 self.round()
                 capacity, lost = self.capacity()
-                print(f"round {number}: {capacity / first:.0%} of {first} bytes fit, {lost} lost; {dict(self.counts)}", flush=True)
+                print(
+                    f"round {number}: {capacity / first:.0%} of {first} bytes fit, {lost} lost; {dict(self.counts)}",
+                    flush=True,
+                )
                 self.assertGreaterEqual(capacity + min(lost, BTRFS_LOSS_MAX), 0.9 * first)
                 if time.monotonic() > end:
                     break

@@ -1,5 +1,6 @@
 """A refused write says that deletes still work.  So every way to delete must work at the quota and on full disks,
 whatever number of idempotency keys is stored."""
+
 import base64
 import contextlib
 import itertools
@@ -92,56 +93,80 @@ class FullStore(unittest.TestCase):
         def finish_job(prefix, _):
             claim = {"type": "pop", "prefix": prefix, "to": "running/" + prefix, "ttl": "1h", "value": "worker"}
             job = expect_status(self.post("/batch", {"operations": [claim]}, headers()), 200)["results"][0]
-            return self.post("/txn", {"if": [{"key": job["claim"], "revision": job["claim_revision"]}],
-                                      "then": deletes([job["key"], job["claim"]])}, headers())
+            return self.post(
+                "/txn",
+                {
+                    "if": [{"key": job["claim"], "revision": job["claim_revision"]}],
+                    "then": deletes([job["key"], job["claim"]]),
+                },
+                headers(),
+            )
 
         def batch(*operations):
             return self.post("/batch", {"operations": operations}, headers())
 
-        self.expect_all_delete({
-            "a claimed job": finish_job,  # first, before other deletes have made space for the claim
-            "one key": lambda _, keys: self.delete(f"/kv/{keys[0]}", headers()),
-            "a prefix": lambda prefix, _: self.delete(f"/kv?prefix={prefix}", headers()),
-            "a batch": lambda _, keys: batch(*deletes(keys)),
-            "a long batch": lambda _, keys: batch(*deletes(keys + ["absent"] * LONG_BATCH)),
-            "a get and a delete": lambda _, keys: batch({"type": "get", "key": keys[0]}, *deletes(keys)),
-            "a pop": lambda prefix, _: batch({"type": "pop", "prefix": prefix}),
-            "a transaction whose other branch puts": lambda _, keys: self.post("/txn", {
-                "if": [{"key": keys[0], "exists": True}], "then": deletes(keys),
-                "else": [{"type": "set", "key": keys[0], "value": "v" * 500_000}]}, headers()),
-        })
+        self.expect_all_delete(
+            {
+                "a claimed job": finish_job,  # first, before other deletes have made space for the claim
+                "one key": lambda _, keys: self.delete(f"/kv/{keys[0]}", headers()),
+                "a prefix": lambda prefix, _: self.delete(f"/kv?prefix={prefix}", headers()),
+                "a batch": lambda _, keys: batch(*deletes(keys)),
+                "a long batch": lambda _, keys: batch(*deletes(keys + ["absent"] * LONG_BATCH)),
+                "a get and a delete": lambda _, keys: batch({"type": "get", "key": keys[0]}, *deletes(keys)),
+                "a pop": lambda prefix, _: batch({"type": "pop", "prefix": prefix}),
+                "a transaction whose other branch puts": lambda _, keys: self.post(
+                    "/txn",
+                    {
+                        "if": [{"key": keys[0], "exists": True}],
+                        "then": deletes(keys),
+                        "else": [{"type": "set", "key": keys[0], "value": "v" * 500_000}],
+                    },
+                    headers(),
+                ),
+            }
+        )
         self.expect_revoked(lambda lease: self.delete(f"/leases/{lease:016x}", headers()))
 
     def expect_etcd_deletes(self):
         def whole(prefix):
             return {"key": encoded(prefix), "range_end": encoded(prefix + "~"), "prev_kv": True}
 
-        self.expect_all_delete({
-            "DeleteRange": lambda prefix, _: self.post("/v3/kv/deleterange", whole(prefix)),
-            "Txn": lambda prefix, keys: self.post("/v3/kv/txn", {
-                "compare": [{"key": encoded(keys[0]), "target": "VERSION", "result": "GREATER", "version": 0}],
-                "success": [{"request_delete_range": whole(prefix)}],
-                "failure": [{"request_put": {"key": encoded(keys[0]), "value": encoded("v" * 500_000)}}]}),
-        })
+        self.expect_all_delete(
+            {
+                "DeleteRange": lambda prefix, _: self.post("/v3/kv/deleterange", whole(prefix)),
+                "Txn": lambda prefix, keys: self.post(
+                    "/v3/kv/txn",
+                    {
+                        "compare": [{"key": encoded(keys[0]), "target": "VERSION", "result": "GREATER", "version": 0}],
+                        "success": [{"request_delete_range": whole(prefix)}],
+                        "failure": [{"request_put": {"key": encoded(keys[0]), "value": encoded("v" * 500_000)}}],
+                    },
+                ),
+            }
+        )
         self.expect_revoked(lambda lease: self.post("/v3/lease/revoke", {"ID": lease}))
 
     def expect_client_deletes(self):
         """The command line uses the C library.  Both libraries make up their own idempotency keys."""
+
         def command_line_batch(keys):
             self.command("batch", input=json.dumps({"operations": deletes(keys)}))
 
-        self.expect_all_delete({
-            "Python, one key": lambda _, keys: self.db.delete(keys[0]),
-            "Python, a prefix": lambda prefix, _: self.db.delete_prefix(prefix),
-            "Python, a batch": lambda _, keys: self.db.batch(deletes(keys)),
-            "Python, a long batch": lambda _, keys: self.db.batch(deletes(keys + ["absent"] * 2 * LONG_BATCH)),
-            "Python, a claimed job": lambda prefix, _: self.db.delete(
-                self.db.pop(prefix, to="running/" + prefix, ttl=3600).key),
-            "command line, one key": lambda _, keys: self.command("delete", keys[0]),
-            "command line, a prefix": lambda prefix, _: self.command("delete", f"--prefix={prefix}"),
-            "command line, a batch": lambda _, keys: command_line_batch(keys),
-            "command line, a long batch": lambda _, keys: command_line_batch(keys + ["absent"] * 2 * LONG_BATCH),
-        })
+        self.expect_all_delete(
+            {
+                "Python, one key": lambda _, keys: self.db.delete(keys[0]),
+                "Python, a prefix": lambda prefix, _: self.db.delete_prefix(prefix),
+                "Python, a batch": lambda _, keys: self.db.batch(deletes(keys)),
+                "Python, a long batch": lambda _, keys: self.db.batch(deletes(keys + ["absent"] * 2 * LONG_BATCH)),
+                "Python, a claimed job": lambda prefix, _: self.db.delete(
+                    self.db.pop(prefix, to="running/" + prefix, ttl=3600).key
+                ),
+                "command line, one key": lambda _, keys: self.command("delete", keys[0]),
+                "command line, a prefix": lambda prefix, _: self.command("delete", f"--prefix={prefix}"),
+                "command line, a batch": lambda _, keys: command_line_batch(keys),
+                "command line, a long batch": lambda _, keys: command_line_batch(keys + ["absent"] * 2 * LONG_BATCH),
+            }
+        )
         self.expect_revoked(lambda lease: self.command("lease", "revoke", f"{lease:016x}"))
         self.assertFalse(self.db.delete("absent"))
 
@@ -177,8 +202,11 @@ class FullStore(unittest.TestCase):
             self.expect_every_way_deletes(with_own_keys=False)
 
             self.db.delete_prefix("filler/")
-            wait_for("a put with an idempotency key fits again",
-                     lambda: self.node.request("PUT", "/kv/again?raw", b"1", new_key()).status == 200, every=0.1)
+            wait_for(
+                "a put with an idempotency key fits again",
+                lambda: self.node.request("PUT", "/kv/again?raw", b"1", new_key()).status == 200,
+                every=0.1,
+            )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
 """The quota, how refusals and warnings name their cause, and writes that store more than their request carries."""
+
 import contextlib
 import json
 import pathlib
@@ -77,8 +78,10 @@ class Quota(Configured):
         self.wait_space(data_bytes=0, quota_bytes=QUOTA)
 
     def wait_space(self, **figures):
-        wait_for(f"all nodes report {figures}",
-                 lambda: all(figures.items() <= node.status()["space"].items() for node in self.cluster.nodes))
+        wait_for(
+            f"all nodes report {figures}",
+            lambda: all(figures.items() <= node.status()["space"].items() for node in self.cluster.nodes),
+        )
 
     def fill(self, keys=10):
         return [expect_status(put(self.leader, f"q/{i}", QUOTA // 10), 200) for i in range(keys)][-1]["revision"]
@@ -104,8 +107,12 @@ class Quota(Configured):
             self.db.delete("q/last")
             expect_status(put(node, "q/next", QUOTA // 10), 200)
             self.db.delete("q/next")
-            wait_for("the log says that it has ended", lambda node=node:
-                     node.log().count("the quota is no longer used up") == node.log().count("the quota is used up") > 0)
+            wait_for(
+                "the log says that it has ended",
+                lambda node=node: (
+                    node.log().count("the quota is no longer used up") == node.log().count("the quota is used up") > 0
+                ),
+            )
 
     def test_a_refused_batch_leaves_nothing_and_may_use_what_it_deletes(self):
         self.fill(9)
@@ -121,10 +128,16 @@ class Quota(Configured):
         self.configure(f"quota = {QUOTA * 2}", self.leader)
         expect_status(put(self.follower, "q/more", 1000), 200)
         self.wait_space(quota_bytes=QUOTA * 2)
-        wait_for("the follower warns", lambda: "--quota differs" in self.follower.log().rpartition("no longer differs")[2])
-        expect_status(self.leader.request("POST", "/cluster/leader", json.dumps({"to": self.follower.status()["id"]})), 200)
+        wait_for(
+            "the follower warns", lambda: "--quota differs" in self.follower.log().rpartition("no longer differs")[2]
+        )
+        expect_status(
+            self.leader.request("POST", "/cluster/leader", json.dumps({"to": self.follower.status()["id"]})), 200
+        )
         self.wait_space(quota_bytes=QUOTA // 2)
-        wait_for("the warning ends", lambda: "no longer differs" in self.follower.log().rpartition("--quota differs")[2])
+        wait_for(
+            "the warning ends", lambda: "no longer differs" in self.follower.log().rpartition("--quota differs")[2]
+        )
         self.assert_refused(put(self.leader, "q/more", 1001), QUOTA // 2)
         expect_status(put(self.leader, "q/more", 999), 200)
 
@@ -165,15 +178,22 @@ class Quota(Configured):
         expect_status(node.request("GET", "/health"), 200)
         self.assertNotIn("alarms", expect_status(node.request("POST", "/v3/maintenance/alarm", "{}"), 200))
         self.db.delete_prefix("q/")
-        wait_for("its end is logged", lambda: "space is no longer low" in node.log().rpartition("space is running low")[2])
+        wait_for(
+            "its end is logged", lambda: "space is no longer low" in node.log().rpartition("space is running low")[2]
+        )
 
     @unittest.skipUnless(shutil.which("etcdctl"), "etcdctl is not installed")
     def test_each_step_of_etcds_runbook_succeeds(self):
         def etcdctl(*words, status=0):
-            ran = subprocess.run(["etcdctl", f"--endpoints={self.follower.url}", "--dial-timeout=60s", "--command-timeout=60s",
-                                  *words], capture_output=True, text=True, check=False)
+            ran = subprocess.run(
+                ["etcdctl", f"--endpoints={self.follower.url}", "--dial-timeout=60s", "--command-timeout=60s", *words],
+                capture_output=True,
+                text=True,
+                check=False,
+            )
             self.assertEqual(ran.returncode, status, ran)
             return ran.stderr if status else ran.stdout
+
         self.fill()
         self.assertIn("database space exceeded", etcdctl("put", "q/more", "1", status=1))
         self.wait_space(data_bytes=QUOTA)
@@ -187,13 +207,16 @@ class Quota(Configured):
 
 class CopiedValues(Configured):
     """The clients have no identity, so their address counts."""
+
     SIZE = 1_000_000
     RATE = 50_000  # lets all requests of a burst in
 
     def burst(self, path, bodies):
         """Sends all requests before it reads a response.  Returns the statuses of the responses."""
-        connections = [self.enterContext(contextlib.closing(HTTPConnection(self.follower.http_addr, timeout=HANG_S)))
-                       for _ in bodies]
+        connections = [
+            self.enterContext(contextlib.closing(HTTPConnection(self.follower.http_addr, timeout=HANG_S)))
+            for _ in bodies
+        ]
         for connection in connections:
             connection.connect()
         self.configure(f"identity-bytes = {self.RATE}", self.follower)
@@ -225,7 +248,9 @@ class CopiedValues(Configured):
     def test_a_single_request_above_the_limit_is_served(self):
         self.db.put("q/k", "small")
         large = {"key": "cS9s", "value": "A" * (self.RATE + 10_000)}
-        self.assertEqual(self.burst("/v3/kv/txn", [{"success": [{"request_put": KEEP}, {"request_put": large}]}]), {200})
+        self.assertEqual(
+            self.burst("/v3/kv/txn", [{"success": [{"request_put": KEEP}, {"request_put": large}]}]), {200}
+        )
 
     def test_copies_within_the_limit_all_succeed(self):
         self.db.put("q/k", "small")

@@ -1,4 +1,5 @@
 """A full disk clears by itself after deletes, and the history is shortened only when a majority is short of space."""
+
 import contextlib
 import itertools
 import json
@@ -50,7 +51,8 @@ def taken_by_another_program(*nodes):
 class SpaceTest(unittest.TestCase):
     @contextlib.contextmanager
     def cluster(self, n, *flags, small=0, disk="48m", witness=False, environment=PATIENT):
-        """The last `small` nodes with data have a small disk, or the smallest map if `disk` is None.  The first node leads."""
+        """The last `small` nodes with data have a small disk, or the smallest map if `disk` is None.  The first node
+        leads."""
         with contextlib.ExitStack() as stack:
             cluster = Cluster(n, *flags, environment=environment, witness=witness)
             stack.push(cluster)
@@ -83,16 +85,21 @@ class SpaceTest(unittest.TestCase):
             first = written
             while write(written):
                 written += 1
-            return settled and written == first and any("no_space" in each.status()["alarms"]
-                                                        for each in node.cluster.nodes)
+            return (
+                settled
+                and written == first
+                and any("no_space" in each.status()["alarms"] for each in node.cluster.nodes)
+            )
+
         wait_for("the storage is full, with an alarm", is_full, every=0.2, progress=lambda: written)
 
     def expect_recovery(self, cluster):
         """A large write fits again; every node ends its alarm, and stores and serves that write."""
         wait_for("a write fits", lambda: cluster.nodes[0].put("again", VALUE).status == 200, every=0.1)
         for node in cluster.nodes:
-            wait_for(f"the alarm of {node.name} ends",
-                     lambda node=node: (node.status() or {}).get("alarms") == [], every=0.1)
+            wait_for(
+                f"the alarm of {node.name} ends", lambda node=node: (node.status() or {}).get("alarms") == [], every=0.1
+            )
         cluster.wait_applied()
         for node in cluster.data_nodes():
             self.assertEqual(node.get("again").body, VALUE)
@@ -142,8 +149,12 @@ class NewNodes(SpaceTest):
             subprocess.run([PROGRAM, "backup", backup, f"--endpoints={cluster.nodes[0].url}"], check=True)
             for size, status in ("36m", 2), ("44m", 0):
                 with small_disk(backup + size, size):
-                    ran = subprocess.run([PROGRAM, "restore", backup, f"--data-dir={backup}{size}"],
-                                         capture_output=True, text=True, check=False)
+                    ran = subprocess.run(
+                        [PROGRAM, "restore", backup, f"--data-dir={backup}{size}"],
+                        capture_output=True,
+                        text=True,
+                        check=False,
+                    )
                     self.assertEqual((ran.returncode, "with its reserves" in ran.stderr), (status, status != 0), ran)
 
 
@@ -200,7 +211,9 @@ class History(SpaceTest):
         for i in range(times):
             revision = self.put(cluster.nodes[0], f"big/{i % 8}", VALUE[:200_000])
             if i % 10 == 0:
-                wait_for("all keep up", lambda: all(node.status()["revision"] >= revision for node in cluster.data_nodes()))
+                wait_for(
+                    "all keep up", lambda: all(node.status()["revision"] >= revision for node in cluster.data_nodes())
+                )
 
     def test_it_outlasts_full_disks_while_a_majority_can_write_or_nobody_does(self):
         with self.cluster(3, small=3, disk="96m") as cluster:
@@ -316,7 +329,9 @@ class SmallFollower(SpaceTest):
             self.assertEqual(count(cluster.nodes[2], "&prefix=big/").json()["count"], 60)
 
     def test_with_a_witness_it_returns_by_itself_once_the_deleted_values_have_left_the_history(self):
-        with self.cluster(2, "--history-age=1s", small=1, disk="80m", witness=True, environment=STABLE_LEADER) as cluster:
+        with self.cluster(
+            2, "--history-age=1s", small=1, disk="80m", witness=True, environment=STABLE_LEADER
+        ) as cluster:
             leader, small, _ = cluster.nodes
             self.overfill(cluster, 140)
             self.delete(leader, "big/0")
@@ -330,6 +345,7 @@ class SmallFollower(SpaceTest):
 
         All keys together must not fit on the follower's disk, but the remaining ones must.  With those it needs up to
         73 MiB: 18 for its log, 16 that the state leaves free, 23 for the state, and 16 for the state's reserves."""
+
         def post(operations):
             self.assertEqual(ask(leader, "POST", "/batch", {"operations": operations}).status, 200)
 
@@ -345,8 +361,10 @@ class SmallFollower(SpaceTest):
             wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"])
             for keys in batches:
                 post([{"type": "delete", "key": key} for i, key in enumerate(keys) if i % 10 not in (0, 3, 6)])
-            command, = wait_for("doctor gives a command", advised)
-            pasted = advice.paste(f"export HOLDFAST_ENDPOINTS={leader.url}; " + command.replace("now", "now --yes --timeout=30s"))
+            (command,) = wait_for("doctor gives a command", advised)
+            pasted = advice.paste(
+                f"export HOLDFAST_ENDPOINTS={leader.url}; " + command.replace("now", "now --yes --timeout=30s")
+            )
             self.assertEqual(pasted.returncode, 0, pasted)
             self.expect_recovery(cluster)
             self.assertEqual(count(small, "&prefix=many/").json()["count"], 36_000)
@@ -354,11 +372,13 @@ class SmallFollower(SpaceTest):
 
 class SmallFollowerAndDeadMember(SpaceTest):
     def delete(self, node, prefix):
-        wait_for("a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200,
-                 every=0.1)
+        wait_for(
+            "a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200, every=0.1
+        )
 
     def fill_follower(self, leader, small):
         """Stops at the first write that the follower cannot apply."""
+
         def outcome(key):
             response = small.get(key, "?raw&timeout=1s")
             return "applied" if response.status == 200 else response.code() == "no_space" and "no_space"

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What a node says about its space is true: the free bytes right after its state was replaced, and what has run out
 when it cannot write a file.  Needs root."""
+
 import contextlib
 import os
 import resource
@@ -41,18 +42,26 @@ class Advice(unittest.TestCase):
         """Stops it until it needs a snapshot."""
         last = node.status()["log_last_index"]
         node.stop()
-        wait_for("the log is compacted", lambda: self.db.put("key", "value") and
-                 all(other.status()["log_first_index"] > last + 20 for other in self.cluster.running()))
+        wait_for(
+            "the log is compacted",
+            lambda: (
+                self.db.put("key", "value")
+                and all(other.status()["log_first_index"] > last + 20 for other in self.cluster.running())
+            ),
+        )
 
     def test_a_replaced_state_counts_as_free_at_once(self):
         def check(when, space):
             self.assertIsNone(space["low"], f"{when}: {space}")
             self.assertGreater(space["free_bytes"], 20 * MIB, when)
+
         node = self.start(3, "128m")
         self.fill(20)
         self.assertEqual(node.request("POST", "/defrag").status, 200)
         node.stop()
-        with open(node.data + "/filler", "wb") as filler:  # a second copy of the state then leaves less than the reserve
+        with open(
+            node.data + "/filler", "wb"
+        ) as filler:  # a second copy of the state then leaves less than the reserve
             disk = os.statvfs(node.data)
             os.posix_fallocate(filler.fileno(), 0, disk.f_bavail * disk.f_frsize - 42 * MIB)
         node.start()
@@ -61,8 +70,11 @@ class Advice(unittest.TestCase):
         check("after a defragmentation", node.status()["space"])
         self.outrun(node)
         node.start()
-        wait_for("it installs a snapshot", lambda: node.status() and
-                 node.request("GET", "/stats").json()["snapshots"]["installed"], every=0.002)
+        wait_for(
+            "it installs a snapshot",
+            lambda: node.status() and node.request("GET", "/stats").json()["snapshots"]["installed"],
+            every=0.002,
+        )
         check("after a snapshot", node.status()["space"])
         os.remove(node.data + "/filler")
         disk = os.statvfs(node.data)

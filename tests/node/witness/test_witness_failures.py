@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Two nodes and a witness, while processes and disks fail."""
+
 import concurrent.futures
 import os
 import shutil
@@ -60,7 +61,9 @@ class Processes(unittest.TestCase):
         leader, follower = self.leader, self.follower
         last = leader.status()["log_last_index"]
         follower.kill()
-        wait_for("the log is compacted", lambda: self.db.put("key", "old") and leader.status()["log_first_index"] > last + 20)
+        wait_for(
+            "the log is compacted", lambda: self.db.put("key", "old") and leader.status()["log_first_index"] > last + 20
+        )
         self.db.put("key", "new")
         wait_fewer_copies(self.cluster.witness)
         wait_for("only one node can lead", lambda: leader.status()["can_lead"] == [leader.name])
@@ -84,6 +87,7 @@ class Processes(unittest.TestCase):
                 count += 1
                 self.db.put("key", str(count))
                 self.assertEqual(self.db.get("key").version, count)
+
         with concurrent.futures.ThreadPoolExecutor() as pool:
             writer = pool.submit(write)
             try:
@@ -103,7 +107,7 @@ class Processes(unittest.TestCase):
         self.db.put("key", "new")
         a.kill()
         witness.kill()
-        advice.start_with(witness, f"--join={b.raft_addr}") # other flags must not make its directory look unused
+        advice.start_with(witness, f"--join={b.raft_addr}")  # other flags must not make its directory look unused
         b.start()
         wait_for("it logs whom it waits for", lambda: f"waits_for={a.name}" in b.log())
         self.assertGreater(b.status()["refused_by_mark"], b.status()["log_last_index"])
@@ -115,8 +119,12 @@ class Processes(unittest.TestCase):
         findings = run("doctor", f"--endpoints={b.url}").stdout
         self.assertRegex(findings, f"^problem +{b.name}: waits for {a.name}")
         self.assertNotRegex(findings, "start a majority|one more failure")
-        wait_for("the command line says so", lambda: f"waits for {a.name}" in
-                 run("get", "key", f"--endpoints={witness.url},{b.url}", "--timeout=2s").stderr)
+        wait_for(
+            "the command line says so",
+            lambda: (
+                f"waits for {a.name}" in run("get", "key", f"--endpoints={witness.url},{b.url}", "--timeout=2s").stderr
+            ),
+        )
         b.stop()
         self.assertIn("ACKNOWLEDGED WRITES ARE MISSING", run("recover", *b.flags()).stdout)
         b.start()
@@ -127,14 +135,19 @@ class Processes(unittest.TestCase):
         a, b = self.leader, self.follower
         b.stop()
         last = a.status()["log_last_index"]
-        wait_for("the log is compacted", lambda: self.db.put("key", "new") and a.status()["log_first_index"] > last + 20)
+        wait_for(
+            "the log is compacted", lambda: self.db.put("key", "new") and a.status()["log_first_index"] > last + 20
+        )
         a.stop()
         os.truncate(os.path.join(a.data, "state", "data.mdb"), 8192)
         a.start()
         wait_for("it runs", a.status)
         b.start()
         wait_for("it logs the refusal", lambda: f"waits_for={a.name}" in b.log())
-        self.assertRegex(doctor_problems(b), f"waits for {a.name}.*stop the witness and .* run holdfast recover with the flags of {b.name} ")
+        self.assertRegex(
+            doctor_problems(b),
+            f"waits for {a.name}.*stop the witness and .* run holdfast recover with the flags of {b.name} ",
+        )
 
     def test_writes_that_the_others_have_lost_are_reported_and_recovered(self):
         a, b, witness = self.leader, self.follower, self.cluster.witness
@@ -142,7 +155,7 @@ class Processes(unittest.TestCase):
         shutil.copytree(witness.data, witness.data + ".copy")
         witness.start()
         b.stop()
-        for _ in range(30): # so that the entries which differ are compacted
+        for _ in range(30):  # so that the entries which differ are compacted
             self.db.put("key", "only copy")
         witness.kill()
         term = a.status()["term"]
@@ -159,8 +172,8 @@ class Processes(unittest.TestCase):
         self.assertIn("holdfast recover", a.get("key").json()["error"]["hint"])
         wait_for("doctor names the loss", lambda: "only copy of acknowledged writes" in doctor_problems(b))
         self.assertNotRegex(run("doctor", f"--endpoints={b.url}").stdout, "the network|start all members")
-        a.pause() # a digest check at its last index would stop the other node, too
-        for _ in range(100): # now only a snapshot would bring the first node up to date
+        a.pause()  # a digest check at its last index would stop the other node, too
+        for _ in range(100):  # now only a snapshot would bring the first node up to date
             self.assertEqual(b.put("key", b"other").status, 200)
         a.resume()
         wait_for("the leader has compacted", lambda: b.status()["log_first_index"] > a.status()["log_last_index"] + 1)
@@ -238,9 +251,10 @@ class Disks(unittest.TestCase):
         def put(key):
             try:
                 return db.put(key, bytes(1 << 20))
-            except holdfast.Error as error: # until the leader has yielded
+            except holdfast.Error as error:  # until the leader has yielded
                 self.assertEqual(error.code, "no_space")
                 return None
+
         full.faults.set(disk_faults.SIZE_LIMIT, 1)
         with other.client() as db:
             for i in range(16):

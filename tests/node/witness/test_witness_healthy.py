@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Two nodes and a distant witness in normal operation: what the witness costs, and what clients and tools see."""
+
 import glob
 import os
 import pathlib
@@ -34,7 +35,9 @@ class Healthy(SharedCluster):
         cls.leader, cls.follower = wait_redundant(cls.cluster)
 
     def test_the_load_does_not_reach_the_witness(self):
-        wait_for("it has stored the members", lambda: series(metrics(self.witness))["holdfast_state_pending_bytes"] == 0)
+        wait_for(
+            "it has stored the members", lambda: series(metrics(self.witness))["holdfast_state_pending_bytes"] == 0
+        )
         began, before = time.monotonic(), series(metrics(self.witness))
         with self.leader.client() as db:
             for i in range(500):
@@ -46,8 +49,10 @@ class Healthy(SharedCluster):
         self.assertLess(grown["peer_frames_in_total"], 15 * seconds, "5 heartbeats a second, and the reports")
         self.assertLess(grown["peer_received_bytes_total"], 300 * (grown["peer_frames_in_total"] + 1))
         files = [pathlib.Path(path) for path in glob.glob(self.witness.data + "/*/*")]
-        self.assertLess(sum(max(file.stat().st_size, 512 * file.stat().st_blocks) for file in files),
-                        256 * os.sysconf("SC_PAGESIZE"))
+        self.assertLess(
+            sum(max(file.stat().st_size, 512 * file.stat().st_blocks) for file in files),
+            256 * os.sysconf("SC_PAGESIZE"),
+        )
         self.assertFalse([file for file in files if b"secret" in file.read_bytes()])
         process = pathlib.Path(f"/proc/{self.witness.process.pid}")
         if not SANITIZED:
@@ -63,6 +68,7 @@ class Healthy(SharedCluster):
             for each in 4 * [self.leader, self.follower]:
                 each.status()
             return took - (time.monotonic() - began)
+
         for node in self.leader, self.follower:
             self.assertLess(statistics.median(extra_seconds(node) for _ in range(21)), 0.75 * ROUND_TRIP_S)
 
@@ -71,12 +77,22 @@ class Healthy(SharedCluster):
             self.assertEqual(self.witness.request("GET", path).status, 200, path)
         for path in "/readyz", "/readyz/serializable_read", "/readyz/linearizable_read", "/leader":
             self.assertEqual(self.witness.request("GET", path).status, 503, path)
-        for request in ("GET /kv/a?consistency=stale", "PUT /kv/a", "GET /watch?prefix=", "GET /snapshot", "GET /ui",
-                        "POST /cluster/leader", f"DELETE /cluster/members/{self.follower.name}"):
+        for request in (
+            "GET /kv/a?consistency=stale",
+            "PUT /kv/a",
+            "GET /watch?prefix=",
+            "GET /snapshot",
+            "GET /ui",
+            "POST /cluster/leader",
+            f"DELETE /cluster/members/{self.follower.name}",
+        ):
             response = self.witness.request(*request.split())
-            self.assertEqual((response.status, response.code(), response.outcome()), (503, "witness", "not_applied"), request)
-            self.assertCountEqual(re.findall(r"http://[\d.:]+", response.json()["error"]["message"]),
-                                  [self.leader.url, self.follower.url])
+            self.assertEqual(
+                (response.status, response.code(), response.outcome()), (503, "witness", "not_applied"), request
+            )
+            self.assertCountEqual(
+                re.findall(r"http://[\d.:]+", response.json()["error"]["message"]), [self.leader.url, self.follower.url]
+            )
         for path in "kv/range", "watch", "lease/keepalive", "cluster/member/remove":
             self.assertEqual(self.witness.request("POST", f"/v3/{path}", "{}").json()["code"], 14, "Unavailable")
 
@@ -104,8 +120,11 @@ class Healthy(SharedCluster):
         self.assertRegex(output_of("inspect", "meta", f"--data-dir={self.witness.data}"), r"witness\W+yes")
         self.assertIn("a witness cannot lead", run("leader", "transfer", self.witness.name, self.endpoint).stderr)
         for node in self.leader, self.witness:
-            lags = [value for name, value in series(metrics(node)).items()
-                    if name in ("holdfast_lag_entries", f'holdfast_member_lag_entries{{member="{self.witness.name}"}}')]
+            lags = [
+                value
+                for name, value in series(metrics(node)).items()
+                if name in ("holdfast_lag_entries", f'holdfast_member_lag_entries{{member="{self.witness.name}"}}')
+            ]
             self.assertEqual(lags, [0, 0])
 
 

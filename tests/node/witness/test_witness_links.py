@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A witness on a network that drops packets, and the commands of docs/operations/two-machines.md.  Needs root."""
+
 import itertools
 import re
 import ssl
@@ -9,8 +10,8 @@ from support import namespaces, ram_disk
 from support.cluster import STABLE_LEADER, Cluster, Node, main, metrics, series, wait_for
 from support.commands import run
 from support.guides import blocks
-from support.manual import ManualCluster
 from support.load import Load
+from support.manual import ManualCluster
 from support.members import wait_members
 from support.witness import wait_fewer_copies, wait_probe, wait_redundant
 
@@ -37,14 +38,15 @@ class Links(unittest.TestCase):
 
     def test_one_side_serves_when_the_link_between_the_nodes_breaks(self):
         def vote_requests():
-            return sum(value for name, value in series(metrics(self.cluster.witness)).items()
-                       if '"vote"' in name)
+            return sum(value for name, value in series(metrics(self.cluster.witness)).items() if '"vote"' in name)
+
         leader, follower = self.start(2)
         term, asked = leader.status()["term"], vote_requests()
         self.between(self.network.cut, [leader], [follower])
         with leader.client() as db:
-            wait_for("the follower has campaigned often", lambda: db.get("ready") and vote_requests() >= asked + 3,
-                     every=0.1)
+            wait_for(
+                "the follower has campaigned often", lambda: db.get("ready") and vote_requests() >= asked + 3, every=0.1
+            )
             db.put("key", "new")
         self.assertEqual(follower.get("key").code(), "no_leader")
         wait_probe(follower, "/readyz", 503)
@@ -58,6 +60,7 @@ class Links(unittest.TestCase):
     def test_the_leader_may_not_fail_while_the_follower_cannot_reach_the_witness(self):
         def may_fail():
             return series(metrics(leader))["holdfast_voters_may_fail"]
+
         leader, follower = self.start(2)
         wait_for("one may fail", lambda: may_fail() == 1)
         self.network.cut(follower, self.cluster.witness)
@@ -65,8 +68,11 @@ class Links(unittest.TestCase):
         end = f"({follower.name}|{self.cluster.witness.name})"
         findings = run("doctor", f"--endpoints={follower.url}").stdout
         self.assertNotIn("able to lead", findings)
-        self.assertRegex(findings,
-                         f"warning +quorum: .* may stop if {leader.name} fails, because the link between {end} and {end} does not work;")
+        self.assertRegex(
+            findings,
+            f"warning +quorum: .* may stop if {leader.name} fails, because the link between {end} and {end} does not"
+            " work;",
+        )
 
     def test_one_of_two_sites_is_lost(self):
         nodes = self.start(4)
@@ -117,16 +123,26 @@ class Guide(unittest.TestCase):
 
     def check_tokens(self, cluster, export):
         """The witness can verify only root tokens."""
-        token = cluster.paste(export + "holdfast role set reader read: >&2\n"
-                              "holdfast token create app --role=reader >app.token\ncat app.token").split()[-1]
+        token = cluster.paste(
+            export
+            + "holdfast role set reader read: >&2\nholdfast token create app --role=reader >app.token\ncat app.token"
+        ).split()[-1]
         for path in "/status", "/metrics", "/cluster/members", "/kv/greeting":
-            self.assertEqual(cluster.witness.request("GET", path, None, {"Authorization": f"Bearer {token}"}).code(), "witness")
-        self.assertEqual(cluster.paste("curl --no-fail-with-body --cacert ca.crt -o /dev/null -w %{http_code} "
-                                       "https://10.0.0.3:8001/status"), "401")
+            self.assertEqual(
+                cluster.witness.request("GET", path, None, {"Authorization": f"Bearer {token}"}).code(), "witness"
+            )
+        self.assertEqual(
+            cluster.paste(
+                "curl --no-fail-with-body --cacert ca.crt -o /dev/null -w %{http_code} https://10.0.0.3:8001/status"
+            ),
+            "401",
+        )
         self.assertIn("10.0.0.3:8001: ", cluster.paste(export + "holdfast reload"))
         as_app = export + "export HOLDFAST_TOKEN_FILE=app.token HOLDFAST_ENDPOINTS=https://10.0.0.3\n"
-        self.assertRegex(cluster.paste(as_app + "holdfast get greeting; holdfast status; holdfast doctor"),
-                         r"(?s)^hello.*:8001 +witness .*nothing is wrong")
+        self.assertRegex(
+            cluster.paste(as_app + "holdfast get greeting; holdfast status; holdfast doctor"),
+            r"(?s)^hello.*:8001 +witness .*nothing is wrong",
+        )
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """How a witness enters and leaves a cluster: first starts, replacements, lost disks and restores."""
+
 import os
 import pathlib
 import re
@@ -117,7 +118,10 @@ class Changes(unittest.TestCase):
         with Cluster(2, witness=True) as cluster:
             leader, follower = wait_redundant(cluster)
             endpoints = f"--endpoints={leader.url}"
-            self.assertIn("no member may fail", wait_for("it is removed", lambda: run("member", "remove", follower.name, endpoints).stdout))
+            self.assertIn(
+                "no member may fail",
+                wait_for("it is removed", lambda: run("member", "remove", follower.name, endpoints).stdout),
+            )
             follower.process.wait(HANG_S)
             (warning,) = re.findall("warning +(?:quorum|copies|witness):.*", run("doctor", endpoints).stdout)
             self.assertIn("add a second node", warning)
@@ -139,7 +143,10 @@ class Changes(unittest.TestCase):
             self.assertEqual(db.get("key").value, b"kept")
 
     def test_an_old_copy_of_the_witness_is_refused(self):
-        with Cluster(2, witness=True, environment=PATIENT) as cluster, cluster.client() as db: # receipts last for a term
+        with (
+            Cluster(2, witness=True, environment=PATIENT) as cluster,
+            cluster.client() as db,
+        ):  # receipts last for a term
             witness, (_, follower) = cluster.witness, wait_redundant(cluster)
             witness.stop()
             shutil.copytree(witness.data, witness.data + ".copy")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """holdfast etcd-import, from a real etcd."""
+
 import base64
 import contextlib
 import itertools
@@ -18,16 +19,29 @@ import types
 import unittest
 import urllib.request
 
-from support.etcd_programs import Etcdctl, real_etcd, running, single_node
 from support import ram_disk
 from support.auth import ROOT, make_token
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
-from support.grpc_client import (COMPACT, DELETE, GRANT, KEEP, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel,
-                                 Method, Status)
+from support.etcd_programs import Etcdctl, real_etcd, running, single_node
+from support.grpc_client import (
+    COMPACT,
+    DELETE,
+    GRANT,
+    KEEP,
+    PUT,
+    RANGE,
+    REVOKE,
+    TIME_TO_LIVE,
+    TXN,
+    WATCH,
+    Channel,
+    Method,
+    Status,
+)
 
 ALL = {"key": b"\0", "range_end": b"\0"}
 UNAVAILABLE = 14
-QUICK_START = "--heartbeat-interval=10", "--election-timeout=50" # etcd's only member needs no votes
+QUICK_START = "--heartbeat-interval=10", "--election-timeout=50"  # etcd's only member needs no votes
 ALARM = Method("/etcdserverpb.Maintenance/Alarm", "AlarmRequest", "AlarmResponse")
 LOGIN = Method("/etcdserverpb.Auth/Authenticate", "NameRequest", "LoginResponse")
 READ, WRITE, READWRITE = range(3)
@@ -36,8 +50,7 @@ setUpModule = ram_disk.use_in_module
 
 
 def holdfast(*words):
-    return subprocess.run([PROGRAM, *words], capture_output=True, text=True,
-                          timeout=HANG_S, check=False)
+    return subprocess.run([PROGRAM, *words], capture_output=True, text=True, timeout=HANG_S, check=False)
 
 
 def address_of(url):
@@ -55,19 +68,28 @@ def contents(channel):
 
 def put_many(channel, prefix, n):
     for first in range(0, n, 1000):
-        channel.call(TXN, success=[{"request_put": {"key": b"%s%d" % (prefix, i)}}
-                                   for i in range(first, min(n, first + 1000))])
+        channel.call(
+            TXN, success=[{"request_put": {"key": b"%s%d" % (prefix, i)}} for i in range(first, min(n, first + 1000))]
+        )
 
 
 def auth(channel, method, request="NameRequest", response="Done", token=None, **message):
-    stream = channel.open(Method(f"/etcdserverpb.Auth/{method}", request, response), **{"token": token} if token else {})
+    stream = channel.open(
+        Method(f"/etcdserverpb.Auth/{method}", request, response), **{"token": token} if token else {}
+    )
     return stream.send(**message).end().receive()
 
 
 def add_role(channel, name, *permissions):
     auth(channel, "RoleAdd", name=name)
     for access, key, end in permissions:
-        auth(channel, "RoleGrantPermission", "PermitRequest", name=name, perm={"permType": access, "key": key, "range_end": end})
+        auth(
+            channel,
+            "RoleGrantPermission",
+            "PermitRequest",
+            name=name,
+            perm={"permType": access, "key": key, "range_end": end},
+        )
 
 
 def add_user(channel, name, password, *roles):
@@ -81,13 +103,17 @@ def login(channel, name, password):
 
 
 def users_of(channel, token=None):
-    return {name: auth(channel, "UserGet", response="RolesResponse", token=token, name=name).get("roles", [])
-            for name in auth(channel, "UserList", response="UsersResponse", token=token).get("users", [])}
+    return {
+        name: auth(channel, "UserGet", response="RolesResponse", token=token, name=name).get("roles", [])
+        for name in auth(channel, "UserList", response="UsersResponse", token=token).get("users", [])
+    }
 
 
 def permissions_of(channel, role, token=None):
-    return {(one.get("permType", READ), one["key"], one.get("range_end", b""))
-            for one in auth(channel, "RoleGet", "RoleRequest", "RoleResponse", token, role=role)["perm"]}
+    return {
+        (one.get("permType", READ), one["key"], one.get("range_end", b""))
+        for one in auth(channel, "RoleGet", "RoleRequest", "RoleResponse", token, role=role)["perm"]
+    }
 
 
 def listens(url):
@@ -120,7 +146,7 @@ def interfering(etcd, hook):
             yield types.SimpleNamespace(url=f"http://127.0.0.1:{relay.server_address[1]}")
         finally:
             relay.shutdown()
-            lock.acquire() # pylint: disable=consider-using-with
+            lock.acquire()
 
 
 class Import(unittest.TestCase):
@@ -158,13 +184,27 @@ class Import(unittest.TestCase):
             command = re.sub(r"user (add|passwd)", r"\g<0> --interactive=false", command)
             command = command.replace("--user=root", f"--user=root:{password}")
             command = command.replace("etcdctl", "etcdctl --dial-timeout=60s --command-timeout=60s")
-            subprocess.run(command, shell=True, input=password, text=True, cwd=self.folder, check=True, stdout=subprocess.DEVNULL,
-                           env={**os.environ, "PATH": f"{os.path.dirname(os.path.abspath(PROGRAM))}:{os.environ['PATH']}"})
+            subprocess.run(
+                command,
+                shell=True,
+                input=password,
+                text=True,
+                cwd=self.folder,
+                check=True,
+                stdout=subprocess.DEVNULL,
+                env={**os.environ, "PATH": f"{os.path.dirname(os.path.abspath(PROGRAM))}:{os.environ['PATH']}"},
+            )
         return len(commands)
 
     def follow(self, etcd, node, *flags):
-        return self.enterContext(running([PROGRAM, *importing(etcd, node), "--follow", *flags], text=True,
-                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
+        return self.enterContext(
+            running(
+                [PROGRAM, *importing(etcd, node), "--follow", *flags],
+                text=True,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
+        )
 
     def read_until(self, process, text):
         lines = []
@@ -194,7 +234,7 @@ class Import(unittest.TestCase):
         put_many(source, b"t", 2900)
         add_user(source, b"app", b"old")
         source.call(PUT, key=b"\0", value=b"\0\xff")
-        for i in range(8): # more than a page may have
+        for i in range(8):  # more than a page may have
             source.call(PUT, key=b"\xff" * (8192 - i), value=os.urandom(1 << 20))
         with Cluster(3, "--timeout=30s", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_leader()
@@ -212,12 +252,24 @@ class Import(unittest.TestCase):
             self.check(holdfast(*command), 1, "the cluster has keys or leases")
 
     def check_refuses_clients(self, node, target):
-        for method, path in ("GET", "/kv/a"), ("PUT", "/kv/a"), ("GET", "/kv?consistency=stale"), \
-                            ("GET", "/watch"), ("GET", "/history?key=a"), ("GET", "/leases"):
+        for method, path in (
+            ("GET", "/kv/a"),
+            ("PUT", "/kv/a"),
+            ("GET", "/kv?consistency=stale"),
+            ("GET", "/watch"),
+            ("GET", "/history?key=a"),
+            ("GET", "/leases"),
+        ):
             response = node.request(method, path, b'{"value":""}' if method == "PUT" else None)
             self.assertEqual((response.status, response.code()), (503, "importing"), path)
-        for method, request in (RANGE, ALL), (TXN, {}), (GRANT, {"TTL": 5}), (REVOKE, {"ID": 7}), (KEEP, {"ID": 7}), \
-                               (WATCH, {"create_request": ALL}):
+        for method, request in (
+            (RANGE, ALL),
+            (TXN, {}),
+            (GRANT, {"TTL": 5}),
+            (REVOKE, {"ID": 7}),
+            (KEEP, {"ID": 7}),
+            (WATCH, {"create_request": ALL}),
+        ):
             with self.assertRaises(Status, msg=method.path) as caught:
                 target.open(method).send(**request).end().receive()
             self.assertEqual(caught.exception.args[0], UNAVAILABLE, method.path)
@@ -254,6 +306,7 @@ class Import(unittest.TestCase):
             while len(found) < 5:
                 found += stream.receive().get("events", [])
             return found
+
         self.assertEqual(events(target), events(source))
         stream = target.open(WATCH).send(create_request={**ALL, "start_revision": base})
         self.assertEqual([stream.receive().get("compact_revision") for _ in range(2)], [None, base + 1])
@@ -280,8 +333,9 @@ class Import(unittest.TestCase):
         def change():
             source.call(DELETE, key=b"k%d" % (next(numbers) * 977 % 9000))
             source.call(PUT, key=b"k%d" % (next(numbers) * 983 % 9000), value=b"changed")
-            with contextlib.suppress(Status): # that is compacted already
+            with contextlib.suppress(Status):  # that is compacted already
                 source.call(COMPACT, revision=revision_of(node))
+
         with interfering(etcd, change) as busy:
             follower = self.follow(busy, node)
             self.assertIn("starting over", self.read_until(follower, "following etcd"))
@@ -305,7 +359,10 @@ class Import(unittest.TestCase):
         def overwrite():
             for key in "ab":
                 value = str(len(puts))
-                puts.append((source.call(PUT, key=key.encode(), value=value.encode())["header"]["revision"], key, value))
+                puts.append(
+                    (source.call(PUT, key=key.encode(), value=value.encode())["header"]["revision"], key, value)
+                )
+
         with interfering(etcd, overwrite) as busy:
             follower = self.follow(busy, node)
             self.read_until(follower, "following etcd")
@@ -315,17 +372,28 @@ class Import(unittest.TestCase):
 
         ours = f"--endpoints={node.url}", "--timeout=60s"
         loaded = node.request("GET", "/history?key=a").json()["oldest_revision"]
-        self.assertEqual(re.sub(r"\S+Z", "time", self.check(holdfast("history", "--prefix=", *ours), 0)).splitlines(),
-                         [f"{revision}\t{'time' if revision > loaded else '-'}\tput\t{key}\t{value}"
-                          for revision, key, value in reversed(puts) if revision >= loaded - 1])
+        self.assertEqual(
+            re.sub(r"\S+Z", "time", self.check(holdfast("history", "--prefix=", *ours), 0)).splitlines(),
+            [
+                f"{revision}\t{'time' if revision > loaded else '-'}\tput\t{key}\t{value}"
+                for revision, key, value in reversed(puts)
+                if revision >= loaded - 1
+            ],
+        )
         with node.cluster.client() as db:
-            self.assertEqual({(change.revision > loaded, change.time is not None) for change in db.history("a")},
-                             {(True, True), (False, False)})
-        self.assertEqual(*(side.call(RANGE, **ALL, revision=loaded)["kvs"] for side in (self.connect(node.url), source)))
+            self.assertEqual(
+                {(change.revision > loaded, change.time is not None) for change in db.history("a")},
+                {(True, True), (False, False)},
+            )
+        self.assertEqual(
+            *(side.call(RANGE, **ALL, revision=loaded)["kvs"] for side in (self.connect(node.url), source))
+        )
         self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded - 1}", *ours), 1, "no longer retained")
         self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded}", *ours), 0, "put 1, deleted 0")
         node.stop()
-        stored = self.check(holdfast("inspect", "state", "--table=history", f"--data-dir={node.data}"), 0, 'put key="a"')
+        stored = self.check(
+            holdfast("inspect", "state", "--table=history", f"--data-dir={node.data}"), 0, 'put key="a"'
+        )
         self.assertNotIn("delete", stored)
 
     def test_there_is_no_cut_over_while_etcd_is_written_to_and_the_import_can_be_aborted(self):
@@ -338,7 +406,9 @@ class Import(unittest.TestCase):
             self.check(holdfast(*importing(busy, node)), 4, "etcd is still being written to")
         self.assertEqual(node.get("a").code(), "importing")
         self.assertIn("importing", node.status()["alarms"])
-        self.assertIn("alarm importing: an import", holdfast("doctor", f"--endpoints={node.url}", "--timeout=60s").stdout)
+        self.assertIn(
+            "alarm importing: an import", holdfast("doctor", f"--endpoints={node.url}", "--timeout=60s").stdout
+        )
         self.check(holdfast(*importing(etcd, node), "--back"), 3, "the cluster at")
         abort = ["etcd-import", "--abort", f"--endpoints={node.url}", "--timeout=60s"]
         self.check(holdfast(*abort), 0, "the cluster is empty")
@@ -346,8 +416,9 @@ class Import(unittest.TestCase):
         self.assertEqual(contents(self.connect(node.url))[1], [])
         self.assertEqual(users_of(self.connect(node.url)), {})
         self.check(holdfast(*abort), 1, "no import is under way", "cannot be aborted")
-        self.assertNotIn("refuses clients", holdfast("etcd-import", "--abort", f"--endpoints={etcd.url}",
-                                                     "--timeout=1s").stderr)
+        self.assertNotIn(
+            "refuses clients", holdfast("etcd-import", "--abort", f"--endpoints={etcd.url}", "--timeout=1s").stderr
+        )
         self.check(holdfast(*importing(self.start_etcd()[0], node)), 1, "ahead of etcd")
         self.miss_a_delete(etcd, source, node, b"b")
         self.check(holdfast(*importing(etcd, node)), 0, "starting over", "imported 2 keys and 1 lease,")
@@ -364,7 +435,7 @@ class Import(unittest.TestCase):
             ours.call(PUT, key=key, value=os.urandom(1 << 20), lease=7)
         revision, kvs = contents(ours)
         back = [*importing(etcd, node), "--back"]
-        self.check(holdfast(*back), 1, "--bump-revision") # which etcd 3.4.23 lacks
+        self.check(holdfast(*back), 1, "--bump-revision")  # which etcd 3.4.23 lacks
         while theirs.call(PUT, key=b"x")["header"]["revision"] < revision:
             pass
         self.check(holdfast(*back), 1, "must have no keys", "--from-key")
@@ -387,10 +458,11 @@ class Import(unittest.TestCase):
     def test_no_lease_expires_before_the_cut_over(self):
         node = self.enterContext(single_node())
 
-        def step(action, items=b""): # see src/wire/command/command_import.c
+        def step(action, items=b""):  # see src/wire/command/command_import.c
             command = struct.pack("<BB6xQQQ", 18, action, 1, 0, 1) + items
             body = json.dumps({"step_b64": base64.b64encode(command).decode()})
             return node.request("POST", "/import", body, {}, 120).json()["contents"]
+
         begin, append, set_leases, finish = 1, 4, 6, 7
         step(begin)
         step(set_leases, struct.pack("<QQ", 7, 1000))
@@ -402,7 +474,9 @@ class Import(unittest.TestCase):
     def test_what_will_not_arrive_is_named(self):
         etcd, source = self.start_etcd("--max-request-bytes=3000000", "--enable-v2", f"--quota-backend-bytes={1 << 30}")
         dry_run = "etcd-import", "--dry-run", etcd.url
-        self.assertNotRegex(self.check(holdfast(*dry_run), 0, "has 0 keys"), "password|alarm|the history|v2 data|TLS|login")
+        self.assertNotRegex(
+            self.check(holdfast(*dry_run), 0, "has 0 keys"), "password|alarm|the history|v2 data|TLS|login"
+        )
         etcd("snapshot", "save", f"{self.folder}/etcd.db")
         self.check(holdfast("restore", f"{self.folder}/etcd.db", f"--data-dir={self.folder}/data"), 2, "etcd-import")
 
@@ -418,10 +492,24 @@ class Import(unittest.TestCase):
         add_user(source, b"a\nb", b"old", *roles)
         urllib.request.urlopen(urllib.request.Request(f"{etcd.url}/v2/keys/flannel", b"value=1", method="PUT")).close()
         source.call(ALARM, action=1, memberID=member, alarm=1)
-        self.check(holdfast(*dry_run), 1, 'k"... has 8193 bytes', "129 bytes in its name", '"wide" has 65 permissions',
-                   'a key in the role "wide" has 8193 bytes', r'"a\nb" has 17 roles', r'"a\nb" needs a name',
-                   r'the password of the user "a\nb"', "revisions 3 to 4", 'member "node1"', "alarm NOSPACE",
-                   "time of leases", 'v2 data at "/flannel"', "--quota=1024MiB", "setting --max-request-bytes")
+        self.check(
+            holdfast(*dry_run),
+            1,
+            'k"... has 8193 bytes',
+            "129 bytes in its name",
+            '"wide" has 65 permissions',
+            'a key in the role "wide" has 8193 bytes',
+            r'"a\nb" has 17 roles',
+            r'"a\nb" needs a name',
+            r'the password of the user "a\nb"',
+            "revisions 3 to 4",
+            'member "node1"',
+            "alarm NOSPACE",
+            "time of leases",
+            'v2 data at "/flannel"',
+            "--quota=1024MiB",
+            "setting --max-request-bytes",
+        )
         source.call(DELETE, key=b"k" * 8193)
         self.check(holdfast(*dry_run), 1, "65 permissions")
         self.check(holdfast(*dry_run, "--skip-users"), 0, '"big", unless the nodes have --max-request-size', "- users")
@@ -437,17 +525,31 @@ class Import(unittest.TestCase):
         etcd, source = self.start_etcd()
         source.call(PUT, key=b"app/a", value=b"1")
         permissions = {(READWRITE, b"app/", b"app0"), (READ, b"k", b""), (WRITE, b"x\xff", b"\0")}
-        add_role(source, b"app", *permissions, (READ, b"k", b"m"), (WRITE, b"k", b"m")) # etcd keeps both
-        with contextlib.suppress(Status): # only etcd 3.4 takes an empty range
+        add_role(source, b"app", *permissions, (READ, b"k", b"m"), (WRITE, b"k", b"m"))  # etcd keeps both
+        with contextlib.suppress(Status):  # only etcd 3.4 takes an empty range
             add_role(source, b"idle", (READ, b"b", b"a"))
-        for user in (b"root", b"old", b"root"), (b"-it's:me", b"old", b"app"), (b"host", b"", b"app", b"idle"), \
-                    (b"fired", b"old", b"root"):
+        for user in (
+            (b"root", b"old", b"root"),
+            (b"-it's:me", b"old", b"app"),
+            (b"host", b"", b"app", b"idle"),
+            (b"fired", b"old", b"root"),
+        ):
             add_user(source, *user)
         auth(source, "AuthEnable")
         root = self.as_user("root", "old")
-        self.assertNotIn('"host"', self.check(holdfast("etcd-import", "--dry-run", etcd.url, *root), 0,
-                                              "authentication is enabled", 'user "fired"', "4 users and 2 roles"))
-        self.check(holdfast("etcd-import", "--dry-run", etcd.url, *self.as_user("-it's:me", "old")), 3, "with the role root")
+        self.assertNotIn(
+            '"host"',
+            self.check(
+                holdfast("etcd-import", "--dry-run", etcd.url, *root),
+                0,
+                "authentication is enabled",
+                'user "fired"',
+                "4 users and 2 roles",
+            ),
+        )
+        self.check(
+            holdfast("etcd-import", "--dry-run", etcd.url, *self.as_user("-it's:me", "old")), 3, "with the role root"
+        )
 
         node = self.enterContext(single_node())
         target = self.connect(node.url)
@@ -457,7 +559,9 @@ class Import(unittest.TestCase):
         self.assertEqual(contents(target), (1, []))
         add_role(target, b"idle", (READ, b"\0", b"\0"))
         add_user(target, b"host", b"", b"root")
-        self.check(holdfast(*importing(etcd, node), *root, "--allow-open"), 1, '"idle" exists already', '"host" exists already')
+        self.check(
+            holdfast(*importing(etcd, node), *root, "--allow-open"), 1, '"idle" exists already', '"host" exists already'
+        )
         auth(target, "RoleDelete", name=b"idle")
         auth(target, "UserDelete", name=b"host")
 
@@ -471,12 +575,19 @@ class Import(unittest.TestCase):
         self.assertRaises(Status, login, target, b"late", b"")
         self.assertEqual(self.paste(advice, "new"), 1)
         login(target, b"late", b"new")
-        self.assertEqual(users_of(target, login(target, b"root", b"new")),
-                         {**users_of(source, token), b"fired": [], b"etcd-import": [b"root"]})
+        self.assertEqual(
+            users_of(target, login(target, b"root", b"new")),
+            {**users_of(source, token), b"fired": [], b"etcd-import": [b"root"]},
+        )
         token = login(target, b"-it's:me", b"new")
         self.assertEqual(permissions_of(target, b"app", token), {*permissions, (READWRITE, b"k", b"m")})
-        self.assertEqual([node.request("GET", "/kv/app/a", None, headers).status
-                          for headers in ({}, {"Authorization": f"Bearer {token}"})], [401, 200])
+        self.assertEqual(
+            [
+                node.request("GET", "/kv/app/a", None, headers).status
+                for headers in ({}, {"Authorization": f"Bearer {token}"})
+            ],
+            [401, 200],
+        )
 
     def test_a_running_import_reads_its_password_and_token_again(self):
         etcd, source = self.start_etcd("--bcrypt-cost=4")
@@ -487,8 +598,9 @@ class Import(unittest.TestCase):
         cluster.token = ROOT
         node = self.enterContext(cluster).wait_leader()
         token = self.secret_file(make_token(node, "old", "root")["token"])
-        follower = self.follow(etcd, node, "--skip-users", "--etcd-user=root", f"--etcd-password-file={password}",
-                               f"--token-file={token}")
+        follower = self.follow(
+            etcd, node, "--skip-users", "--etcd-user=root", f"--etcd-password-file={password}", f"--token-file={token}"
+        )
         self.read_until(follower, "following etcd")
         os.rename(self.secret_file("new"), password)
         os.rename(secret, token)
@@ -503,25 +615,36 @@ class Import(unittest.TestCase):
         self.check(holdfast("cert", "issue", f"--dir={self.folder}", "root", "127.0.0.1"), 0)
         ca, cert, key, secret = (f"{self.folder}/{name}" for name in ("ca.crt", "root.crt", "root.key", "s"))
         self.check(holdfast("keygen", secret), 0)
-        url = self.launch_etcd(f"--cert-file={cert}", f"--key-file={key}",
-                               f"--trusted-ca-file={ca}", "--client-cert-auth", # as kubeadm does
-                               "--enable-grpc-gateway=false", scheme="https")
+        url = self.launch_etcd(
+            f"--cert-file={cert}",
+            f"--key-file={key}",
+            f"--trusted-ca-file={ca}",
+            "--client-cert-auth",  # as kubeadm does
+            "--enable-grpc-gateway=false",
+            scheme="https",
+        )
         tls = f"--cacert={ca}", f"--cert={cert}", f"--key={key}"
         etcd = Etcdctl(url, *tls)
         etcd("put", "a", "1")
         trust, *own = (flag.replace("--", "--etcd-", 1) for flag in tls)
         self.check(holdfast("etcd-import", "--dry-run", url, *own), 3, "certificate")
         self.check(holdfast("etcd-import", "--dry-run", url, trust), 3)
-        self.check(holdfast("etcd-import", "--dry-run", url, trust, *own), 0, "has 1 key ", "--tls-client-required", "--quota=")
+        self.check(
+            holdfast("etcd-import", "--dry-run", url, trust, *own), 0, "has 1 key ", "--tls-client-required", "--quota="
+        )
 
-        cluster = Cluster(2, f"--tls-cert={cert}", f"--tls-key={key}", f"--tls-client-ca={ca}", f"--root-token-file={secret}")
+        cluster = Cluster(
+            2, f"--tls-cert={cert}", f"--tls-key={key}", f"--tls-client-ca={ca}", f"--root-token-file={secret}"
+        )
         self.addCleanup(cluster.close_and_check_logs)
         first, second = cluster.nodes
         first.start("--tls-client-required")
         second.start()
         ours = f"--endpoints=https://{first.http_addr}", *tls, f"--token-file={secret}", "--timeout=60s"
         command = "etcd-import", url, trust, *own, *ours
-        wait_for("both have joined", lambda: second.http_addr in holdfast("member", "list", "--only-endpoints", *ours).stdout)
+        wait_for(
+            "both have joined", lambda: second.http_addr in holdfast("member", "list", "--only-endpoints", *ours).stdout
+        )
         self.check(holdfast(*command), 1, "etcd requires client certificates", f"{second.http_addr} does not")
         second.stop()
         second.start("--auth")
@@ -532,7 +655,11 @@ class Import(unittest.TestCase):
         etcd("auth", "enable")
         self.check(holdfast(*command), 1, "any client with a certificate could read")
         self.check(holdfast(*command, "--allow-open"), 0, "imported 1 key ")
-        self.check(holdfast("get", "a", f"--endpoints=https://{second.http_addr}", "--only-endpoints", "--timeout=60s", *tls), 0, "1")
+        self.check(
+            holdfast("get", "a", f"--endpoints=https://{second.http_addr}", "--only-endpoints", "--timeout=60s", *tls),
+            0,
+            "1",
+        )
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ var __search = {
   worker: URL.createObjectURL(new Blob([searchWorkerCode], { type: "text/javascript" })),
 
   // Preparing the index takes about a second of processor time, so it is loaded only when the reader begins to search.
-  index: new Promise((resolve) => {
+  index: new Promise(resolve => {
     receiveSearchIndex = resolve;
     const script = Object.assign(document.createElement("script"), { src: document.currentScript.dataset.index });
     for (const event of ["focus", "input"])
@@ -15,5 +15,9 @@ var __search = {
   }),
 
   // The search library would take the dashes of "--max-request-size", or the colon of "admin:backup", for operators.
-  transform: (query) => query.split(/[^\p{L}\p{N}_]+/u).join(" ").trim(),
+  transform: query =>
+    query
+      .split(/[^\p{L}\p{N}_]+/u)
+      .join(" ")
+      .trim(),
 };

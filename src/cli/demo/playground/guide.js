@@ -26,10 +26,17 @@ async function until(what, condition) {
 }
 
 async function playStep() {
-  const scene = playing, steps = Object.values(scene.script.steps);
+  const scene = playing,
+    steps = Object.values(scene.script.steps);
   // The first and the last step repair the cluster.  The others rely on the step before them.
   if (scene.done > 0 && scene.done < steps.length - 1 && scene.faults !== faults()) {
-    Object.assign(scene, { done: 0, story: ["Nodes or links have changed since the last step, so the scene starts over.", "Its first step repairs the cluster."] });
+    Object.assign(scene, {
+      done: 0,
+      story: [
+        "Nodes or links have changed since the last step, so the scene starts over.",
+        "Its first step repairs the cluster.",
+      ],
+    });
     return drawGuide();
   }
   scene.waitsFor = "the nodes";
@@ -55,22 +62,49 @@ function restart() {
 }
 
 function nextButton({ script, done, waitsFor }) {
-  const step = Object.keys(script.steps)[done], following = scenes[scenes.indexOf(script) + 1];
+  const step = Object.keys(script.steps)[done],
+    following = scenes[scenes.indexOf(script) + 1];
   const button = (text, onclick) => h("button.primary", { id: "next", "aria-disabled": !onclick, onclick }, text);
   if (waitsFor) return button(`Waiting for ${waitsFor} …`);
   if (step) return button(step, playStep);
-  return button(following ? "Next scene" : "First scene", () => { location.hash = (following ?? scenes[0]).id; });
+  return button(following ? "Next scene" : "First scene", () => {
+    location.hash = (following ?? scenes[0]).id;
+  });
 }
 
 export function drawGuide() {
-  const { script, done, story, waitsFor } = playing, canPlay = nodes.length >= 3;
-  render($("tabs"), scenes.map(scene =>
-    h("a", { href: `#${scene.id}`, "aria-current": scene === script, onclick: scene === script ? restart : null }, scene.title)));
-  render($("steps"), Object.keys(script.steps).map((step, i) =>
-    h(i < done ? "li.done" : "li", { "aria-current": i === done && "step" }, step)));
-  render($("story"), (canPlay ? story : ["The scenes need a cluster that survives the loss of a node.", "Run holdfast demo --nodes=3."])
-    .map(text => h("p", {}, text)));
-  render($("guide-buttons"), canPlay && [nextButton(playing), (done > 0 || waitsFor) && h("button", { id: "restart", onclick: restart }, "Start over")]);
+  const { script, done, story, waitsFor } = playing,
+    canPlay = nodes.length >= 3;
+  render(
+    $("tabs"),
+    scenes.map(scene =>
+      h(
+        "a",
+        { href: `#${scene.id}`, "aria-current": scene === script, onclick: scene === script ? restart : null },
+        scene.title,
+      ),
+    ),
+  );
+  render(
+    $("steps"),
+    Object.keys(script.steps).map((step, i) =>
+      h(i < done ? "li.done" : "li", { "aria-current": i === done && "step" }, step),
+    ),
+  );
+  render(
+    $("story"),
+    (canPlay
+      ? story
+      : ["The scenes need a cluster that survives the loss of a node.", "Run holdfast demo --nodes=3."]
+    ).map(text => h("p", {}, text)),
+  );
+  render(
+    $("guide-buttons"),
+    canPlay && [
+      nextButton(playing),
+      (done > 0 || waitsFor) && h("button", { id: "restart", onclick: restart }, "Start over"),
+    ],
+  );
 }
 
 addEventListener("hashchange", restart);

@@ -1,6 +1,8 @@
 // What the page knows, and what it can do.  The demo reports its processes and the links that it
 // has cut.  Everything about Raft comes from each node's own /status; nothing is simulated.
-const REFRESH_MS = 200, ANSWER_MS = 5000, EVENTS_MAX = 100;
+const REFRESH_MS = 200,
+  ANSWER_MS = 5000,
+  EVENTS_MAX = 100;
 
 // From the demo: name, url, state, witness, cut.  `status` is the node's last report, and `answers`
 // says whether that is current.  `overwritten` is the end of its log that a leader last replaced.
@@ -10,7 +12,7 @@ export const demo = { answers: true, lastWrite: null };
 
 const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
 export const names = some => new Intl.ListFormat("en-GB").format(some.map(node => node.name));
-export const entries = (first, last) => first === last ? `entry ${first}` : `entries ${first} to ${last}`;
+export const entries = (first, last) => (first === last ? `entry ${first}` : `entries ${first} to ${last}`);
 
 export const majority = () => Math.floor(nodes.length / 2) + 1;
 export const isUp = node => node.state === "running" && node.answers;
@@ -20,8 +22,10 @@ export const leads = node => isUp(node) && node.status.state === "leader";
 export const reachedBy = node => nodes.filter(other => isUp(other) && !isCut(node, other));
 
 // Includes the leader itself.
-export const followersOf = node => !leads(node) ? [] :
-  reachedBy(node).filter(({ status }) => status.leader === node.status.id && status.term === node.status.term);
+export const followersOf = node =>
+  !leads(node)
+    ? []
+    : reachedBy(node).filter(({ status }) => status.leader === node.status.id && status.term === node.status.term);
 
 // The leader that a majority follows.  Another node may still report that it leads.
 export const leader = () => nodes.find(node => followersOf(node).length >= majority());
@@ -39,8 +43,11 @@ export const termAt = (status, index) =>
 export const termClass = term => `term-${term % 6}`;
 
 // The first index at which two logs have entries of different terms.  A term begins there.
-export const firstConflict = (a, b) => [...a.log_terms, ...b.log_terms].map(run => run.first_index)
-  .sort((x, y) => x - y).find(index => termAt(a, index) && termAt(b, index) && termAt(a, index) !== termAt(b, index));
+export const firstConflict = (a, b) =>
+  [...a.log_terms, ...b.log_terms]
+    .map(run => run.first_index)
+    .sort((x, y) => x - y)
+    .find(index => termAt(a, index) && termAt(b, index) && termAt(a, index) !== termAt(b, index));
 
 // ---- reports
 
@@ -54,7 +61,8 @@ function recordChanges(node, old, status) {
   const vote = nodes.find(other => other !== node && other.status.id === status.voted_for);
   if (vote && changed("voted_for")) record(`${node.name} votes for ${vote.name} in term ${status.term}`);
   if (isUp(node) && old.state === "leader" && status.state !== "leader") record(`${node.name} steps down`);
-  if (status.state === "candidate" && old.state !== "candidate") record(`${node.name} hears no leader and asks for votes`);
+  if (status.state === "candidate" && old.state !== "candidate")
+    record(`${node.name} hears no leader and asks for votes`);
   if (status.state === "leader" && changed("state")) record(`${node.name} leads in term ${status.term}`);
   const first = firstConflict(old, status);
   if (first) {
@@ -80,7 +88,7 @@ async function askNode(node) {
 }
 
 function updateProcess(process, i) {
-  const node = nodes[i] ??= { ...process, answers: false, status: { log_last_index: 0, log_terms: [] } };
+  const node = (nodes[i] ??= { ...process, answers: false, status: { log_last_index: 0, log_terms: [] } });
   if (node.state !== process.state) {
     node.answers = false;
     record(`${node.name} is ${process.state}`);
@@ -97,7 +105,9 @@ export const refreshed = () => new Promise(resolve => waiting.push(resolve));
 
 export async function refreshForever(draw) {
   for (;;) {
-    const due = waiting.splice(0), processes = await get("nodes"), pause = sleep(REFRESH_MS);
+    const due = waiting.splice(0),
+      processes = await get("nodes"),
+      pause = sleep(REFRESH_MS);
     demo.answers = processes !== null;
     // Another demo has taken the address.
     if (processes && nodes.length > 0 && processes.length !== nodes.length) return location.reload();
@@ -113,13 +123,18 @@ export async function refreshForever(draw) {
 // ---- actions
 
 export const act = (node, action, peer) =>
-  fetch(`nodes/${node.name}/${action}${peer ? `/${peer.name}` : ""}`, { method: "POST" })
-    .then(response => response.text(), () => record("The demo does not answer"));
+  fetch(`nodes/${node.name}/${action}${peer ? `/${peer.name}` : ""}`, { method: "POST" }).then(
+    response => response.text(),
+    () => record("The demo does not answer"),
+  );
 
-export const repair = () => Promise.all(nodes.flatMap(node => [
-  node.cut.length > 0 && act(node, "connect"),
-  node.state !== "running" && act(node, node.state === "paused" ? "resume" : "start"),
-]));
+export const repair = () =>
+  Promise.all(
+    nodes.flatMap(node => [
+      node.cut.length > 0 && act(node, "connect"),
+      node.state !== "running" && act(node, node.state === "paused" ? "resume" : "start"),
+    ]),
+  );
 
 let written = 0;
 
@@ -128,10 +143,13 @@ export async function write(node) {
   const number = ++written;
   let outcome = "unknown";
   try {
-    const response = await fetch(`${node.url}/kv/playground/${number}?raw&timeout=2s`,
-      { method: "PUT", body: `value ${number}`, signal: AbortSignal.timeout(ANSWER_MS) });
+    const response = await fetch(`${node.url}/kv/playground/${number}?raw&timeout=2s`, {
+      method: "PUT",
+      body: `value ${number}`,
+      signal: AbortSignal.timeout(ANSWER_MS),
+    });
     const body = await response.json();
-    outcome = response.ok ? "applied" : body.error.outcome ?? "not_applied";
+    outcome = response.ok ? "applied" : (body.error.outcome ?? "not_applied");
   } catch {
     // The node was killed or paused, perhaps after it had passed the entry on.
   }

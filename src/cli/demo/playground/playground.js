@@ -24,11 +24,15 @@ function draw() {
   const last = demo.lastWrite;
   render($("written"), last && `Write ${last.number} to ${last.node.name} ${OUTCOMES[last.outcome]}.`);
   if (drawnEvent !== events[0])
-    render($("events"), events.map(event => h("li", { "data-id": event.id }, time(event.at), event.text)));
+    render(
+      $("events"),
+      events.map(event => h("li", { "data-id": event.id }, time(event.at), event.text)),
+    );
   drawnEvent = events[0];
 }
 
-const writeKey = () => write(leader() ?? nodes.find(leads) ?? nodes.find(node => isUp(node) && !node.witness) ?? nodes[0]);
+const writeKey = () =>
+  write(leader() ?? nodes.find(leads) ?? nodes.find(node => isUp(node) && !node.witness) ?? nodes[0]);
 
 let stream = null;
 
