@@ -20,13 +20,13 @@
 /* `left`: the number of operations that follow it. */
 static void check_op(const struct kv_op *op, uint32_t left)
 {
-    bool is_own = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
+    bool is_one_key = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
     bool claims = op->type == KV_POP && op->to.size > 0,
          puts = op->type == KV_SET || op->type == KV_APPEND || claims;
     FUZZ_MUST(op->type >= KV_SET && op->type <= KV_TOUCH && op->type != KV_IMPORT &&
               op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
-    FUZZ_MUST(op->key.size > 0 || !is_own || op->type == KV_SKIP);
+    FUZZ_MUST(op->key.size > 0 || !is_one_key || op->type == KV_SKIP);
     size_t filter_max = kv_op_is_list(op) ? PATTERN_SIZE_MAX : 0;
     FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1
                                : claims                 ? KEY_SIZE_MAX
@@ -34,8 +34,8 @@ static void check_op(const struct kv_op *op, uint32_t left)
     FUZZ_MUST(op->value.size <= (puts || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : filter_max));
     FUZZ_MUST(op->condition <= CONDITION_EXISTS);
     FUZZ_MUST(op->condition == CONDITION_NONE ||
-              (is_own && (op->type < KV_GUARD || op->type == KV_TOUCH)));
-    FUZZ_MUST(op->type != KV_GET || is_own || op->deferrable ||
+              (is_one_key && (op->type < KV_GUARD || op->type == KV_TOUCH)));
+    FUZZ_MUST(op->type != KV_GET || is_one_key || op->deferrable ||
               (op->number >= 1 && op->number <= PAGE_KEYS_MAX));
     FUZZ_MUST(guards == (op->aspect != 0) && guards == (op->relation != 0));
     FUZZ_MUST(op->skip <= (guards || op->type == KV_SKIP ? left : 0));

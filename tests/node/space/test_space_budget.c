@@ -210,7 +210,7 @@ LOOP_TEST(how_many_rows_may_be_applied_before_a_flush, 0, ROWS(BUFFERS))
                                        .used_bytes = mib(BUFFERS[_i].given.used) };
     const struct buffer_facts buffer = {
         .open = { .charge = mib(BUFFERS[_i].given.open_charge),
-                  .segments = BUFFERS[_i].given.open_rows },
+                  .fragments = BUFFERS[_i].given.open_rows },
         .sealed = { .charge = mib(BUFFERS[_i].given.sealed_charge) },
         .chargeable_bytes = mib(3),
     };
