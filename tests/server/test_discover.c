@@ -77,7 +77,7 @@ static enum discovery_verdict decide(void)
 #define ck_waits(sentence)                                                                         \
     do {                                                                                           \
         ck_assert_int_eq(decide(), DISCOVERY_WAIT);                                                \
-        ck_assert_msg(strstr(why.text, sentence) != NULL, "it says: %s", why.text);                          \
+        ck_assert_msg(strstr(why.text, sentence) != NULL, "it says: %s", why.text);                \
     } while (0)
 
 static void see_all_wait(const char *nodes, const char *ready)

@@ -61,7 +61,7 @@ static void no_config(void)
 #define ck_refused(sentence, ...)                                                                  \
     do {                                                                                           \
         ck_assert_msg(!load(__VA_ARGS__), "it was accepted");                                      \
-        ck_assert_msg(strstr(why.text, sentence), "said: %s", why.text);                                     \
+        ck_assert_msg(strstr(why.text, sentence), "said: %s", why.text);                           \
     } while (0)
 
 TEST_SETTINGS(.tear_down = no_config);

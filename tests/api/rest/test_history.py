@@ -12,11 +12,12 @@ import subprocess
 import time
 import unittest
 
-import holdfast  # support.cluster has set the path
 from support import disk_faults
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import PATIENT, Cluster, SharedCluster, ask, env_int, main, wait_for
 from support.commands import run, run_on_terminal
+
+import holdfast  # support.cluster has set the path
 
 CHANGES = env_int("HOLDFAST_HISTORY_CHANGES", 20_000)
 MS = datetime.timedelta(milliseconds=1)
