@@ -376,7 +376,7 @@ def rest_operations(document):
                 parameter = OPENAPI["components"]["parameters"][reference.split("/")[-1]]
                 parts["query" if parameter["in"] == "query" else "headers"][parameter["name"]] = parameter["schema"]
             if "requestBody" in entry:
-                parts["body"] = entry["requestBody"]["content"]["application/json"]["schema"]
+                parts["body"] = entry["requestBody"]["content"].get("application/json", {"schema": {}})["schema"]
             yield Operation(name, method, path, request_schema(parts))
 
 

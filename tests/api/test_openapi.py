@@ -74,7 +74,7 @@ class OpenApi(SharedCluster):
             given[parameter["in"]][argument] = "true" if value is True else str(value)
         takes = operation.get("requestBody", {})
         if body is not None or takes.get("required"):
-            Validator(takes["content"]["application/json"]["schema"]).validate(body)
+            Validator(takes["content"].get("application/json", {"schema": {}})["schema"]).validate(body)
         target = path.format(**given["path"]) + "?" + urllib.parse.urlencode(given["query"])
         reply = self.node.request(method, target, body and json.dumps(body), given["header"], 60)
         self.assertIn(reply.status, [status] if status else [200, 503], (name, reply))

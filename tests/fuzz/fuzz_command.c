@@ -23,7 +23,7 @@ static void check_op(const struct kv_op *op, uint32_t left)
     bool is_one_key = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
     bool claims = op->type == KV_POP && op->to.size > 0,
          puts = op->type == KV_SET || op->type == KV_APPEND || claims;
-    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_TOUCH && op->type != KV_IMPORT &&
+    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_OP_LAST && op->type != KV_IMPORT &&
               op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
     FUZZ_MUST(op->key.size > 0 || !is_one_key || op->type == KV_SKIP);

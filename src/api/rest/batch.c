@@ -107,7 +107,10 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
         json_u64(out, "deleted", result->deleted);
         json_u64(out, "revision", revision);
         break;
-    default:
+    case KV_GUARD:
+    case KV_SKIP:
+    case KV_REVERT:
+    case KV_IMPORT:
         break;
     }
     if (result->left_ms > 0)

@@ -251,6 +251,15 @@ static bool read_list_filters(struct reading *r, struct kv_op *op)
     return true;
 }
 
+static bool reject_type(struct slice type, const char *where, struct problem *problem)
+{
+    char hint[PROBLEM_TEXT_MAX] = "known types";
+    for (unsigned i = 0; i < TYPES; i++)
+        text_append(hint, sizeof hint, i == 0 ? ": " : ", ", types[i].name);
+    return problem_set(problem, ERR_BAD_REQUEST, hint, "%sunknown type %s", where,
+                       problem_quote(type).text);
+}
+
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
                           struct kv_op *op, struct problem *problem)
 {
@@ -265,10 +274,7 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
     while (i < TYPES && !slice_equal(type->text, slice_text(types[i].name)))
         i++;
     if (i == TYPES)
-        return problem_set(
-            problem, ERR_BAD_REQUEST,
-            "known types: set, get, delete, delete_prefix, add, list, append, pop, touch",
-            "%sunknown type %s", where, problem_quote(type->text).text);
+        return reject_type(type->text, where, problem);
     for (unsigned member = MEMBER_KEY; member < MEMBERS; member++) {
         if (!r->values[member].present)
             continue;
@@ -279,8 +285,8 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
                                members[member].name);
         if ((types[i].allowed & BIT(member)) == 0)
             return problem_invalid(problem, "%sa%s %s does not accept member \"%s\"", where,
-                                   types[i].name[0] == 'a' ? "n" : "", types[i].name,
-                                   members[member].name);
+                                   strchr("aeiou", types[i].name[0]) != NULL ? "n" : "",
+                                   types[i].name, members[member].name);
     }
     memset(op, 0, sizeof *op);
     op->type = types[i].type;

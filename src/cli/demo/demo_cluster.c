@@ -182,7 +182,9 @@ bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes)
         struct demo_node *node = &demo->nodes[i];
         snprintf(node->name, sizeof node->name, "node%u", i + 1);
         snprintf(node->url, sizeof node->url, "http://localhost:%u", node->http_port);
-        snprintf(node->log_path, sizeof node->log_path, "%s/%s.log", demo->dir, node->name);
+        char path[sizeof node->log_path];
+        snprintf(path, sizeof path, "%s/node%u.log", demo->dir, i + 1);
+        memcpy(node->log_path, path, sizeof path);
         text_append(endpoints, sizeof endpoints, ",", node->url);
     }
     if (holdfast_open(endpoints, NULL, &demo->db, message) == HOLDFAST_OK)

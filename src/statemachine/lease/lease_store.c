@@ -382,7 +382,7 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
                           enum auth_access access, uint64_t *work, int64_t *read_left)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
-    struct slice key = slice_of(buf, 0);
+    struct slice key = slice_text("");
     struct auth_rights rights;
     if (token == 0)
         return OK;
@@ -455,7 +455,7 @@ static void remove_orphan(struct statemachine *sm, const struct own_lease *lease
 static void remove_orphan_with_id(struct statemachine *sm, uint64_t id)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
-    struct slice key = slice_of(buf, 0);
+    struct slice key = slice_text("");
     struct own_lease own;
     if (sm->leases->own.totals.n_orphaned == 0 || !find_own_lease(sm, id, &own) || own.is_unused)
         return;

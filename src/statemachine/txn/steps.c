@@ -1034,11 +1034,18 @@ static enum err run_on_key(const struct step *step)
         return guard(step, op->key, version);
     case KV_GET:
         return version != NULL ? get(step, op->key, version) : OK;
-    default:
+    case KV_DELETE:
         if (version != NULL)
             delete_key(step, op->key, version);
         return OK;
+    case KV_SKIP:
+    case KV_REVERT:
+    case KV_IMPORT:
+    case KV_APPEND:
+    case KV_POP:
+        break;
     }
+    ASSERT(false); /* These run elsewhere, or do not decode with a single key. */
 }
 
 enum err operation_run(const struct step *step)
@@ -1061,6 +1068,7 @@ enum err operation_run(const struct step *step)
         return get_range(step);
     if (op->type == KV_POP)
         return pop(step);
+    ASSERT(op->type == KV_DELETE);
     return step->run->is_trial ? simulate_range_delete(step) : delete_range(step);
 }
 

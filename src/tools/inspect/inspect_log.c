@@ -28,7 +28,7 @@ enum { OPS_SHOWN_MAX = 8, PREVIEW_MAX = 48 };
 
 static const char *op_name(const struct kv_op *op)
 {
-    static const char *const names[][SCOPE_RANGE + 1] = {
+    static const char *const names[KV_OP_LAST + 1][SCOPE_RANGE + 1] = {
         [KV_SET] = { "set" },
         [KV_ADD] = { "add" },
         [KV_TOUCH] = { "touch" },

@@ -136,7 +136,7 @@ static bool list_valid(const struct kv_op *op)
 static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_following, uint32_t n)
 {
     bool is_one_key = op->scope == SCOPE_KEY;
-    if (op->type < KV_SET || op->type > KV_TOUCH || op->scope > SCOPE_RANGE ||
+    if (op->type < KV_SET || op->type > KV_OP_LAST || op->scope > SCOPE_RANGE ||
         op->condition > CONDITION_EXISTS)
         return false;
     if ((fields & ~(fields_allowed(op) | FIELD_OPTIONS)) != 0)

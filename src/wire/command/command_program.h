@@ -64,6 +64,7 @@ enum kv_op_type {
      *   - A lease that a client has requested separately: fails with ERR_BAD_REQUEST. */
     KV_TOUCH = 11,
 };
+#define KV_OP_LAST KV_TOUCH
 /* KV_APPEND builds a new key by adding a suffix such as "00000000000000000064-00002" to a prefix.
  * This is the length of the suffix. */
 enum { APPEND_SUFFIX_SIZE = 26 };
@@ -233,9 +234,23 @@ struct kv_op {
 
 static inline bool kv_op_writes(const struct kv_op *op)
 {
-    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
-           op->type == KV_APPEND || op->type == KV_TOUCH ||
-           ((op->type == KV_REVERT || op->type == KV_POP) && !op->dry_run);
+    switch (op->type) {
+    case KV_SET:
+    case KV_ADD:
+    case KV_DELETE:
+    case KV_APPEND:
+    case KV_TOUCH:
+        return true;
+    case KV_REVERT:
+    case KV_POP:
+        return !op->dry_run;
+    case KV_GET:
+    case KV_GUARD:
+    case KV_SKIP:
+    case KV_IMPORT:
+        break;
+    }
+    return false;
 }
 
 /* For a transaction that waits until it can succeed (`must_be_ready`), returns what it waits for:

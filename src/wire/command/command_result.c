@@ -23,7 +23,7 @@ enum {
 /* ---- The result of one operation */
 
 /* The flags that each type of result may have.  The decoder rejects any other flag. */
-static const uint8_t flags_of[KV_TOUCH + 1] = {
+static const uint8_t flags_of[KV_OP_LAST + 1] = {
     [KV_SET] = FLAG_CREATED | FLAG_COPIED | FLAG_EXPIRES,
     [KV_ADD] = FLAG_CREATED | FLAG_EXPIRES,
     [KV_GET] = FLAG_MORE | FLAG_DEFERRED | FLAG_EXPIRES,
@@ -34,7 +34,7 @@ static const uint8_t flags_of[KV_TOUCH + 1] = {
 
 static bool type_valid(unsigned type)
 {
-    return type >= KV_SET && type <= KV_TOUCH;
+    return type >= KV_SET && type <= KV_OP_LAST;
 }
 
 static bool has_revisions(const struct kv_result *result)
