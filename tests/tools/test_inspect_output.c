@@ -164,6 +164,9 @@ TEST(transactions_are_shown_with_both_branches)
     blob_unref(command);
 }
 
+/* Longer than what is shown of a key. */
+#define DOMAIN ".holdfast-peers.a-long-namespace.svc.cluster.local:9001"
+
 TEST(configurations_are_shown_with_pending_changes)
 {
     struct configuration c = { .members = {
@@ -173,15 +176,16 @@ TEST(configurations_are_shown_with_pending_changes)
                                            { 3, false, false, false, false, 0 } };
     memcpy(c.members.at, members, sizeof members);
     for (unsigned i = 0; i < 3; i++)
-        snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "n%u:9001", i + 1);
+        snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "n%u" DOMAIN, i + 1);
     c.replaces[2] = 1;
     struct blob *blob = configuration_encode(&c);
     write_entry(false, 1, RAFT_MEMBERS, blob_slice(blob));
     fflush(out);
     ck_assert_ptr_nonnull(strstr(
-        text, "joint members=[id=0000000000000001 raft_addr=\"n1:9001\" voter old_voter; "
-              "id=0000000000000002 raft_addr=\"n2:9001\" leaving old_voter; "
-              "id=0000000000000003 raft_addr=\"n3:9001\" learner replaces=0000000000000001]\n"));
+        text,
+        "joint members=[id=0000000000000001 raft_addr=\"n1" DOMAIN "\" voter old_voter; "
+        "id=0000000000000002 raft_addr=\"n2" DOMAIN "\" leaving old_voter; "
+        "id=0000000000000003 raft_addr=\"n3" DOMAIN "\" learner replaces=0000000000000001]\n"));
     blob_unref(blob);
 }
 

@@ -29,7 +29,7 @@ static void write_permission(struct inspect_line *line, const struct auth_permis
 
 static void write_role(struct inspect_line *line, const struct auth_role *role)
 {
-    line_bytes(line, "role", role->name);
+    line_name(line, "role", role->name);
     line_begin_list(line, "permissions");
     for (uint32_t i = 0; i < role->n; i++) {
         line_begin_item(line);
@@ -42,11 +42,11 @@ static void write_role(struct inspect_line *line, const struct auth_role *role)
 static void write_token(struct inspect_line *line, const struct auth_token *token)
 {
     line_id(line, "id", token->id);
-    line_bytes(line, "name", token->name);
+    line_name(line, "name", token->name);
     line_bool(line, "certificate", token->certificate);
     line_begin_list(line, "roles");
     for (uint32_t i = 0; i < token->n_roles; i++)
-        line_bytes(line, NULL, token->roles[i]);
+        line_name(line, NULL, token->roles[i]);
     line_end_list(line);
     if (token->expires_ms != 0)
         line_text(line, "expires", TIME_TEXT(token->expires_ms));
@@ -69,9 +69,9 @@ static void write_edit(struct inspect_line *line, const struct auth_edit *edit)
 {
     line_word(line, "edit", edit_names[edit->kind]);
     if (edit->user.size > 0)
-        line_bytes(line, "user", edit->user);
+        line_name(line, "user", edit->user);
     if (edit->role.size > 0)
-        line_bytes(line, "role", edit->role);
+        line_name(line, "role", edit->role);
     if (auth_edit_has_permission(edit->kind))
         write_permission(line, &edit->permission);
 }

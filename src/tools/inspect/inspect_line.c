@@ -62,12 +62,23 @@ void line_id(struct inspect_line *line, const char *name, uint64_t id)
     line_text(line, name, digits);
 }
 
-void line_bytes(struct inspect_line *line, const char *name, struct slice bytes)
+static void write_bytes(struct inspect_line *line, const char *name, struct slice bytes,
+                        size_t shown)
 {
     if (line->is_json)
         json_bytes(&line->json, name, bytes);
     else
-        text_quote(begin_field(line, name), bytes, line->bytes_max);
+        text_quote(begin_field(line, name), bytes, shown);
+}
+
+void line_bytes(struct inspect_line *line, const char *name, struct slice bytes)
+{
+    write_bytes(line, name, bytes, line->bytes_max);
+}
+
+void line_name(struct inspect_line *line, const char *name, struct slice bytes)
+{
+    write_bytes(line, name, bytes, bytes.size);
 }
 
 void line_text(struct inspect_line *line, const char *name, const char *text)

@@ -29,6 +29,8 @@ void line_u64(struct inspect_line *line, const char *name, uint64_t number);
 void line_i64(struct inspect_line *line, const char *name, int64_t number);
 void line_id(struct inspect_line *line, const char *name, uint64_t id);
 void line_bytes(struct inspect_line *line, const char *name, struct slice bytes);
+/* Like line_bytes, for a name or an address, which is never cut off. */
+void line_name(struct inspect_line *line, const char *name, struct slice bytes);
 /* `text` comes from this program, and is not quoted in a line of text. */
 void line_text(struct inspect_line *line, const char *name, const char *text);
 /* Like line_text, but a line of text leaves out the name. */

@@ -119,7 +119,7 @@ static void write_configuration(struct inspect_line *line, const struct configur
     for (uint32_t i = 0; i < c->members.n; i++) {
         line_begin_item(line);
         line_id(line, "id", c->members.at[i].id);
-        line_bytes(line, "raft_addr", slice_text(c->raft_addr[i]));
+        line_name(line, "raft_addr", slice_text(c->raft_addr[i]));
         line_word(line, "role", role_of(&c->members.at[i]));
         line_bool(line, "old_voter", c->members.at[i].old_voter);
         line_bool(line, "stays_learner", c->stays[i]);
@@ -213,10 +213,10 @@ static void write_other_command(struct inspect_line *line, const struct command 
         line_u64(line, "min_revision", command->min_revision);
         break;
     case COMMAND_DELETE_ROLE:
-        line_bytes(line, "delete_role", command->subject);
+        line_name(line, "delete_role", command->subject);
         break;
     case COMMAND_DELETE_TOKEN:
-        line_bytes(line, "delete_token", command->subject);
+        line_name(line, "delete_token", command->subject);
         break;
     case COMMAND_BACKUP_VERIFIED:
         line_remark(line, "a backup was verified");
@@ -260,9 +260,9 @@ static void write_contents(struct inspect_line *line, const struct decoded *deco
     if (may_have_header(decoded) && command->as != 0)
         line_id(line, "by_token", command->as);
     if (may_have_header(decoded) && command->idempotency.done.size > 0)
-        line_bytes(line, "idempotency_done", command->idempotency.done);
+        line_name(line, "idempotency_done", command->idempotency.done);
     if (may_have_header(decoded) && command->idempotency.key.size > 0)
-        line_bytes(line, "idempotency_key", command->idempotency.key);
+        line_name(line, "idempotency_key", command->idempotency.key);
     switch (decoded->kind) {
     case NOOP:
         line_remark(line, "a leader's first entry");

@@ -45,7 +45,7 @@ static void write_idempotency_row(struct inspect_line *line, const struct readon
     }
     if (result_decode(row.result, results, &result) != OK)
         result = (struct command_result){ .err = ERR_CORRUPT };
-    line_bytes(line, "idempotency_key", row.key);
+    line_name(line, "idempotency_key", row.key);
     line_text(line, "answer", err_name(result.err));
     line_u64(line, "revision", result.revision);
     line_u64(line, "until_ms", row.since_ms + row.window_ms);
@@ -65,9 +65,9 @@ static bool is_clock(const struct readonly_item *item)
 void inspect_write_member(struct inspect_line *line, const struct member_info *member)
 {
     line_id(line, "id", member->id);
-    line_bytes(line, "name", member->name);
-    line_bytes(line, "raft_addr", member->raft_addr);
-    line_bytes(line, "http_addr", member->http_addr);
+    line_name(line, "name", member->name);
+    line_name(line, "raft_addr", member->raft_addr);
+    line_name(line, "http_addr", member->http_addr);
 }
 
 /* Checks that a row can be decoded, and returns false if it is damaged.  Members, roles and tokens
@@ -108,7 +108,7 @@ void inspect_write_item(FILE *out, bool json, const struct readonly_item *item)
 {
     struct inspect_line line;
     struct command command;
-    line_begin(&line, out, json, item->table == TABLE_META ? META_TEXT_MAX : KEY_SHOWN_MAX);
+    line_begin(&line, out, json, KEY_SHOWN_MAX);
     if (json)
         line_text(&line, "table", name_of(item->table));
     if (!decode(item, &command)) {
@@ -117,7 +117,7 @@ void inspect_write_item(FILE *out, bool json, const struct readonly_item *item)
         line_bool(&line, "damaged", true);
     } else if (item->table == TABLE_META) {
         line_bytes(&line, "key", item->key);
-        line_bytes(&line, "text", item->content);
+        line_name(&line, "text", item->content);
     } else if (item->table == TABLE_IDEMPOTENCY) {
         write_idempotency_row(&line, item);
     } else if (is_clock(item)) {
