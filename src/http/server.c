@@ -107,7 +107,7 @@ static void on_request(struct evhttp_request *ev, void *arg)
     connection->request = request;
     if (rejection.status != 0) {
         struct error_response error;
-        refusal_build_response(connection, &rejection, &error);
+        rejection_build_response(connection, &rejection, &error);
         connection->head.close = true;
         reply_send(request, &error.response, error.body);
         return;

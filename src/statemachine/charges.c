@@ -42,7 +42,7 @@ enum {
      * disk usage is at its limit.  Storing results may push the usage this many bytes over the
      * limit.  Every member keeps pages in reserve for this (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* How far a delete may exceed the disk limit to store its result for retries.  It is larger
+    /* How far a delete may exceed the charge limit to store its result for retries.  It is larger
      * than RESULT_OVERDRAFT_BYTES so that deletes, which free space, still work after other
      * requests have used up that smaller margin. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
@@ -51,13 +51,13 @@ enum {
      * Deletes may use that space in addition to DELETE_OVERDRAFT_BYTES. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
     /* Extra space that lets workers drain a job queue even in a full store.  Claims may exceed the
-     * quota on data size by this many bytes.  They may exceed the disk limit by this many bytes
+     * quota on data size by this many bytes.  They may exceed the charge limit by this many bytes
      * plus delete_overdraft(). */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
     /* While all results that are stored for retries total at most this many bytes, storing one
      * needs no check of disk space.  Deletes with an idempotency key thus work even if usage is far
-     * over the cluster's disk limit.
+     * over the cluster's charge limit.
      *
      * Usage can be far over the limit after a voter fails.  The majority may then have to include a
      * voter whose disk is full, which lowers the limit. */
@@ -177,7 +177,7 @@ static uint64_t result_reserve(uint64_t keys)
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* Returns the number of bytes by which a delete may exceed the limit on disk space. */
+/* Returns the number of bytes by which a delete may exceed the charge limit. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
     /* Use the number of keys from before this log entry was applied.  Otherwise a delete would

@@ -21,16 +21,16 @@
 struct statemachine;
 
 /* Checks, before a command is applied, that the command and its stored result fit within the quota
- * and the limit on disk space.
+ * and the charge limit.
  *
  * For a transaction, checks only the result.  charges_check checks each of its puts later. */
 enum err charges_begin(struct statemachine *sm, const struct command *command);
-/* Checks that planned puts stay within the quota and the limit on disk space.  `growth` is the
+/* Checks that planned puts stay within the quota and the charge limit.  `growth` is the
  * space that the puts need. */
 enum err charges_check(struct statemachine *sm, struct growth growth);
 /* Like charges_check, but for the claim that KV_POP writes.  This write may take the store over the
- * quota and the disk limit by a margin (see CLAIM_OVERDRAFT_BYTES), so that workers can still empty
- * a queue when the store is full. */
+ * quota and the charge limit by a margin (see CLAIM_OVERDRAFT_BYTES), so that workers can still
+ * empty a queue when the store is full. */
 enum err charges_check_claim(struct statemachine *sm, struct growth growth);
 /* If the current entry has an idempotency key, checks that there is space to store a result with
  * `ops` operations and `value_bytes` of returned data. */

@@ -88,6 +88,6 @@ int keygen_command(int argc, char **argv)
     make_key(key);
     secret_output(stdout);
     if (argc == 0)
-        return fputs(key, stdout) < 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
+        return fputs(key, stdout) < 0 ? COMMAND_FAILED : COMMAND_OK;
     return add ? add_to(argv[0], key) : write_new(argv[0], key);
 }

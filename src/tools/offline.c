@@ -117,7 +117,7 @@ static void on_fault(int number)
 {
     ssize_t written = write(STDOUT_FILENO, fault_line, strlen(fault_line));
     (void)number;
-    _exit(written < 0 ? COMMAND_USAGE : COMMAND_NOT_FOUND);
+    _exit(written < 0 ? COMMAND_USAGE : COMMAND_FAILED);
 }
 
 void offline_catch_faults(const char *line)

@@ -90,7 +90,7 @@ TEST(one_node_down_leaves_no_fault_tolerance)
            "again");
     ck_assert_ptr_nonnull(strstr(text, "warning  quorum: 2 of 3 voters are up: one more failure "
                                        "stops the cluster"));
-    ck_assert_int_eq(report_end(&report), COMMAND_NOT_FOUND);
+    ck_assert_int_eq(report_end(&report), COMMAND_FAILED);
 }
 
 TEST(a_fourth_voter_that_is_down_gets_a_hint_on_removing_dead_members)

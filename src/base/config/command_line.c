@@ -84,5 +84,5 @@ int command_finish(int status)
         return status;
     if (errno != EPIPE)
         fprintf(stderr, "holdfast: standard output cannot be written: %s\n", strerror(errno));
-    return status == COMMAND_OK ? COMMAND_NOT_FOUND : status;
+    return status == COMMAND_OK ? COMMAND_FAILED : status;
 }

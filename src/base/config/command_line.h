@@ -11,8 +11,8 @@
 /* The exit statuses of the client's subcommands.  They are documented in holdfast(1). */
 enum command_status {
     COMMAND_OK = 0,
-    /* The key does not exist, a condition does not hold, or a step of `holdfast demo` failed. */
-    COMMAND_NOT_FOUND = 1,
+    /* Any other failure, such as a key that does not exist or a condition that does not hold. */
+    COMMAND_FAILED = 1,
     COMMAND_USAGE = 2,
     COMMAND_NO_CLUSTER = 3,
     COMMAND_UNKNOWN = 4, /* The client could not find out whether the write was applied. */

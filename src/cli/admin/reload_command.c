@@ -58,7 +58,7 @@ int client_reload(struct session *session, int argc, char **argv)
         if (result->error == HOLDFAST_OK) {
             cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);
             if (tree_text(response, "refused") != NULL)
-                status = COMMAND_NOT_FOUND;
+                status = COMMAND_FAILED;
             if (!is_json)
                 print_response(address, response);
             cJSON_AddStringToObject(response, "node", address);
@@ -76,7 +76,7 @@ int client_reload(struct session *session, int argc, char **argv)
         bool is_unreachable = result->error == HOLDFAST_UNREACHABLE;
         status = client_fail(session, result);
         if (bad_file)
-            status = COMMAND_NOT_FOUND;
+            status = COMMAND_FAILED;
         if (is_unreachable)
             fprintf(stderr, "%s: if it runs behind NAT or a firewall, send it SIGHUP\n", address);
     }

@@ -428,7 +428,7 @@ static int follow(struct backup_loop *loop)
 {
     int code = open_folder(loop);
     if (code == EBUSY)
-        loop->status = command_fail(COMMAND_NOT_FOUND,
+        loop->status = command_fail(COMMAND_FAILED,
                                     "another backup writes to %s, perhaps from another machine; "
                                     "stop it, or name another directory",
                                     loop->folder);
@@ -496,7 +496,7 @@ int backup_follow(struct session *session, const char *folder, uint64_t keep_ms)
         close(fd);
     if (code == 0)
         return loop.status == COMMAND_CONTINUE ? COMMAND_OK : loop.status;
-    return command_fail(COMMAND_NOT_FOUND, "cannot write to %s: %s%s", folder,
+    return command_fail(COMMAND_FAILED, "cannot write to %s: %s%s", folder,
                         shortage_strerror(code, folder),
                         is_disk_full(code) ? "; nothing more has expired, so enlarge the disk, or "
                                              "give a shorter --keep"

@@ -161,7 +161,7 @@ static void on_interrupt(int number)
 
 static int refuse_file(const char *what, const char *file, int code)
 {
-    return command_fail(COMMAND_NOT_FOUND, "cannot %s %s: %s", what, file,
+    return command_fail(COMMAND_FAILED, "cannot %s %s: %s", what, file,
                         shortage_strerror(code, file));
 }
 
@@ -253,7 +253,7 @@ static int finish_file(struct target *target, const char *sha256)
         return refuse_file("finish", target->file, code);
     return checksums_write(target->file, sha256, &why)
                ? COMMAND_OK
-               : command_fail(COMMAND_NOT_FOUND, "%s", why.text);
+               : command_fail(COMMAND_FAILED, "%s", why.text);
 }
 
 static int refuse_write(const struct target *target)
@@ -264,7 +264,7 @@ static int refuse_write(const struct target *target)
 
 static int refuse_copy(const struct target *target, const char *fault)
 {
-    return command_fail(COMMAND_NOT_FOUND,
+    return command_fail(COMMAND_FAILED,
                         "the copy from %s is not a valid backup: it %s; see: holdfast doctor",
                         target->snapshot.node, fault);
 }
@@ -278,7 +278,7 @@ static int verify(struct target *target)
     if (backup_file_open(target->part, &backup) != OK)
         status = backup.fault.text[0] != '\0'
                      ? refuse_copy(target, backup.fault.text)
-                     : command_fail(COMMAND_NOT_FOUND, "%s", backup.message.text);
+                     : command_fail(COMMAND_FAILED, "%s", backup.message.text);
     else if (backup.info.checksum != target->snapshot.checksum)
         status = refuse_copy(target, "has changed on this disk");
     else
@@ -314,7 +314,7 @@ static int check_replaced_backup(const struct target *target)
                                 : BACKUP_UNREADABLE;
     if (fate == BACKUP_EXPIRED)
         return COMMAND_OK;
-    return command_fail(COMMAND_NOT_FOUND,
+    return command_fail(COMMAND_FAILED,
                         "%s was not replaced, because it is a backup %s; name another file, or "
                         "remove that one first",
                         target->file, keep_reasons[fate]);

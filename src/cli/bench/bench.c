@@ -1,5 +1,4 @@
-/* bench.c - the command `holdfast bench`: parses the flags, runs a workload against a cluster, and
- * prints the result.
+/* bench.c - the command `holdfast bench`: runs a workload against a cluster, and prints the result.
  *
  * A run has three phases: it creates the keys if the workload reads them, sends the load, and
  * deletes the keys that it wrote.  After an interrupt, the command still prints the result so far
@@ -166,11 +165,11 @@ static int measure(struct bench *bench, struct session *session, struct progress
     if (progress->show)
         fputs("\r\033[K", stderr);
     if (result->elapsed_us == 0)
-        return command_fail(COMMAND_NOT_FOUND,
+        return command_fail(COMMAND_FAILED,
                             "interrupted before the load began; there is no result");
     if (result->failed > 0 && result->reads.count + result->writes.count == 0)
         return command_fail(COMMAND_NO_CLUSTER, "no request succeeded");
-    return result->failed > 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
+    return result->failed > 0 ? COMMAND_FAILED : COMMAND_OK;
 }
 
 /* Runs the benchmark, prints the report, and deletes the benchmark's keys.  A text report is

@@ -206,5 +206,5 @@ int demo_command(int argc, char **argv)
     static struct demo demo;
     bool ok = run(&demo, &flags, &watched);
     demo_close(&demo, ok);
-    return ok ? COMMAND_OK : COMMAND_NOT_FOUND;
+    return ok ? COMMAND_OK : COMMAND_FAILED;
 }

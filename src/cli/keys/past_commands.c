@@ -66,8 +66,7 @@ static void print_history_end(const struct pager *pager)
 int client_no_history(void)
 {
     fflush(stdout);
-    return command_fail(COMMAND_NOT_FOUND,
-                        "the history has no such key; for a prefix, use --prefix");
+    return command_fail(COMMAND_FAILED, "the history has no such key; for a prefix, use --prefix");
 }
 
 int client_history(struct session *session, int argc, char **argv)

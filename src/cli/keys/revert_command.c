@@ -92,7 +92,7 @@ static int finish_unchanged(struct session *session, struct holdfast_bytes key,
     if (key.size == 0)
         return status;
     if (skipped)
-        return COMMAND_NOT_FOUND;
+        return COMMAND_FAILED;
     struct holdfast_history history = HOLDFAST_HISTORY_INIT;
     history.key = key;
     history.keys_only = true;

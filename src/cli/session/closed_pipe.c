@@ -20,7 +20,7 @@ static void *await_close(void *arg)
     while (poll(fds, 2, -1) < 0 && errno == EINTR)
         ;
     if (fds[0].revents & (POLLERR | POLLHUP))
-        _exit(COMMAND_NOT_FOUND);
+        _exit(COMMAND_FAILED);
     return NULL;
 }
 

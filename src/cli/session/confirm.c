@@ -57,5 +57,5 @@ int client_confirm(struct session *session, const struct holdfast_result *previe
         return usage_error("nothing was changed: there is no terminal to ask on; add --yes");
     if (is_agreed(session))
         return COMMAND_CONTINUE;
-    return command_fail(COMMAND_NOT_FOUND, "nothing was changed");
+    return command_fail(COMMAND_FAILED, "nothing was changed");
 }

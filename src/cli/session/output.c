@@ -56,7 +56,7 @@ enum command_status client_status_of(const struct holdfast_result *result)
     case HOLDFAST_COMPACTED:
     /* Like the cases above, a conflict is a definite "no" from a working cluster, not an outage. */
     case HOLDFAST_CONFLICT:
-        return COMMAND_NOT_FOUND;
+        return COMMAND_FAILED;
     case HOLDFAST_BAD_ARGUMENT:
     case HOLDFAST_BAD_REQUEST:
     case HOLDFAST_TOO_LARGE:

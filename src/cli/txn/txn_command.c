@@ -130,7 +130,7 @@ static int show(struct session *session, bool is_txn, struct holdfast_result *re
     bool failed =
         result->error == HOLDFAST_OK && ((is_txn && !result->succeeded) || popped_nothing(result));
     int status = client_show(session, result, is_txn ? print_txn : print_ops);
-    return failed ? COMMAND_NOT_FOUND : status;
+    return failed ? COMMAND_FAILED : status;
 }
 
 /* ---- the request */

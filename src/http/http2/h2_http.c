@@ -119,7 +119,7 @@ static const char *header(const struct h2_stream *stream, const char *name)
 static void refuse_request(struct h2_stream *stream, const struct rejection *rejection)
 {
     struct error_response error;
-    refusal_build_response(stream->h2->connection, rejection, &error);
+    rejection_build_response(stream->h2->connection, rejection, &error);
     bool is_head = strcmp(header(stream, ":method"), "HEAD") == 0;
     h2_http_reply(stream, &error.response, is_head ? slice_of(NULL, 0) : error.body);
 }
@@ -137,11 +137,11 @@ static void refuse_memory_limit(struct h2_stream *stream)
      * any more, and the handler itself checks its response against the memory limit. */
     if (stream->request != NULL)
         return;
-    refusal_overloaded(&rejection, h2_server_of(stream));
+    rejection_overloaded(&rejection, h2_server_of(stream));
     stream->is_over_limit = true;
     stream->h2->refusals++;
     if (stream->h2->refusals <= REFUSALS_MAX &&
-        !refusal_omits_response(&rejection, slice_text(header(stream, "accept")))) {
+        !rejection_omits_response(&rejection, slice_text(header(stream, "accept")))) {
         refuse_request(stream, &rejection);
     } else {
         h2_server_of(stream)->stats.rejected_requests++;
@@ -184,7 +184,7 @@ static bool check_head(struct h2_stream *stream, struct rejection *rejection)
     char *text = NULL;
     size_t size = 0;
     if (stream->header_status == 400)
-        return refusal_bad(rejection, "a header is invalid");
+        return rejection_bad(rejection, "a header is invalid");
     if (stream->header_status != 0)
         return rejection_set(rejection, 431, "headers_too_large",
                              "the headers are limited to %zu bytes", config->headers_max);
@@ -210,7 +210,7 @@ static bool check_body(const struct h2_stream *stream, struct rejection *rejecti
                              h2_server_of(stream)->config.body_max);
     bool can_compare = stream->input_ended && stream->content_length != CONTENT_LENGTH_UNKNOWN;
     if (can_compare && stream->content_length != evbuffer_get_length(stream->input))
-        return refusal_bad(rejection, "the size of the body differs from Content-Length");
+        return rejection_bad(rejection, "the size of the body differs from Content-Length");
     return true;
 }
 

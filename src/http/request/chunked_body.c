@@ -22,10 +22,10 @@ static bool take_size_byte(struct chunk_scanner *scanner, unsigned char c, size_
         return true;
     }
     if (digit < 0)
-        return refusal_bad(rejection, "a chunk size must contain only hex digits");
+        return rejection_bad(rejection, "a chunk size must contain only hex digits");
     scanner->digits++;
     if (scanner->digits > SIZE_DIGITS_MAX)
-        return refusal_bad(rejection, "the size of a chunk has more than 8 digits");
+        return rejection_bad(rejection, "the size of a chunk has more than 8 digits");
     scanner->left = scanner->left * 16 + (uint64_t)digit;
     if (scanner->total + scanner->left > body_max)
         return rejection_set(rejection, 413, "too_large", "the body is limited to %zu bytes",
@@ -37,9 +37,9 @@ static bool expect_byte(struct chunk_scanner *scanner, unsigned char c, unsigned
                         enum chunk_state next, struct rejection *rejection)
 {
     if (c != wanted)
-        return refusal_bad(rejection, scanner->state >= CHUNK_LAST_CR
-                                          ? "a chunked body may not have trailers"
-                                          : "a chunk does not match its declared size");
+        return rejection_bad(rejection, scanner->state >= CHUNK_LAST_CR
+                                            ? "a chunked body may not have trailers"
+                                            : "a chunk does not match its declared size");
     scanner->state = next;
     return true;
 }

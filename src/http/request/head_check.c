@@ -33,7 +33,7 @@ bool rejection_set(struct rejection *rejection, int status, const char *code, co
     return false;
 }
 
-bool refusal_bad(struct rejection *rejection, const char *sentence)
+bool rejection_bad(struct rejection *rejection, const char *sentence)
 {
     return rejection_set(rejection, 400, "bad_request", "%s", sentence);
 }
@@ -79,15 +79,15 @@ bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t heade
 {
     *end = 0;
     if (size > 0 && !is_token_character(data[0]))
-        return refusal_bad(rejection,
-                           "this is not an HTTP request; this port speaks plain HTTP/1.1");
+        return rejection_bad(rejection,
+                             "this is not an HTTP request; this port speaks plain HTTP/1.1");
     for (size_t at = seen; at < size && *end == 0;) {
         const unsigned char *line_feed = memchr(data + at, '\n', size - at);
         size_t next = line_feed != NULL ? (size_t)(line_feed - data) + 1 : size;
         if (memchr(data + at, '\0', next - at) != NULL)
-            return refusal_bad(rejection, "there is a NUL byte in the headers");
+            return rejection_bad(rejection, "there is a NUL byte in the headers");
         if (line_feed != NULL && line_feed[-1] != '\r')
-            return refusal_bad(rejection, "a header line ends without a carriage return");
+            return rejection_bad(rejection, "a header line ends without a carriage return");
         if (!check_size(data, next, headers_max, rejection))
             return false;
         /* The bytes "\n\r\n" end the headers.  Reading line_feed[-2] is safe: line_feed[-1] is a
@@ -133,16 +133,16 @@ static bool check_target(struct slice target, struct rejection *rejection)
 {
     const unsigned char *at = target.data;
     if (target.size == 0 || at[0] != '/')
-        return refusal_bad(rejection,
-                           "the target must be a path that begins with '/', as in /kv/hello");
+        return rejection_bad(rejection,
+                             "the target must be a path that begins with '/', as in /kv/hello");
     if (target.size > 1 && at[1] == '/')
-        return refusal_bad(rejection, "the path begins with two slashes");
+        return rejection_bad(rejection, "the path begins with two slashes");
     if (target.size > TARGET_SIZE_MAX)
         return refuse_long_target(rejection);
     for (size_t i = 0; i < target.size; i++)
         if (at[i] < 0x21 || at[i] == 0x7f || at[i] == '#')
-            return refusal_bad(rejection,
-                               "the path or query contains a byte that must be percent-encoded");
+            return rejection_bad(rejection,
+                                 "the path or query contains a byte that must be percent-encoded");
     return true;
 }
 
@@ -152,18 +152,18 @@ static bool check_request_line(struct slice line, struct head *head, struct reje
     const char *first = memchr(begin, ' ', line.size);
     const char *second = first != NULL ? memchr(first + 1, ' ', (size_t)(stop - first - 1)) : NULL;
     if (second == NULL)
-        return refusal_bad(rejection, "the request line must be 'METHOD /path HTTP/1.1'");
+        return rejection_bad(rejection, "the request line must be 'METHOD /path HTTP/1.1'");
     struct slice method = slice_of(begin, (size_t)(first - begin));
     struct slice version = slice_of(second + 1, (size_t)(stop - second - 1));
     if (!is_token(method) || method.size < METHOD_SIZE_MIN)
-        return refusal_bad(rejection, "the method must be a token of at least three characters");
+        return rejection_bad(rejection, "the method must be a token of at least three characters");
     note_method(method, head);
     head->http10 = slice_equal(version, slice_text("HTTP/1.0"));
     if (!head->http10 && !slice_equal(version, slice_text("HTTP/1.1"))) {
         if (version.size == 8 && memcmp(version.data, "HTTP/", 5) == 0)
             return rejection_set(rejection, 505, "http_version",
                                  "only HTTP/1.1 and HTTP/1.0 are supported");
-        return refusal_bad(rejection, "the request line must be 'METHOD /path HTTP/1.1'");
+        return rejection_bad(rejection, "the request line must be 'METHOD /path HTTP/1.1'");
     }
     return check_target(slice_of(first + 1, (size_t)(second - first - 1)), rejection);
 }
@@ -198,7 +198,7 @@ static bool check_once(bool *seen, const char *name, struct rejection *rejection
 static bool check_content_length(struct slice value, struct head *head, struct rejection *rejection)
 {
     if (value.size > CONTENT_LENGTH_DIGITS_MAX || !slice_number(value, &head->content_length))
-        return refusal_bad(rejection, "Content-Length is not a number of bytes");
+        return rejection_bad(rejection, "Content-Length is not a number of bytes");
     return true;
 }
 
@@ -206,9 +206,9 @@ static bool check_transfer_encoding(struct slice value, struct head *head,
                                     struct rejection *rejection)
 {
     if (!is_word(value, "chunked"))
-        return refusal_bad(rejection, "the only supported Transfer-Encoding is chunked");
+        return rejection_bad(rejection, "the only supported Transfer-Encoding is chunked");
     if (head->http10)
-        return refusal_bad(rejection, "HTTP/1.0 does not support Transfer-Encoding");
+        return rejection_bad(rejection, "HTTP/1.0 does not support Transfer-Encoding");
     head->chunked = true;
     return true;
 }
@@ -232,7 +232,7 @@ static bool check_host(struct slice value, struct rejection *rejection)
     const unsigned char *at = value.data;
     for (size_t i = 0; i < value.size; i++)
         if (at[i] <= ' ' || at[i] >= 0x7f || forbidden[at[i]])
-            return refusal_bad(rejection, "Host is not a valid name and port");
+            return rejection_bad(rejection, "Host is not a valid name and port");
     return true;
 }
 
@@ -263,18 +263,18 @@ static bool check_header(struct slice line, struct seen *seen, struct head *head
     const char *begin = line.data;
     const char *colon = memchr(begin, ':', line.size);
     if (begin[0] == ' ' || begin[0] == '\t')
-        return refusal_bad(rejection, "a header is folded over two lines");
+        return rejection_bad(rejection, "a header is folded over two lines");
     if (colon == NULL)
-        return refusal_bad(rejection, "a header has no colon");
+        return rejection_bad(rejection, "a header has no colon");
     struct slice name = slice_of(begin, (size_t)(colon - begin));
     struct slice value = trim(slice_of(colon + 1, line.size - name.size - 1));
     const unsigned char *at = value.data;
     if (!is_token(name))
-        return refusal_bad(rejection, "a header name is invalid");
+        return rejection_bad(rejection, "a header name is invalid");
     head->name_sizes |= UINT64_C(1) << (name.size % 64);
     for (size_t i = 0; i < value.size; i++)
         if ((at[i] < ' ' && at[i] != '\t') || at[i] == 0x7f)
-            return refusal_bad(rejection, "a header contains a control character");
+            return rejection_bad(rejection, "a header contains a control character");
     if (is_word(name, "Host"))
         return check_once(&seen->host, "Host", rejection) && check_host(value, rejection);
     if (is_word(name, "Content-Length"))
@@ -299,9 +299,9 @@ static bool check_combination(const struct seen *seen, size_t body_max, struct h
                               struct rejection *rejection)
 {
     if (!seen->host && !head->http10)
-        return refusal_bad(rejection, "the Host header is missing");
+        return rejection_bad(rejection, "the Host header is missing");
     if (seen->length && seen->coding)
-        return refusal_bad(rejection, "Content-Length and Transfer-Encoding cannot be combined");
+        return rejection_bad(rejection, "Content-Length and Transfer-Encoding cannot be combined");
     /* A request without a length has no body.  That is fine for a POST, but a PUT would store an
      * empty value by mistake. */
     if (head->method == HTTP_PUT && !seen->length && !seen->coding)

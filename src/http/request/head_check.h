@@ -31,7 +31,7 @@ struct rejection {
 bool rejection_set(struct rejection *rejection, int status, const char *code, const char *format,
                    ...) __attribute__((format(printf, 4, 5)));
 /* Sets `rejection` to status 400 with the code bad_request.  Always returns false. */
-bool refusal_bad(struct rejection *rejection, const char *sentence);
+bool rejection_bad(struct rejection *rejection, const char *sentence);
 
 /* What the request line and the headers say about a request.  The server needs these facts for its
  * limits and timeouts before evhttp has parsed the whole request. */

@@ -30,7 +30,7 @@ static bool count_input(struct connection *connection, size_t size, struct rejec
     if (size <= SMALL_BODY_MAX || size <= connection->buffered)
         return true;
     if (!evict_for_bytes(connection, size - connection->buffered))
-        return refusal_overloaded(rejection, connection->server);
+        return rejection_overloaded(rejection, connection->server);
     connection_set_buffered(connection, size);
     return true;
 }

@@ -25,7 +25,7 @@ static void decode_target(struct http_request *request, struct rejection *reject
     size_t size;
     rejection->status = 0;
     if (!percent_decode(slice_of(target, path_size), false, request->space, &size)) {
-        refusal_bad(rejection, "a percent sign in the path must be followed by two hex digits");
+        rejection_bad(rejection, "a percent sign in the path must be followed by two hex digits");
         return;
     }
     request->path = slice_of(request->space, size);
@@ -35,7 +35,7 @@ static void decode_target(struct http_request *request, struct rejection *reject
         query_parse(slice_of(question_mark + 1, request->target.size - path_size - 1),
                     &request->query, request->space + size);
     if (wrong != NULL)
-        refusal_bad(rejection, wrong);
+        rejection_bad(rejection, wrong);
 }
 
 struct http_request *request_new(struct connection *connection, enum http_method method,

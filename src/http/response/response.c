@@ -36,7 +36,7 @@ const char *response_reason(int status)
     return (unsigned)status < 600 ? reasons[status] : NULL;
 }
 
-bool refusal_overloaded(struct rejection *rejection, const struct http_server *server)
+bool rejection_overloaded(struct rejection *rejection, const struct http_server *server)
 {
     return rejection_set(
         rejection, 429, "overloaded",
@@ -44,8 +44,8 @@ bool refusal_overloaded(struct rejection *rejection, const struct http_server *s
         server->config.buffered_max);
 }
 
-void refusal_build_response(const struct connection *connection, const struct rejection *rejection,
-                            struct error_response *out)
+void rejection_build_response(const struct connection *connection,
+                              const struct rejection *rejection, struct error_response *out)
 {
     struct http_server *server = connection->server;
     struct http_header headers[HTTP_HEADERS_MAX];
@@ -63,7 +63,7 @@ void refusal_build_response(const struct connection *connection, const struct re
     response_init(&out->response, rejection->status, "application/json", size, headers, n);
 }
 
-bool refusal_omits_response(const struct rejection *rejection, struct slice headers)
+bool rejection_omits_response(const struct rejection *rejection, struct slice headers)
 {
     static const char type[] = "text/event-stream";
     bool is_temporary = rejection->status == 408 || rejection->status == 429;
@@ -97,8 +97,8 @@ void refuse(struct connection *connection, const struct rejection *rejection)
     /* The response to a HEAD request must have no body.  Testing for HEAD only while reading
      * headers misses nothing, because the server never reads such a request's body. */
     bool is_head_request = is_reading_headers && slice_has_prefix(unparsed, slice_text("HEAD "));
-    refusal_build_response(connection, rejection, &error);
-    if (!refusal_omits_response(rejection, unparsed)) {
+    rejection_build_response(connection, rejection, &error);
+    if (!rejection_omits_response(rejection, unparsed)) {
         write_head(out, connection->server->date, &error.response);
         size_t body_size = is_head_request ? 0 : error.body.size;
         require_memory(evbuffer_add(out, error.body.data, body_size) == 0);

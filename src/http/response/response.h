@@ -44,11 +44,11 @@ const char *response_reason(int status);
 
 /* Sets `rejection` to the status 429, with a message that the memory limit `buffered_max` is
  * reached. Always returns false. */
-bool refusal_overloaded(struct rejection *rejection, const struct http_server *server);
+bool rejection_overloaded(struct rejection *rejection, const struct http_server *server);
 /* Builds the error response for `rejection` in `out`, and counts the request as rejected.  Nothing
  * is sent yet. */
-void refusal_build_response(const struct connection *connection, const struct rejection *rejection,
-                            struct error_response *out);
+void rejection_build_response(const struct connection *connection,
+                              const struct rejection *rejection, struct error_response *out);
 /* Returns true if the server should refuse the request by closing its connection or stream, without
  * a response.  That is the case for a temporary error (408 or 429) if the client is a browser's
  * EventSource, which reconnects after a close but gives up for good after an error status.  (An
@@ -56,7 +56,7 @@ void refusal_build_response(const struct connection *connection, const struct re
  *
  * `headers` is only searched for "text/event-stream", so pass either all raw headers or just the
  * value of Accept. */
-bool refusal_omits_response(const struct rejection *rejection, struct slice headers);
+bool rejection_omits_response(const struct rejection *rejection, struct slice headers);
 /* Answers the current HTTP/1 request with an error and closes the connection.  Use it for a request
  * that evhttp has not yet passed to us. */
 void refuse(struct connection *connection, const struct rejection *rejection);

@@ -3,7 +3,7 @@
  *
  * When the core produces an AppendEntries message, it gives only a range of log indexes.  This file
  * reads the entries in that range, and splits them into network frames of limited size.  If only
- * part of the range is sent, peer->truncated_at records that, and the core sends the rest later. */
+ * part of the range is sent, peer->resend_after records that, and the core sends the rest later. */
 #include <node/replication/outbox.h>
 
 #include <base/blob.h>
@@ -125,7 +125,7 @@ static bool append_add(void *arg, raft_index index, struct slice record)
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
     /* An append whose `prev` is 0 cannot be postponed, so report no congestion for it.  Postponing
-     * stores `prev` in `peer->truncated_at` as the point to resend from, and 0 there means "nothing
+     * stores `prev` in `peer->resend_after` as the point to resend from, and 0 there means "nothing
      * to resend". */
     if (msg->append.prev == 0)
         return false;
@@ -143,7 +143,7 @@ static void send_append(struct node *node, const struct raft_msg *msg)
     struct peer *peer = peers_find(node, msg->to);
     if (peer == NULL)
         return; /* The peer was removed while this message was waiting to be sent. */
-    if (peer->truncated_at != 0 && msg->append.prev >= peer->truncated_at)
+    if (peer->resend_after != 0 && msg->append.prev >= peer->resend_after)
         return; /* The previous append was only partly sent, so this one would leave a gap. */
     if (msg->append.n == 0) {
         append_flush(&append);
@@ -159,7 +159,7 @@ static void send_append(struct node *node, const struct raft_msg *msg)
      * index of the last entry that went out.  core_run passes that index to the Raft core, which
      * sends the remaining entries later. */
     if (append.left > 0) {
-        peer->truncated_at = msg->append.prev + msg->append.n - append.left;
+        peer->resend_after = msg->append.prev + msg->append.n - append.left;
         node_wake(node);
     }
 }

@@ -391,8 +391,8 @@ void core_run(struct node *node)
         report_silent_peers(node);
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
-        raft_index last = peer->truncated_at;
-        peer->truncated_at = 0;
+        raft_index last = peer->resend_after;
+        peer->resend_after = 0;
         if (last != 0)
             step(node, (struct raft_event){ .type = RAFT_SENT, .sent = { peer->id, last } });
     }

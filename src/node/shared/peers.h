@@ -67,7 +67,7 @@ struct peer {
 
     /* If outbox.c could send the peer only some of the entries of the last append, this is the
      * index of the last entry that it sent.  Otherwise it is 0. */
-    raft_index truncated_at;
+    raft_index resend_after;
     /* The checksum of the last snapshot that arrived damaged from the peer, or 0.  The next
      * snapshot request includes this checksum, so that the peer creates a new snapshot instead of
      * resending the damaged one. */

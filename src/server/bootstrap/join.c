@@ -228,8 +228,8 @@ static enum joining judge_response(struct process *process, const char *address,
     } else if (is_final(error, no_such_member_count)) {
         if (process->must_discover && !process->options.rejoin &&
             strcmp(error->code, "member_exists") == 0)
-            log_info("with --rejoin, a node that has lost its data replaces the member of its "
-                     "own name and address by itself",
+            log_info("if this node is that member and has lost its data, --rejoin lets it replace "
+                     "itself",
                      "");
         error_text_set(why, "the cluster refuses this node: %s%s%s", error->message,
                        error->hint[0] != '\0' ? "; " : "", error->hint);

@@ -15,7 +15,7 @@ struct process;
  * command. */
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
 
-/* Call this when the cluster has permanently refused this node.  `why` is the reason.  Logs how to
+/* Call this when the cluster has permanently refused this node.  Logs how to
  * rejoin the cluster, and exits with EXIT_STATUS_REFUSED. */
 _Noreturn void server_refused(const struct process *process, const struct refusal *refusal);
 

@@ -28,7 +28,7 @@ struct process;
  *   - The nodes agree to bootstrap a new cluster.  The function fills in process->config.
  *   - A cluster already exists.  It sets process->must_join and process->options.join.
  *   - SIGTERM or SIGINT arrives.  It sets process->stopped_early.
- *   - The node agrees to a restore (../directory_handover.h).  It also sets process->after_stop.
+ *   - The node agrees to a restore (directory_handover.h).  It also sets process->after_stop.
  *
  * If the --bootstrap-marker exists, the function locks the empty data directory, so that `holdfast
  * restore --running` finds the node.  The caller closes process->directory.

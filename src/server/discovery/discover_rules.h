@@ -75,7 +75,7 @@ struct discovery {
      * might be theirs.  Those nodes may have formed a cluster that includes this node, so this node
      * keeps querying them even if DNS no longer lists them. */
     struct contacts known;
-    bool is_restoring; /* True while this node announces a restore (../directory_handover.h). */
+    bool is_restoring; /* True while this node announces a restore (directory_handover.h). */
 };
 
 enum discovery_verdict {
@@ -89,7 +89,7 @@ enum discovery_verdict {
 bool discovery_found_member(const struct round *round);
 
 /* Returns true if `round` shows that a backup may be restored into this node, as one of `n_nodes`
- * nodes.  Otherwise writes the reason to `why`.  ../directory_handover.h has the rules. */
+ * nodes.  Otherwise writes the reason to `why`.  directory_handover.h has the rules. */
 bool discovery_allows_restore(const struct discovery *discovery, const struct round *round,
                               uint32_t n_nodes, struct error_text *why);
 

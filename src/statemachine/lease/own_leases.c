@@ -329,7 +329,7 @@ void own_leases_restart(struct own_leases *all, const struct own_lease *lease, u
     restarted.started_ms = start_ms;
     save(all, lease, &restarted);
     /* Moving the deadline deletes one row and inserts another of the same size.  The insert may
-     * split a page, so count it toward the limit on disk space.  But do not check the limit here:
+     * split a page, so count it toward the charge limit.  But do not check the limit here:
      * the data does not grow, and a client must be able to keep its key alive while the disk is
      * full. */
     all->mvcc->charged += deadline_charge();

@@ -121,7 +121,7 @@ static int show_file(const char *path)
     if (n == 0)
         return usage_error(
             "%s holds no certificate; it should begin with: -----BEGIN CERTIFICATE-----", path);
-    return valid == n ? COMMAND_OK : COMMAND_NOT_FOUND;
+    return valid == n ? COMMAND_OK : COMMAND_FAILED;
 }
 
 /* ---- Fetching the certificates of a server */
@@ -135,7 +135,7 @@ static int show_chain(SSL *tls, const char *address)
     for (int i = 0; i < n; i++)
         if (print_certificate(sk_X509_value(chain, i)))
             valid++;
-    return valid == n ? COMMAND_OK : COMMAND_NOT_FOUND;
+    return valid == n ? COMMAND_OK : COMMAND_FAILED;
 }
 
 /* Starts a TLS handshake, and prints the server's certificates.  A server that requires a client

@@ -61,5 +61,5 @@ int report_end(struct report *report)
     else if (!report->json)
         fprintf(report->out, "%s, %s\n", COUNTED(problems, "problem"),
                 COUNTED(warnings, "warning"));
-    return problems > 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
+    return problems > 0 ? COMMAND_FAILED : COMMAND_OK;
 }

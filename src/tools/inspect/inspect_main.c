@@ -111,5 +111,5 @@ int inspect_command(int argc, char **argv)
         return status;
     fprintf(stderr, "holdfast: %" PRIu64 " damaged; holdfast doctor says what to do\n",
             inspect->damaged);
-    return COMMAND_NOT_FOUND;
+    return COMMAND_FAILED;
 }

@@ -141,7 +141,7 @@ static int show(struct inspect *inspect, enum readonly_env which)
     if (!is_damaged)
         return status;
     fflush(stdout);
-    return command_fail(COMMAND_NOT_FOUND, "%s", why.text);
+    return command_fail(COMMAND_FAILED, "%s", why.text);
 }
 
 int inspect_meta(struct inspect *inspect)

@@ -26,7 +26,7 @@ struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, 
     enum err err = readonly_open(inspect->path, which, &readonly, &why);
     if (err != OK) {
         usage_error("%s", why.text);
-        *status = err == ERR_CORRUPT ? COMMAND_NOT_FOUND : COMMAND_USAGE;
+        *status = err == ERR_CORRUPT ? COMMAND_FAILED : COMMAND_USAGE;
         return NULL;
     }
     inspect->out = open_memstream(&inspect->text, &inspect->text_size);
@@ -52,6 +52,6 @@ int inspect_close(struct inspect *inspect, struct readonly *readonly, const char
     if (err == OK)
         return status;
     fflush(stdout);
-    return command_fail(COMMAND_NOT_FOUND, "the %s in %s cannot be read further: %s", what,
+    return command_fail(COMMAND_FAILED, "the %s in %s cannot be read further: %s", what,
                         inspect->path, err == ERR_CORRUPT ? "a page is damaged" : err_text(err));
 }

@@ -52,7 +52,7 @@ static uint64_t disk_free_bytes(MDB_env *env)
     return disk_size_of(lmdb_fd(env)).free_bytes;
 }
 
-static uint64_t unin_flight_bytes(MDB_env *env)
+static uint64_t available_bytes(MDB_env *env)
 {
     return saturating_sub(disk_free_bytes(env), in_flight_bytes);
 }
@@ -117,7 +117,7 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     if (clock_monotonic_ms() < blocks->regrow_after_ms)
         return EDQUOT;
     int code = ballast_create(path);
-    uint64_t free_bytes = unin_flight_bytes(env);
+    uint64_t free_bytes = available_bytes(env);
     while (code == 0 && ballast_bytes(path) < blocks->target_bytes) {
         bool leaves_a_step = saturating_sub(free_bytes, step) >= step;
         code = leaves_a_step ? ballast_grow(path, step) : ENOSPC;
@@ -170,7 +170,7 @@ static void punch_holes_and_sync(struct copy_on_write *blocks, MDB_env *env)
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
     enum { AMPLE_DISK_DIVISOR = 4, FULL_DISK_DIVISOR = 16 };
-    uint64_t free_bytes = assumed_free_bytes(unin_flight_bytes(env));
+    uint64_t free_bytes = assumed_free_bytes(available_bytes(env));
     uint64_t on_ample_disk = saturating_sub(free_bytes, DISK_RESERVE_BYTES) / AMPLE_DISK_DIVISOR;
     uint64_t on_full_disk = MIN(free_bytes / FULL_DISK_DIVISOR, DATA_FILE_STEP_BYTES);
     uint64_t threshold = MAX(on_ample_disk, on_full_disk);
@@ -262,7 +262,7 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
      * system reports.  Assume that none is free, and shrink the ballast by `needed`.  If the
      * ballast is smaller than that, empty it, because the write may still fit. */
     uint64_t missing =
-        has_failed ? MIN(needed, ballast) : saturating_sub(needed, unin_flight_bytes(env));
+        has_failed ? MIN(needed, ballast) : saturating_sub(needed, available_bytes(env));
     if (missing > ballast)
         return false;
     if (missing > 0)
