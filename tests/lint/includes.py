@@ -8,6 +8,7 @@ Each layer's file `.may_include` narrows the rule down:
 
     src/storage          the headers in this folder, but not those in its subfolders
     src/wire/...         the headers in this folder and in its subfolders
+    below node.h op.h    of the headers at the top of the layer, its subfolders may include only these
     not base/clock.h     except for these
     lmdb.h event2/*      these headers
     libc                 the C library and POSIX;  libc-pure: what does no I/O and allocates nothing
@@ -88,10 +89,14 @@ class Rules:
 
     def __init__(self, top, layer):
         self.folders, self.patterns, self.excluded = set(), [f"{layer}/*"], set()
+        self.layer, self.for_subfolders = layer, None
         for line in sources.lines_of(top, f"src/{layer}/.may_include"):
             words = line.split("#")[0].split()
             if words[:1] == ["not"]:
                 self.excluded.update(words[1:])
+                continue
+            if words[:1] == ["below"]:
+                self.for_subfolders = {f"{layer}/{word}" for word in words[1:]}
                 continue
             for word in words:
                 if word in ("libc", "libc-pure"):
@@ -102,6 +107,11 @@ class Rules:
                     self.folders.add(word.removeprefix("src/"))
                 else:
                     self.patterns.append(word)
+
+    def hides(self, header, path):
+        """Whether the header is at the top of the layer, and not for the subfolder that has the file `path`."""
+        is_upward = os.path.dirname(header) == self.layer and path.count("/") > 2
+        return is_upward and self.for_subfolders is not None and header not in self.for_subfolders
 
     def allows(self, header):
         return header not in self.excluded and (
@@ -151,8 +161,8 @@ def check_file(top, path, rules, order):
                 f"{where}: {step[0]} is below {step[1]} ({ARCHITECTURE}), so it may not include <{header}>: "
                 "report upward by a return value or a callback, or move the code"
             )
-        elif not rules.allows(header):
-            yield f"{where}: {layer} may not include <{header}>; see {layer}/.may_include"
+        elif not rules.allows(header) or rules.hides(header, path):
+            yield f"{where}: {os.path.dirname(path)} may not include <{header}>; see {layer}/.may_include"
 
 
 def check(top):

@@ -65,7 +65,8 @@ class Includes(unittest.TestCase):
             self.assertIn(word, found[0])
 
     def test_a_valid_source_tree_passes(self):
-        self.assertEqual(includes.check(layers().top)[0], [])
+        tree = layers()
+        self.assertEqual(includes.check(tree.top)[0], [])
 
     def test_an_include_of_a_higher_layer_is_reported(self):
         self.expect("src/base/b.c", "#include <storage/storage.h>\n", "src/base/b.c:1", "src/base is below src/storage")
@@ -80,6 +81,12 @@ class Includes(unittest.TestCase):
         self.expect(
             "src/storage/files/f.c", "#include <storage/lmdb/env.h>\n", "src/storage/files is below src/storage/lmdb"
         )
+
+    def test_a_subfolder_may_include_only_the_named_headers_of_its_layer(self):
+        for named, count in ("storage.h", 0), ("other.h", 1):
+            tree = layers()
+            tree.write("src/storage/.may_include", f"src/base/... src/raft lmdb.h\nbelow {named}\n")
+            self.assertEqual(len(includes.check(tree.top)[0]), count)
 
     def test_what_the_rules_do_not_allow_is_reported(self):
         self.expect("src/base/b.c", "  # include <lmdb.h>\n", "src/base may not include <lmdb.h>")
