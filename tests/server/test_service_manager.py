@@ -10,6 +10,7 @@ import time
 import unittest
 
 from support.cluster import HANG_S, PROGRAM, Cluster, main, wait_for
+from support.commands import run
 
 
 class Service(unittest.TestCase):
@@ -106,6 +107,14 @@ class Service(unittest.TestCase):
             node = self.supervise(cluster.nodes[index]).start()
             self.expect_waiting(node, status, is_ready=True)
             node.kill()
+
+    def test_doctor_knows_a_node_that_has_not_joined_by_its_phase(self):
+        cluster = Cluster(2, witness=True)
+        self.addCleanup(cluster.close_and_check_logs)
+        node = self.supervise(cluster.nodes[2]).start()
+        self.expect_waiting(node, "this node has not joined a cluster yet", is_ready=True)
+        self.assertEqual(node.request("GET", "/status").json()["error"]["phase"], "joining")
+        self.assertIn("a node waits without data", run("doctor", f"--endpoints={node.url}").stdout)
 
     def test_a_node_that_seeks_its_cluster_is_ready_only_if_it_may_found_one(self):
         cluster = Cluster(2)
