@@ -76,10 +76,12 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         return OK;
     return refuse(
         plan, ERR_QUORUM_AT_RISK,
-        "of the %s %s only %u can store writes and a majority is %u; the voter at %s is %s",
+        "of the %s %s only %u can store writes and a majority is %u; one voter is %s: "
+        "start or repair it; if it is lost for good, remove it first: holdfast member remove %s",
         COUNTED(voters, "voter"), c == &plan->to ? "after the change" : "at present", counted,
-        voters / 2 + 1, c->raft_addr[named],
-        health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
+        voters / 2 + 1,
+        health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND),
+        c->raft_addr[named]);
 }
 
 /* Like check_majority for the voters of `plan->to`, but requires no stored log entry. */

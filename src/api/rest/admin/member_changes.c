@@ -61,26 +61,16 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 
 /* ---- Membership changes */
 
-/* Responds to a failed membership change with its error, and with a hint that fits the cause.  If
- * an unhealthy voter puts the quorum at risk, the hint says to repair or remove that voter first.
- * The voter's address is taken from the error text in op->why. */
+/* Responds to a failed membership change with its error, and with a hint that fits the cause. */
 static void fail_change(struct call *call)
 {
     const struct op *op = &call->op;
-    static const char before[] = "the voter at ";
-    const char *unhealthy = op->why != NULL ? strstr(op->why, before) : NULL;
-    const char *address = unhealthy != NULL ? unhealthy + strlen(before) : NULL;
-    char hint[ADDRESS_MAX + 120] = "";
+    char hint[120] = "";
     if (op->err == ERR_CHANGE_UNDER_WAY)
         snprintf(hint, sizeof hint, "try again when the current change has finished");
     if (op->outcome == OUTCOME_UNKNOWN)
         snprintf(hint, sizeof hint, "GET /cluster/%s shows whether the change was made",
                  call_member_change(call)->type == MEMBER_FINALIZE ? "info" : "members");
-    if (op->err == ERR_QUORUM_AT_RISK && address != NULL)
-        snprintf(hint, sizeof hint,
-                 "start or repair that member; if it is lost for good, remove it first: holdfast "
-                 "member remove %.*s",
-                 (int)strcspn(address, " "), address);
     if (op->elsewhere)
         call_fail_op(call);
     else
