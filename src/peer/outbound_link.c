@@ -597,7 +597,7 @@ static void on_rejected(struct link *link, const struct http_client_response *re
         struct attestation rival = greeting_rival(response);
         own_attestation_on_rival(&link->endpoint->own, &link->endpoint->events, peer->id, &rival);
         on_refused(link, response->body);
-    } else if (response->status == 403) {
+    } else if (response->status == 403 && link->endpoint->config.tls != NULL) {
         note_failure(peer, "tls", "this node's certificate does not name its raft address");
         if (log_due(&peer->refused_logged_ms))
             log_recurring(LOG_LEVEL_WARN, "a peer refused this node's certificate",

@@ -71,9 +71,9 @@ static void read_fields(const cJSON *error, struct refusal *out)
 {
     refusal_set(out, refusal_kind_of(tree_text(error, "code")), "%s",
                 text_or_empty(error, "message"));
-    /* The peer's sentence is copied into the log. */
+    /* The peer's sentence is copied into the log, between double quotes. */
     for (char *c = out->why.text; *c != '\0'; c++)
-        if (*c < ' ' || *c > '~')
+        if (*c < ' ' || *c > '~' || *c == '"' || *c == '\\')
             *c = ' ';
     uint64_t voters = tree_number(error, "voters", 0);
     out->voters = voters <= VOTERS_MAX ? (uint32_t)voters : 0;

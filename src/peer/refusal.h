@@ -51,7 +51,8 @@ enum refusal_kind refusal_kind_of(const char *name);
 /* Initializes `out`, which the caller ends with json_fini. */
 void refusal_encode(const struct refusal *refusal, struct json *out);
 /* Reads the body of any error on the raft port, of which a refusal is one kind.  Returns false if
- * `body` is no such error.  Invalid fields stay zeroed, and `why` has only printable ASCII. */
+ * `body` is no such error.  Invalid fields stay zeroed, and `why` has only printable ASCII, without
+ * quotes and backslashes. */
 bool refusal_decode(struct slice body, struct refusal *out);
 
 #endif

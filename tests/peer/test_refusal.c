@@ -19,7 +19,7 @@ static struct refusal round_trip(const struct refusal *sent)
 LOOP_TEST(each_kind_arrives_with_the_lineage_whatever_the_sentence_says, 0, REFUSED_KINDS)
 {
     struct refusal sent;
-    refusal_set(&sent, (enum refusal_kind)_i, "removed: \"%0*d", ERROR_TEXT_MAX, 0);
+    refusal_set(&sent, (enum refusal_kind)_i, "removed: %0*d", ERROR_TEXT_MAX, 0);
     sent.lineage = (struct lineage){ .origin = UINT64_MAX, .founded_ms = 1700000000000 };
     strcpy(sent.raft_addr, "[::1]:7000");
     struct refusal received = round_trip(&sent);
@@ -42,11 +42,11 @@ TEST(unknown_and_invalid_fields_cause_no_action)
 {
     struct refusal received;
     ck_assert(
-        refusal_decode(slice_text("{ \"error\": {\"message\": \"a\\nb\", \"code\": \"newer\", "
+        refusal_decode(slice_text("{ \"error\": {\"message\": \"a\\n\\\"b\", \"code\": \"newer\", "
                                   "\"voters\": -1, \"lineage\": \"1/x\", \"raft_addr\": 7}}"),
                        &received));
     ck_assert_int_eq(received.kind, REFUSED_OTHER);
-    ck_assert_str_eq(received.why.text, "a b");
+    ck_assert_str_eq(received.why.text, "a  b");
     ck_assert(received.voters == 0 && received.lineage.founded_ms == 0);
     ck_assert_str_eq(received.raft_addr, "");
 }

@@ -554,6 +554,15 @@ TEST(different_state_digests_and_alarms_are_reported)
     ck_assert_ptr_null(strstr(text, "have the same digest"));
 }
 
+TEST(a_node_cannot_forge_a_line_or_control_the_terminal)
+{
+    raise_alarm(2, "\x1b[2J\nok \xe2\x80\xae\xc3\xa9");
+    expect(1, 0,
+           "alarm ?[2J?ok ?"
+           "?"
+           "?\xc3\xa9: see");
+}
+
 TEST(an_alarm_of_a_newer_node_is_not_taken_for_one_with_a_part_of_its_name)
 {
     raise_alarm(2, "no_space");

@@ -10,10 +10,26 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { FINDING_TEXT_MAX = 2048 };
 
 static const char *const names[SEVERITIES] = { "ok", "note", "warning", "problem" };
+
+/* A finding quotes what nodes have said, which must not control the terminal or forge a line. */
+static void print_text(FILE *out, const char *text, const char *after)
+{
+    for (size_t left = strlen(text), n; left > 0; text += n, left -= n) {
+        n = text_printable((const unsigned char *)text, left);
+        if (n > 0) {
+            fwrite(text, 1, n, out);
+        } else {
+            fputc('?', out);
+            n = 1;
+        }
+    }
+    fputs(after, out);
+}
 
 static void write_finding(struct json *json, enum severity severity, const char *about,
                           const char *what, const char *advice)
@@ -42,8 +58,10 @@ void report_finding(struct report *report, enum severity severity, const char *a
         write_finding(report->bundle, severity, about, what, advice);
     progress_line_clear();
     if (!report->json) {
-        fprintf(report->out, "%-8s %s: %s%s%s\n", names[severity], about, what,
-                advice[0] != '\0' ? "; " : "", advice);
+        fprintf(report->out, "%-8s ", names[severity]);
+        print_text(report->out, about, ": ");
+        print_text(report->out, what, advice[0] != '\0' ? "; " : "");
+        print_text(report->out, advice, "\n");
         return;
     }
     json_init(&json);

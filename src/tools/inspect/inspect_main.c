@@ -41,7 +41,7 @@ static const struct flag flags[] = {
       AT(percent) },
     { "table", "TABLE", "with state: kv, history, leases, members, auth, idempotency or meta",
       flag_choice, AT(inspect.table), .fallback = "kv", .words = inspect_table_names },
-    { "export", NULL, "with state: print the undamaged keys in the format of holdfast export",
+    { "export", NULL, "with state: print the undamaged keys, for holdfast import --partial",
       flag_true, AT(inspect.export) },
     { "output", "KIND", "text (default), or json for one object per line with complete values",
       flag_output, AT(inspect.json) },
