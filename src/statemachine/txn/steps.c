@@ -16,6 +16,7 @@
 #include <auth/auth.h>
 #include <base/encoding/lock_key.h>
 #include <base/limits.h>
+#include <base/panic.h>
 #include <base/slice.h>
 #include <statemachine/charges.h>
 #include <statemachine/lease/lease_store.h>

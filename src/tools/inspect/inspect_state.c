@@ -8,7 +8,6 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
-#include <storage/meta_table.h>
 #include <storage/state_store.h>
 #include <tools/inspect/inspect_auth.h>
 #include <tools/inspect/inspect_keys.h>

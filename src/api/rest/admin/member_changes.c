@@ -19,7 +19,6 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
-#include <base/limits.h>
 #include <base/slice.h>
 #include <http/http.h>
 #include <node/node.h>
