@@ -49,7 +49,7 @@ bool auth_name_valid(struct slice name)
     if (name.size == 0 || name.size > IDENTITY_NAME_MAX)
         return false;
     for (size_t at = 0; at < name.size;) {
-        size_t size = text_printable(bytes + at, name.size - at);
+        size_t size = text_character(bytes + at, name.size - at);
         if (size == 0)
             return false;
         at += size;

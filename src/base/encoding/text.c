@@ -11,16 +11,19 @@
 #include <time.h>
 #include <unistr.h>
 
-size_t text_printable(const unsigned char *p, size_t left)
+size_t text_character(const unsigned char *p, size_t left)
 {
     ucs4_t c;
     int size = u8_mbtoucr(&c, p, left);
-    if (size <= 0)
-        return 0;
-    bool is_control = c < ' ' || (c >= 0x7f && c < 0xa0);
-    /* These break the line, or change the direction of the rest of it. */
-    bool is_layout = (c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
-    return is_control || is_layout ? 0 : (size_t)size;
+    return size <= 0 || c < ' ' || (c >= 0x7f && c < 0xa0) ? 0 : (size_t)size;
+}
+
+size_t text_printable(const unsigned char *p, size_t left)
+{
+    ucs4_t c;
+    u8_mbtoucr(&c, p, left);
+    bool changes_layout = (c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
+    return changes_layout ? 0 : text_character(p, left);
 }
 
 void text_quote(FILE *out, struct slice bytes, size_t max)

@@ -11,7 +11,11 @@
 
 /* Returns the size in bytes of the UTF-8 character at `p`, where `left` bytes are available.
  * Returns 0 if the character is invalid, or is a control character (C0, DEL or C1) that a terminal
- * might interpret. */
+ * might interpret.  The rule for the names in log entries depends on this, so it must not change.
+ */
+size_t text_character(const unsigned char *p, size_t left);
+/* Like text_character, but also returns 0 for a character that breaks the line, or changes the
+ * direction of the rest of it. */
 size_t text_printable(const unsigned char *p, size_t left);
 
 /* Prints `bytes` in double quotes and on one line, with the escapes \n, \t, \", \\ and \xNN.  If
