@@ -121,7 +121,7 @@ static void on_change_done(struct op *op)
     struct frame frame = { .type = FRAME_CHANGE_REPLY, .request = remote->request };
     frame.change_reply.err = op->err;
     frame.change_reply.outcome = op->outcome;
-    frame.change_reply.leader = op->change.leader;
+    frame.change_reply.member = op->err == OK ? op->change.leader : op->change.unhealthy;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
     /* configuration_encode asserts that its input is not a new cluster's initial (`bootstrapping`)

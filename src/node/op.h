@@ -517,6 +517,7 @@ struct change_op {
     /* The result: the cluster's configuration after the change, and its leader at that moment. */
     struct configuration *configuration;
     raft_id leader;
+    raft_id unhealthy; /* With ERR_QUORUM_AT_RISK, the voter that is least healthy, or 0. */
 
     /* The remaining fields are private to the node. */
     enum change_stage stage;

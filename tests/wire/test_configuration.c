@@ -318,7 +318,7 @@ TEST(membership_change_replies_round_trip)
     struct frame frame = { .type = FRAME_CHANGE_REPLY, .request = 9 }, back;
     frame.change_reply.err = ERR_QUORUM_AT_RISK;
     frame.change_reply.outcome = OUTCOME_NOT_APPLIED;
-    frame.change_reply.leader = UINT64_MAX - 1;
+    frame.change_reply.member = UINT64_MAX - 1;
     frame.change_reply.why = slice_text("2 of 4 voters can be reached");
     frame.change_reply.configuration = blob_slice(encoded);
     struct blob *blob = frame_encode(&frame);
@@ -326,7 +326,7 @@ TEST(membership_change_replies_round_trip)
     ck_assert_int_eq(frame_decode(&rest, &scratch, &back), OK);
     ck_assert_int_eq(back.change_reply.err, ERR_QUORUM_AT_RISK);
     ck_assert_int_eq(back.change_reply.outcome, OUTCOME_NOT_APPLIED);
-    ck_assert_uint_eq(back.change_reply.leader, UINT64_MAX - 1);
+    ck_assert_uint_eq(back.change_reply.member, UINT64_MAX - 1);
     expect_slice(back.change_reply.why, frame.change_reply.why);
     ck_assert_int_eq(configuration_decode(back.change_reply.configuration, &got), OK);
     expect_same(&got, &configuration);

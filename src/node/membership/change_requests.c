@@ -205,6 +205,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         return;
     }
     if (err != OK) {
+        op->change.unhealthy = plan.unhealthy;
         refuse(node, op, err, plan.why);
         return;
     }
@@ -321,7 +322,9 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     char why[CHANGE_WHY_MAX + 1] = "";
     slice_copy(why, frame->change_reply.why);
     if (err == OK)
-        set_result(op, &configuration, frame->change_reply.leader);
+        set_result(op, &configuration, frame->change_reply.member);
+    else
+        op->change.unhealthy = frame->change_reply.member;
     finish(node, op, err, outcome, why);
 }
 

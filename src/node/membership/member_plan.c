@@ -74,14 +74,13 @@ static enum err check_majority(const struct node *node, struct plan *plan,
     }
     if (counted > voters / 2)
         return OK;
+    plan->unhealthy = c->members.at[named].id;
     return refuse(
         plan, ERR_QUORUM_AT_RISK,
-        "of the %s %s only %u can store writes and a majority is %u; one voter is %s: "
-        "start or repair it; if it is lost for good, remove it first: holdfast member remove %s",
+        "of the %s %s only %u can store writes and a majority is %u; the voter at %s is %s",
         COUNTED(voters, "voter"), c == &plan->to ? "after the change" : "at present", counted,
-        voters / 2 + 1,
-        health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND),
-        c->raft_addr[named]);
+        voters / 2 + 1, c->raft_addr[named],
+        health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
 /* Like check_majority for the voters of `plan->to`, but requires no stored log entry. */

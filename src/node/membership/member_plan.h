@@ -16,6 +16,7 @@ struct plan {
     struct configuration to;
     bool satisfied; /* True if the current configuration already fulfils the request. */
     char why[CHANGE_WHY_MAX + 1]; /* If the change is refused, this message explains why. */
+    raft_id unhealthy;            /* With ERR_QUORUM_AT_RISK, the voter that the message names. */
 };
 
 /* Initialises the plan with the current configuration. If that is a joint configuration, the plan

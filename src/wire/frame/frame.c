@@ -104,7 +104,7 @@ static void write_change_reply(struct writer *writer, const struct frame *frame)
     write_u8(writer, (uint8_t)frame->change_reply.outcome);
     write_u16(writer, (uint16_t)frame->change_reply.why.size);
     write_zeros(writer, 4);
-    write_u64(writer, frame->change_reply.leader);
+    write_u64(writer, frame->change_reply.member);
     write_slice(writer, frame->change_reply.why);
     write_slice(writer, frame->change_reply.configuration);
 }
@@ -115,7 +115,7 @@ static bool read_change_reply(struct reader *reader, struct frame *out)
     uint8_t outcome = read_u8(reader);
     size_t why_size = read_u16(reader);
     read_zeros(reader, 4);
-    out->change_reply.leader = read_u64(reader);
+    out->change_reply.member = read_u64(reader);
     if (reader->bad || !code_to_err(code, &out->change_reply.err) || outcome < OUTCOME_APPLIED ||
         outcome > OUTCOME_UNKNOWN || why_size > CHANGE_WHY_MAX)
         return false;

@@ -116,7 +116,9 @@ struct frame {
             enum outcome outcome;
             /* After an error, a message for the operator, of at most CHANGE_WHY_MAX bytes. */
             struct slice why;
-            raft_id leader; /* After a success, the leader that the sender knew at that moment. */
+            /* After a success, the leader that the sender knew at that moment.  After
+             * ERR_QUORUM_AT_RISK, the voter that is least healthy, or 0. */
+            raft_id member;
             /* After a success, the encoded configuration that resulted from the change. */
             struct slice configuration;
         } change_reply;

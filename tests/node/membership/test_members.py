@@ -236,6 +236,7 @@ class Members(unittest.TestCase):
                 return "is running" in response.json()["error"]["message"] and response
 
             self.assertNotIn("replace", wait_for("the error says that it runs", refused_as_running).body.decode())
+            dead_id = dead.status()["id"]
             dead.kill()
             cluster.wait_ready()
             # Only the leader would be left of two.
@@ -271,7 +272,8 @@ class Members(unittest.TestCase):
             status, output = command(cluster, "member", "remove", other.name, "--force")
             self.assertNotEqual(status, 0)
             advice = output.split("remove it first: holdfast ")[1].split()
-            self.assertEqual(advice, ["member", "remove", dead.raft_addr])
+            self.assertIn(f"the voter at {dead.raft_addr} is ", output)
+            self.assertEqual(advice, ["member", "remove", dead_id])
             self.assertEqual(command(cluster, *advice)[0], 0)
             remove(cluster, other)
             status, output = command(cluster, "member", "remove", leader.name)
