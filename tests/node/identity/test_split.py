@@ -183,10 +183,15 @@ class Split(unittest.TestCase):
             os.rename(first.data, first.data + ".current")
             os.rename(first.data + ".older", first.data)
             start_alone(first)
+            self.assertIn("lineage", first.status())
+            logged = len(member.log())
             member.start()
             wait_for(
                 "it has been refused, and without a leader for long",
-                lambda: "lineage" in member.log() and (member.status() or {}).get("uptime_ms", 0) > OVERDUE_MS,
+                lambda: (
+                    "a peer refused this node" in member.log()[logged:]
+                    and (member.status() or {}).get("uptime_ms", 0) > OVERDUE_MS
+                ),
             )
             self.assertNotIn("split", alarms(member))
 
