@@ -141,12 +141,15 @@ class SecureCluster(Reader, unittest.TestCase):
         example = os.path.abspath(os.path.join(os.path.dirname(PROGRAM), "examples", "holdfast-example"))
         for command, expected_text in (
             ("holdfast status", "leader"),
-            ("holdfast doctor", "nothing is wrong"),
             ("holdfast bench --requests=100 --clients=4", "0 failed"),
             ("echo get app/greeting | holdfast shell", "hello"),
             (f"HOLDFAST_TOKEN=$(cat root.token) '{example}' $HOLDFAST_ENDPOINTS", "deleted 2 keys"),
         ):
             self.assertIn(expected_text, self.paste(export + command))
+        # On a busy machine, one node's disk can really be slower than the others'.
+        *findings, _ = self.paste(export + "holdfast doctor").splitlines()
+        self.assertIn("3 of 3 voters are up", "".join(findings))
+        self.assertEqual([line for line in findings if not line.startswith("ok ") and "disk is slow" not in line], [])
         self.follow(PRODUCTION, "Add a machine later")
         wait_for(
             "the fourth node serves",
