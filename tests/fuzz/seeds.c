@@ -114,9 +114,9 @@ static void write_auth_commands(void)
     struct auth_role role = { .name = slice_text("app"),
                               .n = 3,
                               .permissions = {
-                                  { GRANT_PREFIX, ACCESS_READ, 0, slice_text("app/") },
-                                  { GRANT_KEY, ACCESS_WRITE, 0, slice_text("a") },
-                                  { GRANT_ADMIN, 0, AREA_MEMBERS | AREA_BACKUP, { NULL, 0 } },
+                                  { GRANT_PREFIX, ACCESS_READ, .key = slice_text("app/") },
+                                  { GRANT_KEY, ACCESS_WRITE, .key = slice_text("a") },
+                                  { GRANT_ADMIN, .areas = AREA_MEMBERS | AREA_BACKUP },
                               } };
     struct auth_token token = { .id = 0x0123456789abcdef,
                                 .name = slice_text("billing"),

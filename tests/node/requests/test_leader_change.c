@@ -93,7 +93,7 @@ static uint64_t final_revision(void)
 
 LOOP_TEST(writes_are_applied_once_through_any_fault_of_the_leader, 0, FAULTS *MOMENTS)
 {
-    enum fault fault = _i / MOMENTS;
+    enum fault fault = (enum fault)(_i / MOMENTS);
     struct client_op ops[3];
     start(0);
     uint64_t before = final_revision();
@@ -110,7 +110,7 @@ LOOP_TEST(writes_are_applied_once_through_any_fault_of_the_leader, 0, FAULTS *MO
 
 LOOP_TEST(keepalives_succeed_through_any_fault_of_the_leader, 0, FAULTS *MOMENTS)
 {
-    enum fault fault = _i / MOMENTS;
+    enum fault fault = (enum fault)(_i / MOMENTS);
     struct client_op ops[3];
     start(0);
     submit_write(leader, ops,

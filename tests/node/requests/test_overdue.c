@@ -72,7 +72,7 @@ static struct op request_of(enum request request, uint64_t lease)
         [READ_IN_BATCH] = { KV_GET, .key = key },
         [TOUCH] = { KV_TOUCH, .key = key, .ttl_ms = LONG_MS },
         [ADD] = { KV_ADD, .key = key, .number = 1 },
-        [POP] = { KV_POP, SCOPE_PREFIX, prefix },
+        [POP] = { KV_POP, SCOPE_PREFIX, .key = prefix },
         [GUARD] = { KV_GUARD, SCOPE_PREFIX, prefix, .aspect = ASPECT_COUNT,
                     .relation = RELATION_GT },
     };
