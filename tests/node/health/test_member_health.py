@@ -31,10 +31,11 @@ class MemberHealth(unittest.TestCase):
     def test_a_voter_with_a_hung_disk_does_not_count(self):
         with ChaosCluster(3, environment=PATIENT) as cluster:
             leader, hung, other = settle(cluster)
+            hung_id = hung.status()["id"]
             hang(hung)  # the cluster is idle, so no report shows it
             refusal = leader.request("DELETE", f"/cluster/members/{other.name}?force")
             self.assertEqual(refusal.code(), "quorum_at_risk")
-            self.assertIn(f"holdfast member remove {hung.raft_addr}", refusal.body.decode())
+            self.assertIn(f"holdfast member remove {hung_id}", refusal.body.decode())
             self.assertEqual(leader.put("k", b"v").status, 200)
 
             expected = {leader.name: "ok", hung.name: "hung", other.name: "ok"}
