@@ -563,6 +563,17 @@ TEST(a_node_cannot_forge_a_line_or_control_the_terminal)
            "?\xc3\xa9: see");
 }
 
+LOOP_TEST(alarms_beyond_the_limit_are_left_out, OBSERVED_NAMES_MAX, OBSERVED_NAMES_MAX + 2)
+{
+    static struct observed_node node;
+    char status[1024] = "{\"id\":\"1\",\"alarms\":[";
+    for (int i = 1; i <= _i; i++)
+        sprintf(status + strlen(status), "\"a%d\"%s", i, i < _i ? "," : "]}");
+    doctor_read_status(holdfast_text(status), 0, 0, &node);
+    ck_assert_uint_eq(node.alarms.n, OBSERVED_NAMES_MAX);
+    ck_assert_str_eq(node.alarms.at[OBSERVED_NAMES_MAX - 1], "a32");
+}
+
 TEST(an_alarm_of_a_newer_node_is_not_taken_for_one_with_a_part_of_its_name)
 {
     raise_alarm(2, "no_space");
