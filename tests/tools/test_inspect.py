@@ -81,7 +81,10 @@ class StoppedNode(NodeWithKeys):
         (item,) = lines("inspect", "state", f"--data-dir={copy}", "--prefix=key3", expect=1)
         self.assertEqual((item["damaged"], item.get("value")), (True, None))
         flip(os.path.join(copy, "state", "data.mdb"), self.node.http_addr.encode())
-        self.assertIn(" damaged\n", holdfast("inspect", "state", f"--data-dir={copy}", "--table=members", expect=1))
+        self.assertRegex(
+            holdfast("inspect", "state", f"--data-dir={copy}", "--table=members", expect=1),
+            r"(?m)^key=.* size=\d+ damaged$",
+        )
 
 
 class EmptyLog(unittest.TestCase):
