@@ -3,7 +3,6 @@
 
 #include <node/status.h>
 
-#include <base/arithmetic.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
@@ -49,20 +48,13 @@
 #include <stdio.h>
 #include <string.h>
 
-static void copy_text(char *out, size_t size, struct slice text)
-{
-    size_t length = min_u64(text.size, size - 1);
-    slice_copy(out, slice_of(text.data, length));
-    out[length] = '\0';
-}
-
 static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
 {
     const struct member_info *leader = statemachine_member(node->sm, node->leader);
     if (node->leader == node->config.identity.id)
         memcpy(out, node->config.http_addr, ADDRESS_MAX + 1);
     else
-        copy_text(out, ADDRESS_MAX + 1, leader != NULL ? leader->http_addr : slice_text(""));
+        text_copy(out, ADDRESS_MAX + 1, leader != NULL ? leader->http_addr : slice_text(""));
 }
 
 /* Lists in `out->waits_for` the unavailable voters whose return would let the cluster elect a
@@ -227,9 +219,9 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         snprintf(member->raft_addr, sizeof member->raft_addr, "%s", current->raft_addr[i]);
         struct member_info info;
         if (find_announcement(node, at->id, &info)) {
-            copy_text(member->raft_addr, sizeof member->raft_addr, info.raft_addr);
-            copy_text(member->name, sizeof member->name, info.name);
-            copy_text(member->http_addr, sizeof member->http_addr, info.http_addr);
+            text_copy(member->raft_addr, sizeof member->raft_addr, info.raft_addr);
+            text_copy(member->name, sizeof member->name, info.name);
+            text_copy(member->http_addr, sizeof member->http_addr, info.http_addr);
         }
         const struct peer *peer = peers_find(node, at->id);
         member->blocked = peer != NULL && peer->is_blocked;

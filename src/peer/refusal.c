@@ -61,26 +61,20 @@ void refusal_encode(const struct refusal *refusal, struct json *out)
     json_close(out, '}');
 }
 
-static const char *text_or_empty(const cJSON *object, const char *name)
-{
-    const char *text = tree_text(object, name);
-    return text != NULL ? text : "";
-}
-
 static void read_fields(const cJSON *error, struct refusal *out)
 {
     refusal_set(out, refusal_kind_of(tree_text(error, "code")), "%s",
-                text_or_empty(error, "message"));
+                tree_text_or_empty(error, "message"));
     /* The peer's sentence is copied into the log, between double quotes. */
     for (char *c = out->why.text; *c != '\0'; c++)
         if (*c < ' ' || *c > '~' || *c == '"' || *c == '\\')
             *c = ' ';
     uint64_t voters = tree_number(error, "voters", 0);
     out->voters = voters <= VOTERS_MAX ? (uint32_t)voters : 0;
-    out->cause = removal_parse(text_or_empty(error, "cause"));
-    if (!lineage_parse(text_or_empty(error, "lineage"), &out->lineage))
+    out->cause = removal_parse(tree_text_or_empty(error, "cause"));
+    if (!lineage_parse(tree_text_or_empty(error, "lineage"), &out->lineage))
         out->lineage = (struct lineage){ 0 };
-    const char *raft_addr = text_or_empty(error, "raft_addr");
+    const char *raft_addr = tree_text_or_empty(error, "raft_addr");
     if (strlen(raft_addr) < sizeof out->raft_addr)
         strcpy(out->raft_addr, raft_addr);
 }

@@ -8,6 +8,7 @@
 
 #include <cjson/cJSON.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 static inline cJSON *tree_get(const cJSON *object, const char *name)
@@ -19,6 +20,12 @@ static inline cJSON *tree_get(const cJSON *object, const char *name)
 static inline char *tree_text(const cJSON *object, const char *name)
 {
     return cJSON_GetStringValue(tree_get(object, name));
+}
+
+static inline const char *tree_text_or_empty(const cJSON *object, const char *name)
+{
+    const char *text = tree_text(object, name);
+    return text != NULL ? text : "";
 }
 
 /* Sets the member `name` to a copy of `text`, replacing any existing member of that name. */

@@ -266,6 +266,13 @@ int text_compare(const void *a, const void *b)
     return strcmp(a, b);
 }
 
+void text_copy(char *out, size_t size, struct slice text)
+{
+    size_t length = MIN(text.size, size - 1);
+    slice_copy(out, slice_of(text.data, length));
+    out[length] = '\0';
+}
+
 void text_append(char *list, size_t size, const char *separator, const char *text)
 {
     size_t used = strlen(list);

@@ -80,6 +80,9 @@ bool text_read_id(struct slice text, uint64_t *out);
  * swaps two adjacent bytes.  Returns SIZE_MAX if either text is longer than 40 bytes. */
 size_t text_distance(struct slice a, struct slice b);
 
+/* Copies `text` to `out`, a buffer of `size` bytes, and adds a NUL.  What does not fit is cut off.
+ */
+void text_copy(char *out, size_t size, struct slice text);
 /* Appends `text` to the string in `list`, a buffer of `size` bytes.  `separator` is written first,
  * unless the list is still empty.  Text that does not fit is cut off. */
 void text_append(char *list, size_t size, const char *separator, const char *text);

@@ -145,8 +145,7 @@ struct join_error {
 
 static void copy_text(const cJSON *object, const char *name, char *out, size_t size)
 {
-    const char *text = tree_text(object, name);
-    snprintf(out, size, "%s", text != NULL ? text : "");
+    snprintf(out, size, "%s", tree_text_or_empty(object, name));
 }
 
 static void read_error(const struct http_client_response *response, struct join_error *out)

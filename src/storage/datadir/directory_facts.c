@@ -17,11 +17,6 @@ static bool is(struct slice key, const char *name)
     return slice_equal(key, slice_text(name));
 }
 
-static void copy_text(char *out, size_t size, struct slice text)
-{
-    snprintf(out, size, "%.*s", (int)text.size, (const char *)text.data);
-}
-
 /* Adds the last word of `line` to the list.  Skips an invalid address, because the list may go into
  * a shell command for the operator. */
 static void add_address(struct address_list *list, struct slice line)
@@ -32,7 +27,7 @@ static void add_address(struct address_list *list, struct slice line)
     const char *end = (const char *)line.data + line.size;
     if (space == NULL || list->n == MEMBERS_MAX)
         return;
-    copy_text(text, sizeof text, slice_of(space + 1, (size_t)(end - space - 1)));
+    text_copy(text, sizeof text, slice_of(space + 1, (size_t)(end - space - 1)));
     if (value_address(text, list->at[list->n], &why))
         list->n++;
 }
@@ -56,7 +51,7 @@ static void on_peer_row(struct log_rows *rows, struct slice number, struct slice
     if (!text_read_number(number, &i) || i >= MEMBERS_MAX)
         return;
     rows->peers[i].ends_list = text.size == 0;
-    copy_text(rows->peers[i].text, META_TEXT_MAX, text);
+    text_copy(rows->peers[i].text, META_TEXT_MAX, text);
 }
 
 static bool on_log_row(void *arg, struct slice key, struct slice text)
@@ -65,23 +60,23 @@ static bool on_log_row(void *arg, struct slice key, struct slice text)
     struct stored_log *facts = rows->facts;
     const struct slice peer = slice_text("peer.");
     if (is(key, "name")) {
-        copy_text(facts->name, sizeof facts->name, text);
+        text_copy(facts->name, sizeof facts->name, text);
     } else if (is(key, "raft_addr")) {
         facts->knows_raft_addr = true;
-        copy_text(facts->raft_addr, sizeof facts->raft_addr, text);
+        text_copy(facts->raft_addr, sizeof facts->raft_addr, text);
     } else if (is(key, "term")) {
         facts->knows_term = text_read_number(text, &facts->term);
     } else if (is(key, "witness") || is(key, "mark")) {
         facts->is_witness = true; /* Either row is enough, because the other may be damaged. */
     } else if (is(key, "removed")) {
         char cause[META_TEXT_MAX];
-        copy_text(cause, sizeof cause, text);
+        text_copy(cause, sizeof cause, text);
         facts->was_removed = true;
         facts->removal = removal_parse(cause);
     } else if (is(key, "cluster")) {
-        copy_text(rows->cluster, sizeof rows->cluster, text);
+        text_copy(rows->cluster, sizeof rows->cluster, text);
     } else if (is(key, BACKUP_END_ROW)) {
-        copy_text(rows->backup_end, sizeof rows->backup_end, text);
+        text_copy(rows->backup_end, sizeof rows->backup_end, text);
     } else if (slice_has_prefix(key, peer)) {
         on_peer_row(rows, slice_of((const char *)key.data + peer.size, key.size - peer.size), text);
     }

@@ -36,8 +36,7 @@ enum { SAMPLES_MAX = 3, EXTENDED_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 
 static void copy_text(const cJSON *json, const char *name, char *out, size_t size)
 {
-    const char *text = tree_text(json, name);
-    snprintf(out, size, "%s", text != NULL ? text : "");
+    snprintf(out, size, "%s", tree_text_or_empty(json, name));
 }
 
 /* Returns UINT64_MAX if the JSON member is missing or null. */
