@@ -10,19 +10,21 @@
 
 enum { LOG_EVERY_MS = 60 * 1000, RECENT_MS = 10 * 60 * 1000 };
 
-#define MORE_MEMORY "give the node up to 1GiB of --memory, or spread the clients over more nodes"
+#define MORE_NODES "spread the clients over more nodes"
+/* The buffers stop growing at MEMORY_AMPLE. */
+#define OR_MORE_MEMORY "; if the node's --memory is below 1GiB, raise it"
 
 static const struct {
     const char *name, *what, *advice;
 } texts[OVERLOAD_COUNT] = {
     [OVERLOAD_CONNECTIONS] = { "connections", "client connections",
                                "raise --max-connections, and if necessary ulimit -n and --memory" },
-    [OVERLOAD_BUFFERS] = { "buffers", "memory for requests and unread responses", MORE_MEMORY },
-    [OVERLOAD_MEMORY] = { "memory", "memory for watchers and results", MORE_MEMORY },
-    [OVERLOAD_READS] = { "reads", "waiting reads", "spread the clients over more nodes" },
-    [OVERLOAD_WATCHES] = { "watches", "watches", "spread the clients over more nodes" },
-    [OVERLOAD_WRITES] = { "writes", "waiting writes",
-                          "check the disks, or give the node up to 1GiB of --memory" },
+    [OVERLOAD_BUFFERS] = { "buffers", "memory for requests and unread responses",
+                           MORE_NODES OR_MORE_MEMORY },
+    [OVERLOAD_MEMORY] = { "memory", "memory for watchers and results", MORE_NODES OR_MORE_MEMORY },
+    [OVERLOAD_READS] = { "reads", "waiting reads", MORE_NODES },
+    [OVERLOAD_WATCHES] = { "watches", "watches", MORE_NODES },
+    [OVERLOAD_WRITES] = { "writes", "waiting writes", "check the disks" OR_MORE_MEMORY },
     [OVERLOAD_LOGINS] = { "logins", "waiting logins", "let clients reuse their tokens" },
     [OVERLOAD_QUEUES] = { "queues", "queued writes, backups or reads of future revisions",
                           "send fewer at a time, or limit clients with --identity-rate" },
