@@ -21,30 +21,28 @@
 static enum err can_listen(const char *kind, const char *address, const char *listen,
                            struct error_text *why)
 {
-    struct error_text message;
     bool same = strcmp(address, listen) == 0;
-    enum err err = http_check_address(listen, &message);
+    enum err err = http_check_address(listen, why);
     if (err == ERR_NOT_FOUND && same)
         error_text_set(why,
                        "--%s-addr: %.400s; if others reach this machine by that address, as in a "
                        "container or behind NAT, add --%s-listen=0.0.0.0%s",
-                       kind, message.text, kind, strrchr(address, ':'));
+                       kind, why->text, kind, strrchr(address, ':'));
     else if (err != OK)
-        error_text_set(why, "--%s-%s: %.500s", kind, same ? "addr" : "listen", message.text);
+        error_text_set(why, "--%s-%s: %.500s", kind, same ? "addr" : "listen", why->text);
     return err;
 }
 
 static enum err can_listen_on_all(const struct options *options, struct error_text *why)
 {
-    struct error_text message;
     enum err err = can_listen("raft", options->raft_addr, options->raft_listen, why);
     if (err == OK)
         err = can_listen("http", options->http_addr, options->http_listen, why);
     if (err != OK || options->http_plain[0] == '\0')
         return err;
-    err = http_check_address(options->http_plain, &message);
+    err = http_check_address(options->http_plain, why);
     if (err != OK)
-        error_text_set(why, "--http-plain: %.500s", message.text);
+        error_text_set(why, "--http-plain: %.500s", why->text);
     return err;
 }
 

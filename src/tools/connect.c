@@ -69,7 +69,6 @@ static bool set_from_profile(void *arg, const char *where, const char *name, con
                              struct error_text *why)
 {
     struct profile *profile = arg;
-    struct error_text reason;
     const char *rest;
     const struct flag *flag = flags_find(profile_settings, 0, name, &rest);
     if (flag == NULL || strcmp(flag->name, name) != 0)
@@ -79,9 +78,9 @@ static bool set_from_profile(void *arg, const char *where, const char *name, con
                       where, name);
     bool is_path = flag->read == flag_text && strcmp(name, "endpoints") != 0;
     const char *kept = is_path ? absolute(profile->folder, value) : memory_strdup(value);
-    if (flag->read(flag, kept, (char *)profile + flag->at, &reason))
+    if (flag->read(flag, kept, (char *)profile + flag->at, why))
         return true;
-    return reject(why, "%.200s: %s: %.400s", where, name, reason.text);
+    return reject(why, "%.200s: %s: %.400s", where, name, why->text);
 }
 
 /* ---- Merging the flags, the environment and the profile */

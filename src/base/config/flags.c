@@ -246,7 +246,6 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
     const char *command = argv[0];
     int n = 0, i = 1;
     for (; i < *argc && strcmp(argv[i], "--") != 0; i++) {
-        struct error_text reason;
         const char *value;
         if (is_argument(argv[i])) {
             argv[n++] = argv[i];
@@ -273,8 +272,8 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
                            flag->argument);
             return FLAGS_INVALID;
         }
-        if (!flag->read(flag, value, (char *)out + flag->at, &reason)) {
-            error_text_set(why, "--%s: %.600s", flag->name, reason.text);
+        if (!flag->read(flag, value, (char *)out + flag->at, why)) {
+            error_text_set(why, "--%s: %.600s", flag->name, why->text);
             return FLAGS_INVALID;
         }
     }

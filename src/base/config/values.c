@@ -208,7 +208,6 @@ bool value_name(const char *text, char out[NODE_NAME_MAX + 1], struct error_text
 bool value_address(const char *text, char out[ADDRESS_MAX + 1], struct error_text *why)
 {
     char host[256];
-    struct error_text reason;
     uint16_t port;
     size_t size = strlen(text);
     if (size > ADDRESS_MAX)
@@ -216,8 +215,8 @@ bool value_address(const char *text, char out[ADDRESS_MAX + 1], struct error_tex
                       "\"%.100s...\" is too long for an address: write host:port, such as "
                       "localhost:9001",
                       text);
-    if (!address_parse(text, false, host, &port, &reason))
-        return reject(why, "%.500s", reason.text);
+    if (!address_parse(text, false, host, &port, why))
+        return false;
     for (size_t i = 0; i <= size; i++)
         out[i] = (char)tolower((unsigned char)text[i]);
     return true;
@@ -266,7 +265,6 @@ bool value_addresses(const char *text, struct address_list *out, struct error_te
 bool value_discover(const char *text, struct discover_source *out, struct error_text *why)
 {
     char host[256];
-    struct error_text reason;
     bool srv = strncmp(text, "dns-srv:", 8) == 0;
     memset(out, 0, sizeof *out);
     if (text[0] == '\0')
@@ -287,8 +285,8 @@ bool value_discover(const char *text, struct discover_source *out, struct error_
                       "dns-srv:_raft._tcp.holdfast.default.svc",
                       text);
     }
-    if (!srv && !address_parse(text + 4, false, host, &out->port, &reason))
-        return reject(why, "after dns: %.500s", reason.text);
+    if (!srv && !address_parse(text + 4, false, host, &out->port, why))
+        return reject(why, "after dns: %.500s", why->text);
     out->kind = srv ? DISCOVER_SRV : DISCOVER_DNS;
     memcpy(out->name, host, sizeof out->name);
     return true;

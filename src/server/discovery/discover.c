@@ -443,11 +443,10 @@ static struct discoverer *discoverer_open(struct process *process, struct error_
     if (discoverer->sigterm == NULL || discoverer->sigint == NULL ||
         event_add(discoverer->sigterm, NULL) != 0 || event_add(discoverer->sigint, NULL) != 0)
         panic(EXIT_STATUS_IO, "cannot set up signal handlers");
-    struct error_text message;
     if (ask_member_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
-                          &discoverer->discovery, &discoverer->server, &message) == OK)
+                          &discoverer->discovery, &discoverer->server, why) == OK)
         return discoverer;
-    error_text_set(why, "--raft-listen: %s", message.text);
+    error_text_set(why, "--raft-listen: %s", why->text);
     discoverer_close(discoverer);
     return NULL;
 }

@@ -26,7 +26,6 @@
 static bool set_option(struct options *out, const char *where, const char *name, const char *text,
                        struct error_text *why)
 {
-    struct error_text reason;
     const char *value;
     const struct flag *flag = flags_find(options_table, 0, name, &value);
     if (flag == NULL || strcmp(flag->name, name) != 0) {
@@ -39,9 +38,9 @@ static bool set_option(struct options *out, const char *where, const char *name,
         return reject(why, "%.200s: there is no option %.60s; did you mean %s?", where, name,
                       nearest);
     }
-    if (flag->read(flag, text, (char *)out + flag->at, &reason))
+    if (flag->read(flag, text, (char *)out + flag->at, why))
         return true;
-    return reject(why, "%.200s: %s: %.500s", where, name, reason.text);
+    return reject(why, "%.200s: %s: %.500s", where, name, why->text);
 }
 
 /* ---- the configuration file, holdfast.conf(5) */

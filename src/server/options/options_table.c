@@ -167,14 +167,13 @@ static bool read_dns_server(const struct flag *flag, const char *text, void *at,
                             struct error_text *why)
 {
     char host[256];
-    struct error_text reason;
     uint16_t port;
     struct in_addr ip;
     (void)flag;
 #ifndef __GLIBC__
     return reject(why, "this build's C library cannot choose a DNS server: use /etc/resolv.conf");
 #endif
-    if (!address_parse(text, false, host, &port, &reason) || inet_pton(AF_INET, host, &ip) != 1)
+    if (!address_parse(text, false, host, &port, why) || inet_pton(AF_INET, host, &ip) != 1)
         return reject(why, "\"%.100s\" is not an IPv4 address with a port, such as 10.96.0.10:53",
                       text);
     return value_address(text, at, why);
