@@ -1,5 +1,4 @@
-/* memory_limit.c - detects the limits on this process's memory, tunes glibc's malloc for them, and
- * scales the sizes of buffers and queues to them. */
+/* memory_limit.c - reads the limits of the machine, the cgroup and the process. */
 #include <base/memory_limit.h>
 
 #include <base/cgroup.h>

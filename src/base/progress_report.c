@@ -1,5 +1,4 @@
-/* progress_report.c - estimates the remaining time of a long task, and formats the task's progress
- * for /status, the log and the terminal. */
+/* progress_report.c - formats a task's progress for /status, the log and the terminal. */
 #include <base/progress_report.h>
 
 #include <base/clock.h>

@@ -1,5 +1,4 @@
-/* secret_file.c - reads files with keys and tokens, and refuses or repairs those that other users
- * can access.  It also writes files atomically, through a temporary file. */
+/* secret_file.c - checks and repairs the permissions of files with secrets. */
 #include <base/secret_file.h>
 
 #include <base/descriptors.h>

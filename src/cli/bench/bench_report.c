@@ -1,5 +1,4 @@
-/* bench_report.c - prints the results of a benchmark, as text or as JSON: the throughput, the
- * failures, the quantiles of the latency, and a histogram. */
+/* bench_report.c - formats the throughput, the failures and the latencies. */
 #include <cli/bench/bench_report.h>
 
 #include <base/encoding/json.h>

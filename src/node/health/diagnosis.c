@@ -1,6 +1,4 @@
-/* diagnosis.c - decides whether this node's disk, network or clock is much worse than that of a
- * majority of the voters.  The decision changes only after several checks agree, so single outliers
- * have no effect. */
+/* diagnosis.c - changes a verdict only after several checks agree, so an outlier has no effect. */
 #include <node/health/diagnosis.h>
 
 enum {

@@ -1,8 +1,4 @@
-/* split.c - detects that `holdfast recover` or `restore` has created a newer copy of a
- * cluster while the old cluster still runs.
- *
- * A member of the new cluster only reports the conflict.  A member of the old cluster may be
- * fenced.  split.h has the rules. */
+/* split.c - a member of the old cluster may be fenced; one of the new only reports the conflict. */
 #include <node/identity/split.h>
 
 #include <base/arithmetic.h>

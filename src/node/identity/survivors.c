@@ -1,9 +1,5 @@
-/* survivors.c - detects that the other voters have formed a new cluster without this node, for
- * example after they lost their disks.
- *
- * This file has the code for both sides.  A survivor reports itself to the nodes of the new
- * cluster, and those nodes store the report to show it to the operator.  survivors.h has an
- * example. */
+/* survivors.c - has both sides: a survivor reports itself to the nodes of the new cluster, and
+ * those store the report for the operator. */
 #include <node/identity/survivors.h>
 
 #include <base/blob.h>

@@ -1,5 +1,4 @@
-/* inspect_output.c - opens and closes the log or the state for the subcommands of `holdfast
- * inspect`, and buffers their output in memory. */
+/* inspect_output.c - what the subcommands of `holdfast inspect` share. */
 #include <tools/inspect/inspect_output.h>
 
 #include <base/config/command_line.h>

@@ -1,5 +1,4 @@
-/* wait_condition.c - builds a read-only transaction that tests the condition of a write with
- * ?wait=.  It also finds the keys whose changes can make the condition true. */
+/* wait_condition.c - builds a condition, and finds the keys whose changes can make it true. */
 #include <node/requests/waiting/wait_condition.h>
 
 #include <base/arithmetic.h>

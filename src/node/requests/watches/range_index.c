@@ -1,5 +1,4 @@
-/* range_index.c - an interval tree, implemented as a treap. Random weights keep the tree balanced,
- * and each node caches the greatest upper bound in its subtree. */
+/* range_index.c - the treap, which random weights keep balanced. */
 #include <node/requests/watches/range_index.h>
 
 #include <base/panic.h>

@@ -1,5 +1,4 @@
-/* watch_reads.c - caches the results of recent reads of the change history, so that watches with
- * the same query can share one read. */
+/* watch_reads.c - caches the results of recent reads of the history. */
 #include <node/requests/watches/watch_reads.h>
 
 #include <base/arithmetic.h>

@@ -1,8 +1,4 @@
-/* batching.c - decides whether the leader delays a group commit to collect more writes.
- *
- * A write that arrives just after a commit has started needs the time of two commits: the running
- * one, and then its own.  If the leader had waited a little, one commit would have covered that
- * write too. */
+/* batching.c - decides whether the leader delays a group commit. */
 #include <node/requests/writes/batching.h>
 
 #include <base/arithmetic.h>
