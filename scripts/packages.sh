@@ -154,7 +154,8 @@ unpack_packages() {
         [ -x "$tools/root/$program" ] || die "scripts/packages: no package contains $program"
         cat >"$tools/bin/${program##*/}" <<END
 #!/bin/sh
-root=\${0%/*}/../root
+self=\$(realpath "\$0") # a test may call this through a symbolic link
+root=\${self%/*}/../root
 lib=\$root/usr/lib/$triplet
 LD_LIBRARY_PATH=\$lib:\$lib/pulseaudio:\$root/lib/$triplet exec "\$root/$program" "\$@"
 END
