@@ -22,6 +22,11 @@ else
     "$sim" --tier 3 --seeds "${HOLDFAST_CASES:-$seeds}" --jobs "$jobs"
 fi
 
+# These seeds have failed once.
+for seed in 4414 74602; do
+    "$sim" --tier 1 --seed $seed
+done
+
 traces=$(mktemp -d)
 trap 'rm -rf "$traces"' EXIT
 for tier in 1 2 3; do

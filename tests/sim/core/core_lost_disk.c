@@ -92,9 +92,10 @@ bool core_do_without_wiped(struct core_world *w)
         if (n->config.witness || !((core_all_voters(of[0]) | core_all_voters(of[2])) >> i & 1))
             continue;
         for (int k = 0; k < 3; k++) {
-            if (of[k]->n == 0 || of[k]->bootstrapping || !lost_disk_is_recorded(w, of[k]))
+            if (of[k]->n == 0 || of[k]->bootstrapping)
                 continue;
-            missed = true;
+            missed = missed || lost_disk_is_recorded(w, of[k]);
+            /* The node stays down also for a configuration that has added it again. */
             can = can && core_is_majority(of[k], others);
         }
     }

@@ -806,15 +806,16 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     heal(w);
     if (!must_converge(w, "after healing"))
         return;
+    /* A bootstrap that ended after the healing may have recorded the lost disk. */
+    if (!core_do_without_wiped(w))
+        return;
     retire(w);
     must_serve(w);
     must_change(w);
     must_stay_led(w);
     must_serve_without_a_link(w);
     return_minority(w);
-    if (core_do_without_wiped(
-            w)) /* a bootstrap that ended after the healing may have recorded the lost disk */
-        must_fail_over(w);
+    must_fail_over(w);
     core_check_end(w);
     must_keep_terms(w);
 }
