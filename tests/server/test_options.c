@@ -240,7 +240,8 @@ TEST(more_than_seven_members_are_refused)
 {
     const char *six = "--peers=a:1,b:1,c:1,d:1,e:1,f:1";
     ck_assert_msg(load(six, NULL), "%s", why.text);
-    ck_refused("at most 7", "--peers=a:1,b:1,c:1,d:1,e:1,f:1,g:1", NULL);
+    ck_refused("7 other nodes, but a cluster has at most 7 voters",
+               "--peers=a:1,b:1,c:1,d:1,e:1,f:1,g:1", NULL);
 }
 
 #define SIXTEEN "a:1,b:1,c:1,d:1,e:1,f:1,g:1,h:1,i:1,j:1,k:1,l:1,m:1,n:1,o:1,p:1"

@@ -193,7 +193,10 @@ static bool remove_self_from_peers(struct options *out, struct error_text *why)
         out->is_in_peers = true;
     }
     if (peers->n + 1 > VOTERS_MAX)
-        return reject(why, "a cluster has at most %d members", VOTERS_MAX);
+        return reject(why,
+                      "peers names %u other nodes, but a cluster has at most %d voters: start the "
+                      "rest with --join and --learner",
+                      peers->n, VOTERS_MAX);
     return true;
 }
 
