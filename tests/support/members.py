@@ -5,6 +5,8 @@ import os
 
 from support.cluster import HANG_S, CatchUpProgress, Node, wait_for
 
+MEMBERS_MAX = 16  # --join takes no more addresses, and a cluster's nodes include the replaced ones
+
 
 class Joiner(Node):
     """A node that joins with --join."""
@@ -17,7 +19,7 @@ class Joiner(Node):
             f"--id={name}",
             f"--raft-addr={self.raft_addr}",
             f"--http-addr={self.http_addr}",
-            f"--join={','.join(n.raft_addr for n in cluster.nodes)}",
+            f"--join={','.join(n.raft_addr for n in cluster.nodes[-MEMBERS_MAX:])}",
             f"--data-dir={os.path.join(cluster.directory, 'data')}",
             *extra,
         ]

@@ -153,7 +153,9 @@ class Members(unittest.TestCase):
                 wait_members(cluster, [node.name for node in cluster.running()])
                 # Later all nodes get the same flags: a node with data ignores --peers.
                 self.assertEqual(new.stop(), 0)
-                new.launch([PROGRAM, "server", *Node.flags(new)])
+                peers = "--peers=" + ",".join(node.raft_addr for node in cluster.running())
+                flags = [peers if flag.startswith("--peers=") else flag for flag in Node.flags(new)]
+                new.launch([PROGRAM, "server", *flags])
                 cluster.wait_ready()
                 old = cluster.wait_leader()
 
