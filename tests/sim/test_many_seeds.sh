@@ -26,6 +26,9 @@ fi
 for seed in 4414 74602; do
     "$sim" --tier 1 --seed $seed
 done
+for seed in 1000005696 1000008896; do
+    "$sim" --tier 2 --seed $seed
+done
 
 traces=$(mktemp -d)
 trap 'rm -rf "$traces"' EXIT

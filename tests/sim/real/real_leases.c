@@ -31,7 +31,7 @@ static uint64_t last_id;
 
 static struct proposal {
     raft_term term;
-    uint64_t at_us;                /* 0: the leader had not applied all that was committed */
+    uint64_t at_us;                /* 0: this time does not count */
 } proposals[REAL_LOG_MAX], latest; /* by index; the latest committed */
 
 struct ask {
@@ -88,13 +88,13 @@ void real_leases_turn(struct real_world *w, const struct real_node *m)
     if (!w->options.leases)
         return;
     raft_index applied = statemachine_applied(node->sm);
+    /* The time under a damaged leader does not count, because its state is not examined below. */
+    bool counts = applied >= node->commit && !node->modes.stopping && !m->corrupted;
     for (raft_index i = raft_last_index(node->raft);
          node->role == RAFT_LEADER && i > w->committed && i < REAL_LOG_MAX &&
          proposals[i].term < node->term;
          i--)
-        proposals[i] =
-            (struct proposal){ node->term,
-                               applied >= node->commit && !node->modes.stopping ? w->now_us : 0 };
+        proposals[i] = (struct proposal){ node->term, counts ? w->now_us : 0 };
     /* Only the state shows whether a COMMAND_EXPIRE has deleted the key. */
     if (leases[TOUCHED].granted && leases[TOUCHED].ended_us == 0 && !m->corrupted &&
         applied >= leases[TOUCHED].index &&

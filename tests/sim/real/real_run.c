@@ -702,17 +702,21 @@ static void must_refill(struct real_world *w)
             real_run_event(w);
     raft_index members = w->configured;
     uint32_t n = must_fill_up(w, REAL_FILL_BYTES);
+    raft_term term = w->led;
     must_fill_up(w, 500);
     must_fill_up(w, 1);
     must_empty(w);
-    /* A preferred leader with a smaller disk returns, and does not yield again for the last 8 KiB
-     * (charge_limit.c). */
+    /* A leader with a smaller disk may take over, or return as the preferred one.  It does not
+     * yield again for the last 8 KiB (space_decide.c). */
     bool has_preference = false;
     for (uint32_t i = 1; i < w->options.n; i++)
         has_preference |= w->node[i].priority != w->node[0].priority;
-    for (uint32_t i = has_preference ? 3 : 1; i < n && w->configured == members;
-         i++) /* other voters, other disks */
+    for (uint32_t i = 0; w->configured == members; i++) { /* other voters, other disks */
+        uint32_t missing = has_preference || w->led != term ? 3 : 1;
+        if (i + missing >= n)
+            break;
         must_fill(w, REAL_FILL_BYTES, OK);
+    }
     w->coverage[REAL_REFILLS] += n > 1;
 }
 
