@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -10,6 +11,7 @@ import unittest
 
 from support import ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, wait_for
+from support.commands import run
 from support.disk_faults import flip
 from support.overload import put_leased
 
@@ -244,6 +246,21 @@ class Inspect(NodeWithKeys):
             self.assertEqual(sorted(os.listdir(empty)), ["letter", "log"], "nothing is left behind")
         self.assertIn("No such file", holdfast("inspect", "log", f"--data-dir={empty}", expect=2))
         self.assertIn("log, state or meta", holdfast("inspect", "all", self.where, expect=2))
+
+
+class KilledNode(unittest.TestCase):
+    def test_a_write_that_only_the_log_has_is_not_passed_over_in_silence(self):
+        with Cluster(1, "--flush-interval=1m", environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            self.assertEqual(node.put("unflushed", b"1").status, 200)
+            node.kill()
+            where = f"--data-dir={os.path.dirname(node.data)}", f"--id={node.name}"
+            export = run("inspect", "state", "--export", *where)
+            self.assertEqual(export.returncode, 0, export.stderr)
+            advised = shlex.split(export.stderr.split("to see them: holdfast ")[1])
+            self.assertIn("unflushed", export.stdout + run(*advised).stdout)
+            shown = run("recover", *where).stdout
+            self.assertTrue("unflushed" in export.stdout or "entries of its log add to that" in shown, shown)
 
 
 if __name__ == "__main__":

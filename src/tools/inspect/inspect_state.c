@@ -8,6 +8,7 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
+#include <server/directory/directory_advice.h>
 #include <storage/state_store.h>
 #include <tools/inspect/inspect_auth.h>
 #include <tools/inspect/inspect_keys.h>
@@ -18,6 +19,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* ---- The idempotency table has a row with the stored result for each idempotency key.  One more
  * row, with a key of one byte, holds the clock by which those results expire. */
@@ -140,12 +142,29 @@ static bool on_item(void *arg, const struct readonly_item *item)
     return inspect->shown < inspect->limit;
 }
 
+/* The log is not opened to count the missing writes, because it may be damaged too. */
+static void warn_of_later_writes(const struct inspect *inspect, struct readonly *state)
+{
+    uint64_t applied = 0;
+    if (readonly_begin(state) == OK)
+        readonly_number(state, "applied_index", &applied);
+    readonly_end(state);
+    char *command = server_tool_command("inspect log", inspect->path);
+    fprintf(stderr,
+            "holdfast: this export may lack the writes after entry %" PRIu64
+            ", which only the log has; to see them: %s --output=json --first=%" PRIu64 "\n",
+            applied, command, applied + 1);
+    free(command);
+}
+
 int inspect_state(struct inspect *inspect)
 {
     int status = COMMAND_OK;
     struct readonly *readonly = inspect_open(inspect, READONLY_STATE, &status);
     if (readonly == NULL)
         return status;
+    if (inspect->export)
+        warn_of_later_writes(inspect, readonly);
     struct walk walk = { .readonly = readonly, .arg = inspect, .after_txn = inspect_print };
     enum err err = inspect->table < INSPECT_MEMBERS
                        ? inspect_walk_keys(inspect, readonly)

@@ -62,8 +62,9 @@ static void describe(const char *path, const struct recovery *r)
                "    it is rebuilt from the log; an old one is kept as state.damaged-*\n",
                r->state_fault.text);
     else
-        printf("  its state: %s at revision %" PRIu64 ", entry %" PRIu64 " applied\n",
-               COUNTED(r->keys, "key"), r->revision, r->applied);
+        printf("  its state: %s at revision %" PRIu64 ", entry %" PRIu64 " applied%s\n",
+               COUNTED(r->keys, "key"), r->revision, r->applied,
+               r->last > r->applied ? "; the later entries of its log add to that" : "");
     if (r->diverged)
         puts("    it DIFFERS from the data of other members, and becomes authoritative");
     if (r->log_fault.text[0] != '\0')
