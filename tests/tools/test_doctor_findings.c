@@ -532,6 +532,18 @@ TEST(a_backup_must_be_restored_on_every_node)
            "stop it, move its data directory away, and restore the same backup there too");
 }
 
+TEST(the_operator_chooses_between_two_restored_backups)
+{
+    set_bootstrapping();
+    strcpy(cluster.id, "c");
+    cluster.nodes[0].applied = 15;
+    for (int i = 1; i < 3; i++) {
+        strcpy(cluster.nodes[i].cluster, "d");
+        cluster.nodes[i].applied = 12;
+    }
+    expect(3, 0, "its backup ends at entry 12, and that of n1 at entry 15; decide which");
+}
+
 TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
 {
     strcpy(cluster.members[1].role, "leaving");

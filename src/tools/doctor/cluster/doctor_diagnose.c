@@ -235,6 +235,17 @@ static bool is_pod(const struct observed_member *member)
     return strstr(member->raft_addr, ".svc.") != NULL;
 }
 
+/* Returns true if `node` and the nodes of `cluster` were restored from different backups, and all
+ * still wait to form their clusters.  Only the operator knows which backup is the right one. */
+static bool has_other_backup(const struct observed_cluster *cluster,
+                             const struct observed_node *node)
+{
+    if (!is_bootstrapping(cluster) || !node->bootstrapping)
+        return false;
+    uint64_t applied = first_node(cluster)->applied;
+    return applied > 0 && node->applied > 0 && applied != node->applied;
+}
+
 /* Writes to `out` the advice for the unreachable member `gone`.  The advice depends on whether
  * `cluster` has formed yet, and on whether a node of a different cluster now runs at the address of
  * `gone`, or has its id. */
@@ -253,6 +264,13 @@ static void advise_recovery(const struct observed_cluster *cluster,
         snprintf(out, size,
                  "stop it, move its data directory away, and restore the same backup there too: "
                  "holdfast restore FILE, then its flags");
+    else if (replacement != NULL && has_other_backup(cluster, replacement))
+        snprintf(out, size,
+                 "its backup ends at entry %" PRIu64 ", and that of %s at entry %" PRIu64
+                 "; decide which one you want, stop the nodes that have the other, move their data "
+                 "directories away, and restore the same file and --at there",
+                 replacement->applied, node_label(first_node(cluster)),
+                 first_node(cluster)->applied);
     else if (is_bootstrapping(cluster) && replacement != NULL)
         snprintf(out, size,
                  "compare their --peers: all need the same set of raft addresses, and after a "
