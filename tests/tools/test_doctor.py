@@ -110,9 +110,9 @@ class Directory(unittest.TestCase):
     def test_a_node_with_peers_is_advised_to_repair_its_state(self):
         self.set_row("log", "peer.0", "00000000000000a2 127.0.0.1:1")
         flip(os.path.join(self.path, "state", "data.mdb"), b"value-0007")
-        self.expect_problem("state", "create the file CHECK", "repairs itself")
-        with open(os.path.join(self.path, "CHECK"), "wb"):
-            self.assertNotIn("CHECK", str(self.expect_problem("state", "restart the node")))
+        advice = str(self.expect_problem("state", "run `touch ", "repairs itself"))
+        subprocess.run(advice.split("`")[1], shell=True, check=True)
+        self.assertNotIn("CHECK", str(self.expect_problem("state", "restart the node")))
 
     def test_a_corrupt_metadata_row_is_reported(self):
         flip(os.path.join(self.path, "log", "data.mdb"), b"vote")
@@ -262,6 +262,7 @@ class Directory(unittest.TestCase):
             (("doctor", "--bundle=file"), "--bundle is for a cluster"),
             (("doctor", "--id=../node1"), "--id: "),
             (("inspect", "state", "--first=1"), "are for inspect log"),
+            (("inspect", "monday.backup"), "use log, state or meta"),
             (("inspect", "log", "--export"), "--export is for inspect state"),
             (("inspect", "state", "--percent", "--prefix=%f"), "two hexadecimal"),
             (("recover", "--yes", "--storage=memory"), "--storage=memory has none"),

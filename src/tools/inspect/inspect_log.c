@@ -225,8 +225,10 @@ static void write_other_command(struct inspect_line *line, const struct command 
         line_remark(line, "a keepalive that must be logged");
         break;
     case COMMAND_EXPIRE:
-        line_remark(line, "expiry of %s",
-                    command->named_keys.size > 0 ? "named keys" : "the keys that are due");
+        line_remark(line, "%s",
+                    command->named_keys.size > 0
+                        ? "expiry of named keys"
+                        : "clock update for leases, and expiry of any due keys");
         break;
     case COMMAND_TIME:
         line_remark(line, "clock update for token expiry");

@@ -4,6 +4,7 @@
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
 #include <base/encoding/percent.h>
+#include <base/encoding/text.h>
 #include <base/slice.h>
 #include <tools/inspect/inspect.h>
 #include <tools/inspect/inspect_log.h>
@@ -67,6 +68,8 @@ static const struct usage usage = {
 static bool check(struct command_options *options, const char *what)
 {
     struct inspect *inspect = &options->inspect;
+    if (strcmp(what, "log") != 0 && strcmp(what, "state") != 0 && strcmp(what, "meta") != 0)
+        return print_failure("cannot inspect \"%s\": use log, state or meta", what);
     if (inspect->from > inspect->to)
         return print_failure("--first=%" PRIu64 " is after --last=%" PRIu64, inspect->from,
                              inspect->to);
@@ -92,9 +95,7 @@ static int run(struct inspect *inspect, const char *what)
         return inspect_log(inspect);
     if (strcmp(what, "state") == 0)
         return inspect_state(inspect);
-    if (strcmp(what, "meta") == 0)
-        return inspect_meta(inspect);
-    return usage_error("cannot inspect \"%s\": use log, state or meta", what);
+    return inspect_meta(inspect);
 }
 
 int inspect_command(int argc, char **argv)
@@ -110,7 +111,7 @@ int inspect_command(int argc, char **argv)
     fflush(stdout);
     if (inspect->damaged == 0)
         return status;
-    fprintf(stderr, "holdfast: %" PRIu64 " damaged; holdfast doctor says what to do\n",
-            inspect->damaged);
+    fprintf(stderr, "holdfast: found %s; holdfast doctor says what to do\n",
+            COUNTED(inspect->damaged, "damaged record"));
     return COMMAND_FAILED;
 }

@@ -50,18 +50,21 @@ struct raft_position doctor_backup_end(const struct observed_cluster *cluster)
     return end;
 }
 
+#define ON_EACH_NODE " (on each node, with its flags and an empty data directory)"
+
 void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
                              char out[BACKUP_ADVICE_MAX])
 {
     if (raft_is_before(last, backup_end))
         snprintf(out, BACKUP_ADVICE_MAX,
                  "THE CONTINUOUS BACKUP HAS MORE, at least up to entry %" PRIu64 ": check it with "
-                 "holdfast doctor --backup=FOLDER, and restore it with holdfast restore FOLDER",
+                 "holdfast doctor --backup=FOLDER, and restore it with holdfast restore "
+                 "FOLDER" ON_EACH_NODE,
                  backup_end.index);
     else
         snprintf(
             out, BACKUP_ADVICE_MAX,
             "a backup may have more: if holdfast doctor --backup=PATH shows an entry after %" PRIu64
-            ", restore it with holdfast restore PATH",
+            ", restore it with holdfast restore PATH" ON_EACH_NODE,
             last.index);
 }

@@ -2,14 +2,17 @@
  * verifier as the node (verify.h), and reports the damaged rows as findings. */
 #include <tools/doctor/directory/doctor_state.h>
 
+#include <base/blob.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/panic.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
 #include <statemachine/statemachine_checks.h>
 #include <statemachine/statemachine_leases.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/readonly.h>
+#include <storage/snapshot/snapshot_swap.h>
 #include <storage/snapshot/verify.h>
 #include <storage/state_store.h>
 #include <tools/doctor/doctor_report.h>
@@ -22,11 +25,9 @@
 
 enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128 };
 
-#define RESTART_ADVICE "restart the node: it repairs itself from another member"
-
 struct state_check {
     struct report *report;
-    const char *advice; /* This advice is printed with each damaged row. */
+    char *advice; /* This advice is printed with each damaged row. */
     struct verifier verifier;
     uint64_t expected_keys;
     /* `damaged_changes` counts the damaged rows of the history.  `damaged_values` counts those
@@ -95,18 +96,29 @@ static void report_damaged_changes(struct state_check *check, struct readonly *s
                 check->damaged_changes - check->damaged_values);
 }
 
+/* The caller frees the result. */
+static char *repair_advice(const char *path)
+{
+    char *advice;
+    size_t size;
+    FILE *out = open_memstream(&advice, &size);
+    require_memory(out != NULL);
+    if (data_directory_check_due(path) != CHECK_REQUESTED) {
+        text_shell_word(out, "run `touch ", slice_text(path), false);
+        fputs("/" CHECK_FILE "`, and ", out);
+    }
+    fputs("restart the node: it repairs itself from another member", out);
+    require_memory(fclose(out) == 0);
+    return advice;
+}
+
 void doctor_check_state(struct directory_check *directory)
 {
     struct state_check check = { .report = directory->report };
     struct verifier *verifier = &check.verifier;
     if (directory->state == NULL)
         return;
-    if (!directory->is_repairable)
-        check.advice = "";
-    else
-        check.advice = data_directory_check_due(directory->path) == CHECK_REQUESTED
-                           ? RESTART_ADVICE
-                           : "create the file CHECK in this directory and " RESTART_ADVICE;
+    check.advice = directory->is_repairable ? repair_advice(directory->path) : memory_strdup("");
     directory_check_catch_faults(directory, READONLY_STATE);
     if (readonly_begin(directory->state) == OK)
         readonly_number(directory->state, "keys", &check.expected_keys);
@@ -127,4 +139,5 @@ void doctor_check_state(struct directory_check *directory)
                COUNTED(verifier->keys, "key"), verifier->info.index,
                verifier->has_digest ? "the digest matches:" : "no digest is recorded; it would be",
                verifier->digest);
+    free(check.advice);
 }
