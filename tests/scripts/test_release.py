@@ -11,10 +11,12 @@ import tempfile
 import unittest
 
 TOP = pathlib.Path(__file__).parents[2]
+BUILD = os.environ["top_builddir"]
 CHECK = """#!/bin/sh
 step=${0##*/}
 [ "$step" != check ] || step=${1#--}
 echo "$step" >>build-calls
+[ "$step" != long ] || echo "$4" >>build-long-parts
 [ "$step" != "$FAILS" ] || exit 1
 [ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
 mkdir -p build-distcheck build-deb build-static/release
@@ -92,6 +94,16 @@ class Release(unittest.TestCase):
         self.commit("src/b.c")
         self.assertEqual(self.release("tsan", says="not passed yet: style chart"), ["tsan"])
         self.assertCountEqual(self.release() + ["tsan"], every_check)
+
+    def test_each_long_test_is_in_one_step(self):
+        def tests_of(assignment):
+            make = ["make", "-s", "list-TESTS", assignment]
+            return subprocess.check_output(make, cwd=BUILD, env={"PATH": os.environ["PATH"]}, text=True).split()
+
+        self.release()
+        parts = [tests_of(line) for line in (self.top / "build-long-parts").read_text("utf-8").splitlines()]
+        self.assertNotIn([], parts)
+        self.assertCountEqual([test for part in parts for test in part], tests_of("TESTS=$(LONG_RUN)"))
 
     def test_a_step_does_not_pass_without_its_files_or_with_changed_sources(self):
         self.release("deb", FORGETS="deb", says="deb FAILED")
