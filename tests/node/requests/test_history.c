@@ -246,6 +246,25 @@ TEST(a_read_that_has_stopped_loses_its_hold_within_a_minute)
     cluster_free(cluster);
 }
 
+/* Only a snapshot takes the view from a read that is making progress.  Seed 6192 of the simulator
+ * has that scene.  Here the view is moved instead, between two steps of the read. */
+TEST(a_list_of_the_present_begins_again_if_it_loses_its_view)
+{
+    uint32_t reader = compact_under_a_read();
+    cluster_run(cluster, MINUTE_MS + SWEPT_MS);
+    struct op op = { .type = OP_LIST,
+                     .read.consistency = CONSISTENCY_SERIALIZABLE,
+                     .read.max_stale_ms = UINT64_MAX,
+                     .list.query.limit = 1 };
+    submit(reader, &op);
+    ck_assert(!is_done(cluster, &op));
+    op.read.view = kv_view_at(3);
+    ck_assert(cluster_run_until(cluster, is_done, &op, 1000));
+    ck_assert_uint_eq(op.list.page.n, 1);
+    ck_assert_int_eq(finish(&op), OK);
+    cluster_free(cluster);
+}
+
 /* ---- when a sweep begins */
 
 TEST(a_read_can_wait_for_the_sweep_which_then_begins_at_once)

@@ -129,6 +129,17 @@ static enum err choose_overdue_time(struct node *node, struct read_point *read)
     return err;
 }
 
+bool query_must_begin_again(const struct op *op, enum err err)
+{
+    if (err != ERR_COMPACTED)
+        return err == ERR_OVERDUE;
+    /* A transaction that names a compacted revision gets that error as its result. */
+    if (op->type == OP_WRITE)
+        return op->write.result == NULL;
+    bool is_of_present = op->read.revision == 0 && op->read.at.kind == WHEN_NOW;
+    return is_of_present && (op->type == OP_GET || op->type == OP_LIST);
+}
+
 bool query_has_overdue_keys(struct node *node, struct op *op)
 {
     /* After an error of the store, the read begins again, and then fails with that error. */

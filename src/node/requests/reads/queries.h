@@ -14,7 +14,10 @@
  * needs further calls, with a budget of processor time in `*work`.  The function subtracts what it
  * spends. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
-/* After ERR_OVERDUE, returns true if a key that the read `op` must not see is still there. */
+/* Returns true if `err` is no answer for the client.  Either the read has met an overdue key, or it
+ * asked for the present, and has lost its view: a snapshot may bring a shorter history. */
+bool query_must_begin_again(const struct op *op, enum err err);
+/* Returns true if there is an overdue key that the read `op` must not see. */
 bool query_has_overdue_keys(struct node *node, struct op *op);
 /* Returns the bytes of results that an unfinished read has collected so far. */
 size_t query_bytes(const struct op *op);

@@ -228,9 +228,9 @@ static void queue_large(struct node *node, struct op *op)
     fair_queue_add(&r->large, op, place);
 }
 
-/* Makes a read that has met an overdue key begin again after the next entry, which may be the one
- * that deletes the key.  If that entry was applied during the read, no further one need come. */
-static void await_expiry(struct node *node, struct op *op)
+/* Makes a read begin again, with a new view.  While a key is overdue, the read first waits for the
+ * next entry, which may be the one that deletes the key. */
+static void begin_again(struct node *node, struct op *op)
 {
     op_clear_result(op);
     op->read.view.revision = 0;
@@ -282,8 +282,8 @@ static void serve(struct node *node, struct op *op)
         }
     }
     bool has_ended = query_state(node, op, op->read.stage == READ_LARGE ? &node->work : NULL, &err);
-    if (has_ended && err == ERR_OVERDUE)
-        await_expiry(node, op);
+    if (has_ended && query_must_begin_again(op, err))
+        begin_again(node, op);
     else if (has_ended)
         done(node, op, err, staleness);
     else if (op->read.awaited_pages != 0)
