@@ -334,6 +334,7 @@ struct real_world {
     TAILQ_HEAD(, real_op) ops;
 
     /* oracle */
+    bool keeps_order; /* no body overtakes another, as on a connection that does not break */
     raft_id leader_of[REAL_TERMS_MAX];
     raft_term led; /* the highest term that has had a leader */
     raft_id vote_of[REAL_TERMS_MAX][SIM_NODES_MAX];
@@ -401,6 +402,7 @@ bool real_may_wipe(const struct real_world *w, uint32_t i);
 bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i);
 bool real_is_up(const struct real_world *w, uint32_t i);
 int real_leader(const struct real_world *w);              /* of the highest term; -1: none */
+bool real_has_preference(const struct real_world *w);     /* the priorities differ */
 bool real_exists(const struct real_world *w, raft_id id); /* a reserved id may have no node */
 uint32_t real_slot(const struct real_world *w, raft_id id);
 

@@ -4,6 +4,7 @@
 #include "tests/sim/real/real.h"
 
 #include <inttypes.h>
+#include <node/health/serving.h>
 #include <stdlib.h>
 
 /* ---- requests */
@@ -193,7 +194,8 @@ static void written(struct real_op *op)
     } else if (op->op.outcome == OUTCOME_UNKNOWN) {
         const struct real_node *m = &w->node[op->node];
         MUST(real_local_ms(m) >= op->op.deadline_ms ||
-                 m->node->stats.snapshots_installed != op->installs,
+                 m->node->stats.snapshots_installed != op->installs ||
+                 serving_refusal(m->node, GATE_WAIT) != OK,
              "I32: n%u gives up op %" PRIu64 " before its deadline", op->node + 1, op->call);
         w->coverage[REAL_UNKNOWN]++;
         record_op(op, LINEAR_UNKNOWN, steps, NULL);

@@ -515,6 +515,14 @@ int real_leader(const struct real_world *w)
     return leader;
 }
 
+bool real_has_preference(const struct real_world *w)
+{
+    for (uint32_t i = 1; i < w->options.n; i++)
+        if (w->node[i].priority != w->node[0].priority)
+            return true;
+    return false;
+}
+
 static uint32_t find_slot(const struct real_world *w, raft_id id)
 {
     uint32_t i = 0;

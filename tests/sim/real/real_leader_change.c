@@ -75,6 +75,7 @@ void real_must_hide_leader_change(struct real_world *w, uint64_t patience_us)
         return;
     uint32_t leader = (uint32_t)real_leader(w), way = sim_below(&w->random, WAYS);
     first_term = w->led;
+    w->keeps_order = true; /* A leader drops a forwarded write that a later one has overtaken. */
     for (uint32_t i = 0; i < w->options.n; i++)
         submit(w, i, patience_us);
     for (uint32_t n = sim_below(&w->random, EVENTS_BEFORE_FAULT_MAX); n > 0; n--)
@@ -87,6 +88,7 @@ void real_must_hide_leader_change(struct real_world *w, uint64_t patience_us)
         real_members_hand_over(w, leader, (leader + 1) % w->options.n);
     while (has_open_write(w) || w->node[leader].paused)
         real_run_event(w);
+    w->keeps_order = false;
     real_restart(w, leader);
 }
 

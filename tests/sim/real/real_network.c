@@ -168,6 +168,8 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     }
     if (at < w->delayed_until[from][to])
         at = w->delayed_until[from][to];
+    if (w->keeps_order)
+        w->delayed_until[from][to] = at;
     uint32_t packet = packet_new(w, from, to, lane, body);
     sim_heap_add(&w->heap, at, REAL_DELIVER, packet, 0, 0);
     if (!w->healed && sim_chance(r, o->duplicate)) {

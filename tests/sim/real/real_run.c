@@ -708,11 +708,8 @@ static void must_refill(struct real_world *w)
     must_empty(w);
     /* A leader with a smaller disk may take over, or return as the preferred one.  It does not
      * yield again for the last 8 KiB (space_decide.c). */
-    bool has_preference = false;
-    for (uint32_t i = 1; i < w->options.n; i++)
-        has_preference |= w->node[i].priority != w->node[0].priority;
     for (uint32_t i = 0; w->configured == members; i++) { /* other voters, other disks */
-        uint32_t missing = has_preference || w->led != term ? 3 : 1;
+        uint32_t missing = real_has_preference(w) || w->led != term ? 3 : 1;
         if (i + missing >= n)
             break;
         must_fill(w, REAL_FILL_BYTES, OK);

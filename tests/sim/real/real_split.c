@@ -404,7 +404,10 @@ static void play_in_place(struct real_world *w, uint32_t members, uint64_t stop_
     memset(w->cut, 0, sizeof w->cut);
     must_write(w);
     uint32_t follower = sim_below(&w->random, w->options.n);
-    if (is_old_member(members, follower) && (int)follower != real_leader(w)) {
+    /* A restarted member abstains for a while, so it could spoil the return of a preferred leader.
+     */
+    if (is_old_member(members, follower) && (int)follower != real_leader(w) &&
+        !real_has_preference(w)) {
         real_crash(w, follower, 0, 0);
         real_restart(w, follower);
     }
