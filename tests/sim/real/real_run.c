@@ -558,6 +558,22 @@ static void restart_stale_leaders(struct real_world *w)
             real_crash(w, i, 0, 0);
 }
 
+/* Without PreVote, which only tests turn off, a voter that does not know a candidate never asks it
+ * for a vote, and can keep its own term ahead of the candidate's for ever (thesis 9.6). */
+static bool may_outrun_candidate(const struct real_world *w)
+{
+    for (uint32_t i = 0; i < w->options.n && !w->options.pre_vote; i++) {
+        for (uint32_t k = 0; k < w->options.n; k++) {
+            const struct node *voter = w->node[i].node, *candidate = w->node[k].node;
+            if (voter != NULL && candidate != NULL && configs_is_voter(candidate, w->peers[i].id) &&
+                configs_is_voter(candidate, w->peers[k].id) &&
+                !configs_is_voter(voter, w->peers[k].id))
+                return true;
+        }
+    }
+    return false;
+}
+
 static void heal(struct real_world *w)
 {
     w->healed = true;
@@ -573,6 +589,11 @@ static void heal(struct real_world *w)
     take_minority_down(w);
     if (real_waits_for_marked_entry(w))
         w->minority = 0;
+    if (may_outrun_candidate(w)) {
+        w->options.pre_vote = true; /* from each node's next start */
+        for (uint32_t i = 0; i < w->options.n; i++)
+            real_crash(w, i, 0, 0);
+    }
     restart_stale_leaders(w);
     real_snapshot_heal(w);
     real_store_heal(w);
