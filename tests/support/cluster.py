@@ -452,7 +452,7 @@ class Cluster:
     def wait_leader(self):
         return wait_for("a node leads", self.leader)
 
-    def wait_ready(self):
+    def wait_ready(self, seconds=HANG_S):
         """All running nodes know the same leader, and it takes writes; returns it."""
 
         def ready():
@@ -479,7 +479,9 @@ class Cluster:
                 return None
             return leader if response.status == 200 else None
 
-        return wait_for("all nodes follow one leader that takes writes", ready, progress=CatchUpProgress(self))
+        return wait_for(
+            "all nodes follow one leader that takes writes", ready, seconds=seconds, progress=CatchUpProgress(self)
+        )
 
     def wait_announced(self):
         """As wait_ready, and each node knows the names and client addresses of all.  These come through the log."""

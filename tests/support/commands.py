@@ -68,8 +68,8 @@ def failed_start(*flags, environment=None, preexec=None):
     return ran.returncode, ran.stderr
 
 
-def run(*words, **more):
-    return subprocess.run([PROGRAM, *words], capture_output=True, text=True, timeout=HANG_S, **more)
+def run(*words, timeout=HANG_S, **more):
+    return subprocess.run([PROGRAM, *words], capture_output=True, text=True, timeout=timeout, **more)
 
 
 def run_on_terminal(*words, typed="", **more):
@@ -94,9 +94,16 @@ def doctor_problems(node, severity="problem"):
     return "".join(line for line in lines if line.startswith(severity))
 
 
-def backup(node, file, *flags):
+def backup(node, file, *flags, **more):
     return run(
-        "backup", file, f"--endpoints={node.http_addr}", "--only-endpoints", "--output=json", "--timeout=60s", *flags
+        "backup",
+        file,
+        f"--endpoints={node.http_addr}",
+        "--only-endpoints",
+        "--output=json",
+        "--timeout=60s",
+        *flags,
+        **more,
     )
 
 

@@ -85,6 +85,8 @@ class Streaming(WithChannels):
 
 class OneNode(Streaming, SharedCluster):
     NODES = 1
+    # Revoking the largest lease is one request, which takes seconds of processor time.
+    ENVIRONMENT = PATIENT | {"HOLDFAST_TIMEOUT": f"{HANG_S}s", "HOLDFAST_MAX_TIMEOUT": f"{HANG_S}s"}
 
     def test_many_slow_clients_get_a_large_range_in_little_memory(self):
         items = fill(self.connect(), b"list", 100, 200_000)

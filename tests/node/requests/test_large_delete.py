@@ -170,7 +170,7 @@ class LargeDelete(unittest.TestCase):
             with contextlib.suppress(OSError, http.client.HTTPException):
                 deleting.result()
             cluster.start()
-            cluster.wait_ready()
+            cluster.wait_ready(SECONDS)
             self.expect_deleted(cluster)
 
     def test_a_delete_survives_crashes_in_the_middle(self):
@@ -184,7 +184,7 @@ class LargeDelete(unittest.TestCase):
             cluster = Cluster(1, *FLAGS, environment=PATIENT)
             stack.push(cluster)
             restore(cluster, file)
-            node = cluster.start().wait_ready()
+            node = cluster.start().wait_ready(SECONDS)
             self.assertEqual(count(node)[0], keys)
             self.assertEqual(node.request("GET", f"/leases/{self.lease}").json().get("keys_count", 0), keys)
 
@@ -197,7 +197,7 @@ class LargeDelete(unittest.TestCase):
 
             def take(node, consistency):
                 file = os.path.join(cluster.directory, consistency)
-                taken = backup(node, file, f"--{LONG}", f"--consistency={consistency}")
+                taken = backup(node, file, f"--{LONG}", f"--consistency={consistency}", timeout=SECONDS)
                 self.assertEqual(taken.returncode, 0, taken.stderr)
                 return file
 
