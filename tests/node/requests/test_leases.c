@@ -321,13 +321,13 @@ TEST(a_key_that_is_put_every_second_costs_one_entry_for_each_put)
     cluster_free(cluster);
 }
 
-/* Only a per-key lease is renewed by the entry itself, which may still commit. */
+/* Only an own lease is renewed by the entry itself, which may still commit. */
 LOOP_TEST(a_keepalive_fails_if_its_entry_does_not_commit_in_time, 0, 2)
 {
-    bool is_per_key = _i == 1;
+    bool is_own = _i == 1;
     const struct lease_info lease = { .id = LEASE, .ttl_ms = LONG_TTL_MS };
     struct cluster *cluster = start_three(1);
-    commit(cluster, is_per_key ? put_with_ttl(LONG_TTL_MS) : command_encode_lease(&lease));
+    commit(cluster, is_own ? put_with_ttl(LONG_TTL_MS) : command_encode_lease(&lease));
     cluster_run(cluster, 100);
     for (uint32_t i = 0; i < 3; i++)
         cluster_hold_disk(cluster, i, true);
@@ -338,7 +338,7 @@ LOOP_TEST(a_keepalive_fails_if_its_entry_does_not_commit_in_time, 0, 2)
     node_submit(leading(cluster), &op);
     cluster_run(cluster, 1000);
     ck_assert_int_eq(op.err, ERR_TIMEOUT);
-    ck_assert_int_eq(op.outcome, is_per_key ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED);
+    ck_assert_int_eq(op.outcome, is_own ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED);
     op_clear(&op);
     cluster_free(cluster);
 }

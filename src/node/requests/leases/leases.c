@@ -1,6 +1,6 @@
 /* leases.c - renews leases, and ends them when their time is up.
  *
- * There are two kinds of lease.  The first is a *own lease*, which a put with a time to live
+ * There are two kinds of lease.  The first is an *own lease*, which a put with a time to live
  * creates for its one key.  The lease's deadline is replicated, and the state machine checks it
  * against a replicated clock (lease_clock.h).  The leader only has to propose a COMMAND_EXPIRE at
  * the right time.
@@ -103,8 +103,8 @@ void leases_decode_keepalive(struct op *op)
 /* Checks a keepalive for an own lease.  The lease must exist, and unless the keepalive is
  * `readonly`, the client must be allowed to renew it.  Fills `result` with the answer for the
  * client, but does not renew the lease: that takes a log entry. */
-static enum err check_per_key_lease(struct node *node, const struct command *command,
-                                    struct kv_result *result)
+static enum err check_own_lease(struct node *node, const struct command *command,
+                                struct kv_result *result)
 {
     struct lease lease;
     enum err err = statemachine_read_lease(node->sm, command->lease.id, &lease);
@@ -131,13 +131,13 @@ static enum err renew(struct node *node, const struct command *command, struct k
         return ERR_UNAUTHENTICATED;
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
-        return check_per_key_lease(node, command, result);
+        return check_own_lease(node, command, result);
     /* A lease cannot be renewed once the leader has proposed to end it. */
     if (!command->readonly && ends)
         return ERR_NO_LEASE;
     /* An import from etcd gives a key a placeholder lease if the key's real lease is unknown.  A
-     * placeholder cannot be renewed.  The flag `is_own` is set on placeholders and on per-key
-     * leases.  Per-key leases were handled above, so here the flag means a placeholder. */
+     * placeholder cannot be renewed.  The flag `is_own` is set on placeholders and on own
+     * leases.  Own leases were handled above, so here the flag means a placeholder. */
     bool is_placeholder = lease->info.is_own;
     if (!command->readonly && is_placeholder)
         return ERR_NO_LEASE;
@@ -194,7 +194,7 @@ struct logged_keepalive {
     struct node *node;
     struct op *op;
     uint64_t id;
-    bool is_per_key; /* True if the lease belongs to one key that was put with a time to live. */
+    bool is_own;
 };
 
 static void on_renewal_logged(struct op *logged)
@@ -202,18 +202,18 @@ static void on_renewal_logged(struct op *logged)
     const struct logged_keepalive waiting = *(struct logged_keepalive *)logged->user;
     struct node *node = waiting.node;
     free(logged->user);
-    if (logged->err == OK && waiting.is_per_key) {
+    if (logged->err == OK && waiting.is_own) {
         /* Fetch the lease's current time to live into `renewed`, for the reply.  Another write may
          * have changed that value while the keepalive's log entry was pending. */
         const struct command query = { .lease.id = waiting.id, .readonly = true };
         struct kv_result renewed = { 0 };
-        waiting.op->err = check_per_key_lease(node, &query, &renewed);
+        waiting.op->err = check_own_lease(node, &query, &renewed);
         answer_keepalive(node, waiting.op, &renewed);
-    } else if (!waiting.is_per_key && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
+    } else if (!waiting.is_own && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
         submit_keepalive(node, waiting.op);
     } else if (logged->err == ERR_NO_LEADER) {
         writes_submit(node, waiting.op);
-    } else if (waiting.is_per_key) {
+    } else if (waiting.is_own) {
         /* An own lease is renewed by the log entry itself, so the keepalive has the same outcome
          * as that entry.  After a timeout, for example, the outcome can be unknown: the entry may
          * still commit. */
@@ -233,16 +233,16 @@ static bool log_renewal(struct node *node, struct op *op, uint64_t id)
     const struct lease *granted = statemachine_lease(node->sm, id);
     /* statemachine_lease returns NULL for an own lease.  NULL cannot mean a missing lease here,
      * because the caller has checked that the lease exists. */
-    bool is_per_key = granted == NULL;
+    bool is_own = granted == NULL;
     /* The deadline of an own lease is part of the replicated state, so each keepalive needs a
      * log entry.
      *
      * For any other lease, only the first keepalive of each term is logged.  From that entry,
      * the next leader knows that the lease is in use, and grants it a full time to live again. */
-    if (!is_per_key && granted->renewal == node->term)
+    if (!is_own && granted->renewal == node->term)
         return false;
     struct logged_keepalive *waiting = memory_new(sizeof *waiting);
-    *waiting = (struct logged_keepalive){ node, op, id, is_per_key };
+    *waiting = (struct logged_keepalive){ node, op, id, is_own };
     writes_submit_own(node, command_encode_renew_lease(id), op->deadline_ms, on_renewal_logged,
                       waiting);
     return true;
