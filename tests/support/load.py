@@ -110,7 +110,11 @@ class Load:
         print(f"all {self.acknowledged()} acknowledged writes are at each of {len(self.cluster.data_nodes())} node(s)")
 
 
-def read_all(node, prefix="w"):
-    """All keys that begin with `prefix`, page by page, linearizable."""
+def read_all(node, prefix="w", keys_per_part=50_000):
+    """All keys that begin with `prefix`, linearizable.  Each part has its own deadline, so there may be millions."""
     with node.client() as db:
-        return {item.key: item.value for item in db.list(prefix)}
+        items = part = db.list(prefix, limit=keys_per_part)
+        while part.more:
+            part = db.list(prefix, start=part[-1].key + "\0", revision=part.revision, limit=keys_per_part)
+            items += part
+        return {item.key: item.value for item in items}
