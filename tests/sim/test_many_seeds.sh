@@ -26,7 +26,7 @@ fi
 for seed in 4414 74602; do
     "$sim" --tier 1 --seed $seed
 done
-for seed in 6192 6399 9163 24816 1000005696 1000008896 1000015505; do
+for seed in 6192 6399 9163 24816 43057 45829 1000005696 1000008896 1000015505; do
     "$sim" --tier 2 --seed $seed
 done
 

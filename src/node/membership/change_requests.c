@@ -272,8 +272,7 @@ static void check_transfer(struct node *node, struct op *op, uint64_t now_ms)
 
 static void forward(struct node *node, struct op *op, uint64_t now_ms)
 {
-    struct peer *leader = peers_find(node, node->leader);
-    if (leader == NULL || leader->silent)
+    if (!peers_can_forward(node))
         return;
     struct frame frame = { .type = FRAME_CHANGE, .request = ++node->next_request };
     frame.change.timeout_ms = op_time_left(op, now_ms);
@@ -311,9 +310,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
     if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
-        /* The node to which the request was forwarded is no longer the leader.  Leave the retry to
-         * change_run, in a later loop iteration.  Retrying at once could bounce the request between
-         * two nodes that disagree about the leader. */
+        peers_pause_forwarding(node, from, op->change.forwarded.term, err);
         op->change.stage = CHANGE_WAITING;
         return;
     }

@@ -170,6 +170,26 @@ bool peers_is_duplicate(struct peer *peer, uint64_t request)
     return false;
 }
 
+bool peers_can_forward(struct node *node)
+{
+    const struct peer *leader = peers_find(node, node->leader);
+    if (leader == NULL || leader->silent)
+        return false;
+    return leader->refused_term != node->term || node_now(node) >= leader->forward_after_ms;
+}
+
+void peers_pause_forwarding(struct node *node, raft_id leader, raft_term term, enum err err)
+{
+    struct peer *peer = peers_find(node, leader);
+    /* A leader that shuts down will accept nothing more, so wait for its successor. */
+    uint64_t pause_ms =
+        err == ERR_SHUTTING_DOWN ? node->config.election_min_ms : node->config.heartbeat_ms;
+    if (peer == NULL)
+        return;
+    peer->refused_term = term;
+    peer->forward_after_ms = node_now(node) + pause_ms;
+}
+
 bool peers_may_log(struct node *node, struct peer *peer)
 {
     uint64_t *logged_ms = peer != NULL ? &peer->error_logged_ms : &node->non_member_logged_ms;

@@ -9,6 +9,7 @@
 #ifndef NODE_SHARED_PEERS_H
 #define NODE_SHARED_PEERS_H
 
+#include <base/err.h>
 #include <base/limits.h>
 #include <node/shared/clock_majority.h>
 #include <node/shared/node_private.h>
@@ -36,6 +37,9 @@ struct peer {
      * peer fails, or when the peer was the leader and its heartbeats stop.  Any message from the
      * peer clears the flag. */
     bool silent;
+    /* As the leader of `refused_term`, the peer gets no forwarded request before this time. */
+    uint64_t forward_after_ms;
+    raft_term refused_term;
     /* True if small messages reach the peer, but large ones do not (blocked_links.c). */
     bool is_blocked;
     uint64_t last_contact_ms; /* The time of the peer's last message, or 0 if none has arrived. */
@@ -199,6 +203,13 @@ struct link_status peers_link_status(const struct node *node, raft_id id);
  * knows that this node was removed, or that this node has lost acknowledged writes. */
 void peers_greet(struct node *node, raft_id to);
 void peers_greet_all(struct node *node);
+
+/* Returns true if there is a leader that answers, and it has not just refused a request. */
+bool peers_can_forward(struct node *node);
+/* Call when `leader` refuses a request that was forwarded for `term`, with ERR_NO_LEADER or
+ * ERR_SHUTTING_DOWN.  This node follows that leader until its election timeout, so without a pause
+ * the request would bounce between the two as fast as the network allows. */
+void peers_pause_forwarding(struct node *node, raft_id leader, raft_term term, enum err err);
 
 /* Records the id of a request from the peer.  Returns true if that request has arrived before, in
  * which case it must not be carried out again. */

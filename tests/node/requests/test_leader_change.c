@@ -4,6 +4,7 @@
 #include "tests/support/test.h"
 
 #include <node/shared/node_private.h>
+#include <node/shared/peers.h>
 #include <statemachine/statemachine_reads.h>
 #include <wire/command/command_lease.h>
 #include <wire/command/command_program.h>
@@ -263,6 +264,30 @@ TEST(a_node_that_cannot_follow_the_log_gives_up_on_the_writes_of_a_former_leader
     inflict(HAND_OVER);
     client_wait(&op);
     ck_assert(op.err == ERR_SHUTTING_DOWN && op.outcome == OUTCOME_UNKNOWN);
+    cluster_free(cluster);
+}
+
+/* Until its election timeout, the follower still believes in that leader. */
+LOOP_TEST(a_request_does_not_bounce_off_a_leader_that_has_stepped_down, 0, 2)
+{
+    struct client_op op;
+    start(0);
+    cluster_crash(cluster, third, 0);
+    cluster_link(cluster, follower, leader, false);
+    while (cluster_node(cluster, leader)->role == RAFT_LEADER)
+        cluster_run(cluster, 1);
+    cluster_link(cluster, follower, leader, true);
+    /* A follower forwards nothing until it hears from the leader after a lost connection. */
+    peers_greet_all(cluster_node(cluster, leader));
+    node_wake(cluster_node(cluster, leader));
+    uint64_t before = cluster_bulk_sends(cluster, follower, leader);
+    if (_i == 0)
+        client_put(cluster, follower, &op, "k", "v", HOUR_MS);
+    else
+        client_transfer(cluster, follower, &op, cluster_id(cluster, follower), HOUR_MS);
+    cluster_run(cluster, cluster_node(cluster, follower)->config.heartbeat_ms);
+    ck_assert_uint_eq(cluster_bulk_sends(cluster, follower, leader), before + 1);
+    must_succeed(&op);
     cluster_free(cluster);
 }
 

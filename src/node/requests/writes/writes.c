@@ -106,9 +106,6 @@ struct writes {
     /* The id of the last request that was sent before a snapshot was installed.  The entries of the
      * writes up to this one may be in the snapshot, where this node cannot see them. */
     uint64_t last_request_before_snapshot;
-    /* A follower forwards no write before this time.  The follower sets this delay when the leader
-     * refuses a write because the leader is shutting down. */
-    uint64_t forward_after_ms;
 };
 
 void writes_start(struct node *node)
@@ -622,12 +619,7 @@ void writes_run(struct node *node)
         run_as_leader(node);
         return;
     }
-    const struct peer *leader = peers_find(node, node->leader);
-    /* Keep the writes queued until there is a leader that answers. */
-    if (leader == NULL || leader->silent)
-        return;
-    /* The leader has just said that it is shutting down, so keep the writes for its successor. */
-    if (node_now(node) < w->forward_after_ms)
+    if (!peers_can_forward(node))
         return;
     /* If this node is being removed, the leader ignores its messages, so do not forward the writes.
      * This node will fail them once it learns that it has been removed. */
@@ -845,9 +837,9 @@ static void take_reply(struct node *node, struct op *op, raft_id from, const str
 {
     enum err err = frame->forward_reply.err;
     TAILQ_REMOVE(&node->writes->forwarded, op, link);
-    if (err == ERR_SHUTTING_DOWN && from == node->leader)
-        node->writes->forward_after_ms = node_now(node) + node->config.election_min_ms;
     bool is_refused = err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN;
+    if (is_refused)
+        peers_pause_forwarding(node, from, op->write.forwarded.term, err);
     if (is_refused && frame->forward_reply.outcome == OUTCOME_NOT_APPLIED)
         retry(node, op);
     else
@@ -902,7 +894,6 @@ void writes_new_leader(struct node *node)
     for (int i = 0; i < QUEUES; i++)
         drop_outdated(node, &node->writes->queues[i]);
     resend_keepalives(node);
-    node->writes->forward_after_ms = 0;
 }
 
 /* ---- timeouts */
