@@ -3,6 +3,7 @@
  * that may add or remove one. */
 #include <node/shared/peers.h>
 
+#include <base/arithmetic.h>
 #include <base/log.h>
 #include <base/slice.h>
 #include <statemachine/statemachine_members.h>
@@ -184,10 +185,10 @@ void peers_pause_forwarding(struct node *node, raft_id leader, raft_term term, e
     /* A leader that shuts down will accept nothing more, so wait for its successor. */
     uint64_t pause_ms =
         err == ERR_SHUTTING_DOWN ? node->config.election_min_ms : node->config.heartbeat_ms;
-    if (peer == NULL)
+    if (peer == NULL || term != node->term)
         return;
     peer->refused_term = term;
-    peer->forward_after_ms = node_now(node) + pause_ms;
+    peer->forward_after_ms = max_u64(peer->forward_after_ms, node_now(node) + pause_ms);
 }
 
 bool peers_may_log(struct node *node, struct peer *peer)
