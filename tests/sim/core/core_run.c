@@ -807,8 +807,10 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     if (!must_converge(w, "after healing"))
         return;
     /* A bootstrap that ended after the healing may have recorded the lost disk. */
-    if (!core_do_without_wiped(w))
+    if (!core_do_without_wiped(w)) {
+        core_check_end(w);
         return;
+    }
     retire(w);
     must_serve(w);
     must_change(w);

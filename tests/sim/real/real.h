@@ -335,6 +335,7 @@ struct real_world {
 
     /* oracle */
     bool keeps_order; /* no body overtakes another, as on a connection that does not break */
+    uint64_t last_arrival_us[SIM_NODES_MAX][SIM_NODES_MAX][LANES];
     raft_id leader_of[REAL_TERMS_MAX];
     raft_term led; /* the highest term that has had a leader */
     raft_id vote_of[REAL_TERMS_MAX][SIM_NODES_MAX];

@@ -193,9 +193,11 @@ static void written(struct real_op *op)
         record_op(op, LINEAR_OK, steps, result);
     } else if (op->op.outcome == OUTCOME_UNKNOWN) {
         const struct real_node *m = &w->node[op->node];
+        raft_term term = max_u64(op->op.write.forwarded.term, op->op.write.proposed.term);
+        bool is_abandoned =
+            term < m->node->term && op->op.err == serving_refusal(m->node, GATE_WAIT);
         MUST(real_local_ms(m) >= op->op.deadline_ms ||
-                 m->node->stats.snapshots_installed != op->installs ||
-                 serving_refusal(m->node, GATE_WAIT) != OK,
+                 m->node->stats.snapshots_installed != op->installs || is_abandoned,
              "I32: n%u gives up op %" PRIu64 " before its deadline", op->node + 1, op->call);
         w->coverage[REAL_UNKNOWN]++;
         record_op(op, LINEAR_UNKNOWN, steps, NULL);

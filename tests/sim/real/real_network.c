@@ -169,7 +169,7 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     if (at < w->delayed_until[from][to])
         at = w->delayed_until[from][to];
     if (w->keeps_order)
-        w->delayed_until[from][to] = at;
+        at = w->last_arrival_us[from][to][lane] = max_u64(at, w->last_arrival_us[from][to][lane]);
     uint32_t packet = packet_new(w, from, to, lane, body);
     sim_heap_add(&w->heap, at, REAL_DELIVER, packet, 0, 0);
     if (!w->healed && sim_chance(r, o->duplicate)) {

@@ -589,7 +589,7 @@ static void heal(struct real_world *w)
     take_minority_down(w);
     if (real_waits_for_marked_entry(w))
         w->minority = 0;
-    if (may_outrun_candidate(w)) {
+    if (real_leader(w) < 0 && may_outrun_candidate(w)) {
         w->options.pre_vote = true; /* from each node's next start */
         for (uint32_t i = 0; i < w->options.n; i++)
             real_crash(w, i, 0, 0);
