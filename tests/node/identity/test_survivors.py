@@ -9,12 +9,10 @@ import unittest
 from support import advice, ram_disk
 from support.cluster import STABLE_LEADER, Cluster, Connection, ask, main, wait_for
 from support.commands import backup, doctor_problems, restore, run
-from support.members import Joiner, settle, wait_members, wait_stored
+from support.members import MEMBERS_MAX, Joiner, settle, wait_members, wait_stored
 from support.witness import wait_redundant
 
 setUpModule = ram_disk.use_in_module
-
-MEMBERS_MAX = 16
 
 
 def has_alarm(node):
