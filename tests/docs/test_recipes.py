@@ -68,6 +68,13 @@ class Terminal(Program):
 
     def press_ctrl_c(self):
         self.send_signal(signal.SIGINT)
+        # Bash drops a SIGINT that arrives just as a command ends, even with a trap.  So press once more, when the
+        # script is back in its long command.  If that command swallows the signal, it does so both times.
+        if ".sh" in self.args[-1]:
+            try:
+                self.wait(10)
+            except subprocess.TimeoutExpired:
+                self.send_signal(signal.SIGINT)
         wait_for(f"Ctrl-C ends {self.args[-1]}", lambda: self.poll() is not None)
 
 
