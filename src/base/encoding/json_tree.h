@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 static inline cJSON *tree_get(const cJSON *object, const char *name)
 {
@@ -26,6 +27,12 @@ static inline const char *tree_text_or_empty(const cJSON *object, const char *na
 {
     const char *text = tree_text(object, name);
     return text != NULL ? text : "";
+}
+
+/* Copies as much of the text as fits, and always terminates `out`. */
+static inline void tree_copy_text(const cJSON *object, const char *name, char *out, size_t size)
+{
+    snprintf(out, size, "%s", tree_text_or_empty(object, name));
 }
 
 /* Sets the member `name` to a copy of `text`, replacing any existing member of that name. */

@@ -143,19 +143,14 @@ struct join_error {
     enum http_client_failure failure;
 };
 
-static void copy_text(const cJSON *object, const char *name, char *out, size_t size)
-{
-    snprintf(out, size, "%s", tree_text_or_empty(object, name));
-}
-
 static void read_error(const struct http_client_response *response, struct join_error *out)
 {
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
     const cJSON *error = tree_get(json, "error");
     out->failure = response->failure;
-    copy_text(error, "code", out->code, sizeof out->code);
-    copy_text(error, "message", out->message, sizeof out->message);
-    copy_text(error, "hint", out->hint, sizeof out->hint);
+    tree_copy_text(error, "code", out->code, sizeof out->code);
+    tree_copy_text(error, "message", out->message, sizeof out->message);
+    tree_copy_text(error, "hint", out->hint, sizeof out->hint);
     if (out->message[0] == '\0')
         snprintf(out->message, sizeof out->message, "%s",
                  response->status == 0 ? response->why

@@ -34,11 +34,6 @@ enum { SAMPLES_MAX = 3, EXTENDED_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 
 /* ---- Parsing the responses of /status and /cluster/info */
 
-static void copy_text(const cJSON *json, const char *name, char *out, size_t size)
-{
-    snprintf(out, size, "%s", tree_text_or_empty(json, name));
-}
-
 /* Returns UINT64_MAX if the JSON member is missing or null. */
 static uint64_t number(const cJSON *json, const char *name)
 {
@@ -77,10 +72,10 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
         if (out->n_unreachable == MEMBERS_MAX)
             break;
         struct observed_link *link = &out->unreachable[out->n_unreachable++];
-        copy_text(item, "id", link->id, sizeof link->id);
-        copy_text(item, "step", link->step, sizeof link->step);
-        copy_text(item, "why", link->why, sizeof link->why);
-        copy_text(item, "raft_addr", link->raft_addr, sizeof link->raft_addr);
+        tree_copy_text(item, "id", link->id, sizeof link->id);
+        tree_copy_text(item, "step", link->step, sizeof link->step);
+        tree_copy_text(item, "why", link->why, sizeof link->why);
+        tree_copy_text(item, "raft_addr", link->raft_addr, sizeof link->raft_addr);
         link->refusal = refusal_kind_of(tree_text(item, "refusal"));
         link->calls_back = tree_is_true(item, "calls_back");
     }
@@ -95,7 +90,7 @@ static void read_narrow_links(const cJSON *list, struct observed_node *out)
         if (out->n_narrow == MEMBERS_MAX)
             break;
         struct narrow_link *link = &out->narrow[out->n_narrow++];
-        copy_text(item, "id", link->id, sizeof link->id);
+        tree_copy_text(item, "id", link->id, sizeof link->id);
         link->blocked = tree_is_true(item, "blocked");
     }
 }
@@ -122,9 +117,9 @@ static void read_space(const cJSON *json, struct observed_space *out)
     out->free = number(json, "free_bytes");
     out->quota = number(json, "quota_bytes");
     out->largest_snapshot = number(json, "largest_snapshot_bytes");
-    copy_text(json, "low", out->low, sizeof out->low);
-    copy_text(json, "cause", out->cause, sizeof out->cause);
-    copy_text(json, "advice", out->advice, sizeof out->advice);
+    tree_copy_text(json, "low", out->low, sizeof out->low);
+    tree_copy_text(json, "cause", out->cause, sizeof out->cause);
+    tree_copy_text(json, "advice", out->advice, sizeof out->advice);
 }
 
 static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOAD_COUNT])
@@ -133,7 +128,7 @@ static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOAD_COUNT])
     char name[32];
     cJSON_ArrayForEach(item, list)
     {
-        copy_text(item, "limit", name, sizeof name);
+        tree_copy_text(item, "limit", name, sizeof name);
         for (enum overload limit = 0; limit < OVERLOAD_COUNT; limit++)
             if (strcmp(name, overload_report(limit).name) == 0)
                 turned_away[limit] = number(item, "total");
@@ -147,7 +142,7 @@ static struct observed_optional read_optional(const cJSON *list, const char *nam
                                      .requests = number(json, "requests"),
                                      .open = number(json, "open"),
                                      .quiet_ms = number(json, "quiet_ms") };
-    copy_text(json, "last_from", out.last_from, sizeof out.last_from);
+    tree_copy_text(json, "last_from", out.last_from, sizeof out.last_from);
     return out;
 }
 
@@ -155,7 +150,7 @@ static void read_protections(const cJSON *status, struct observed_node *out)
 {
     const cJSON *optional = tree_get(status, "optional");
     char peers[16];
-    copy_text(tree_get(status, "tls"), "peers", peers, sizeof peers);
+    tree_copy_text(tree_get(status, "tls"), "peers", peers, sizeof peers);
     out->lacks_peer_tls = strcmp(peers, "none") == 0;
     out->peer_tls_is_optional = read_optional(optional, "peer-tls").is_optional;
     out->client_tls = read_optional(optional, "client-tls");
@@ -166,23 +161,23 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
                         struct observed_node *out)
 {
     cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
-    copy_text(json, "id", out->id, sizeof out->id);
-    copy_text(json, "name", out->name, sizeof out->name);
-    copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
+    tree_copy_text(json, "id", out->id, sizeof out->id);
+    tree_copy_text(json, "name", out->name, sizeof out->name);
+    tree_copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
     char lineage[LINEAGE_TEXT_MAX] = "";
-    copy_text(json, "lineage", lineage, sizeof lineage);
+    tree_copy_text(json, "lineage", lineage, sizeof lineage);
     /* Only a restored or recovered cluster reports a lineage.  A cluster without a lineage is its
      * own origin. */
     if (!lineage_parse(lineage, &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
-    copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
-    copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
+    tree_copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
+    tree_copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
     struct observed_names obstacles = read_names(tree_get(json, "not_ready"));
     out->is_fenced = observed_has(&obstacles, "fenced");
-    copy_text(json, "state", out->state, sizeof out->state);
-    copy_text(json, "leader", out->leader, sizeof out->leader);
-    copy_text(json, "digest", out->digest, sizeof out->digest);
-    copy_text(json, "version", out->version, sizeof out->version);
+    tree_copy_text(json, "state", out->state, sizeof out->state);
+    tree_copy_text(json, "leader", out->leader, sizeof out->leader);
+    tree_copy_text(json, "digest", out->digest, sizeof out->digest);
+    tree_copy_text(json, "version", out->version, sizeof out->version);
     out->alarms = read_names(tree_get(json, "alarms"));
     read_unreachable(tree_get(json, "unreachable"), out);
     read_narrow_links(tree_get(json, "narrow_links"), out);
@@ -190,10 +185,10 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     read_protections(json, out);
     read_space(tree_get(json, "space"), &out->space);
     const cJSON *set_aside = tree_get(json, "set_aside");
-    copy_text(set_aside, "data_dir", out->set_aside_dir, sizeof out->set_aside_dir);
+    tree_copy_text(set_aside, "data_dir", out->set_aside_dir, sizeof out->set_aside_dir);
     out->set_aside_states = number(set_aside, "states");
     join_texts(tree_get(json, "can_lead"), ",", out->can_lead, sizeof out->can_lead);
-    copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
+    tree_copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
     out->can_vote = tree_is_true(json, "can_vote");
     out->witness = tree_is_true(json, "witness");
     out->fewer_copies_ms = number(json, "fewer_copies_ms");
@@ -236,7 +231,7 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
     const cJSON *item;
     out->n_members = 0;
-    copy_text(json, "cluster_id", out->id, sizeof out->id);
+    tree_copy_text(json, "cluster_id", out->id, sizeof out->id);
     out->from_leader = tree_is_true(json, "from_leader");
     out->may_fail = number(json, "may_fail");
     join_texts(tree_get(json, "must_not_fail"), " or ", out->must_not_fail,
@@ -253,18 +248,18 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
             break;
         struct observed_member *member = &out->members[out->n_members++];
         *member = (struct observed_member){ 0 };
-        copy_text(item, "id", member->id, sizeof member->id);
-        copy_text(item, "name", member->name, sizeof member->name);
-        copy_text(item, "role", member->role, sizeof member->role);
+        tree_copy_text(item, "id", member->id, sizeof member->id);
+        tree_copy_text(item, "name", member->name, sizeof member->name);
+        tree_copy_text(item, "role", member->role, sizeof member->role);
         if (tree_is_true(item, "leaving"))
             strcpy(member->role, "leaving");
-        copy_text(item, "http_addr", member->http_addr, sizeof member->http_addr);
-        copy_text(item, "raft_addr", member->raft_addr, sizeof member->raft_addr);
+        tree_copy_text(item, "http_addr", member->http_addr, sizeof member->http_addr);
+        tree_copy_text(item, "raft_addr", member->raft_addr, sizeof member->raft_addr);
         member->match = number(item, "match_index");
         member->supported = number(item, "supported_version");
         member->lag = number(item, "lag");
         char health[16];
-        copy_text(item, "health", health, sizeof health);
+        tree_copy_text(item, "health", health, sizeof health);
         for (enum health i = 0; i < HEALTH_COUNT; i++)
             if (strcmp(health, health_name(i)) == 0)
                 member->health = i;
