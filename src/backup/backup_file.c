@@ -138,7 +138,7 @@ static enum err check_contents(struct backup_file *backup)
         return fail(backup, err, "%s %s", backup->path, verifier.fault.text);
     if (err != OK)
         return fail(backup, ERR_CORRUPT,
-                    "%s is not a complete, valid snapshot: it %s; use another one, or make one "
+                    "%s is not a complete, valid backup: it %s; use another one, or make one "
                     "with: holdfast backup FILE",
                     backup->path, verifier.fault.text);
     backup->info = verifier.info;

@@ -432,7 +432,7 @@ class Commands(SharedCluster):
     def test_a_bad_backup_is_refused_by_each_command(self):
         whole, checksum = self.good_backup()
         damaged = whole.replace(b"value123value", b"value124value")
-        invalid = "not a complete, valid snapshot"
+        invalid = "not a complete, valid backup"
         table = [
             (b"", None, invalid),
             (whole[:100], None, invalid),

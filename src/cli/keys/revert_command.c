@@ -62,7 +62,7 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
     const struct holdfast_reverted *reverted = result->reverted;
     (void)flags;
     if (reverted->put + reverted->deleted == 0)
-        printf("nothing to revert to revision %" PRIu64, reverted->to);
+        printf("nothing to revert");
     else
         printf("put %" PRIu64 ", deleted %" PRIu64, reverted->put, reverted->deleted);
     if (reverted->skipped > 0)
