@@ -291,6 +291,27 @@ LOOP_TEST(a_request_does_not_bounce_off_a_leader_that_has_stepped_down, 0, 2)
     cluster_free(cluster);
 }
 
+LOOP_TEST(the_pause_after_a_refusal_ends_within_the_term, 0, 2)
+{
+    start(0);
+    struct node *node = cluster_node(cluster, follower);
+    raft_term term = node->term;
+    uint64_t pause_ms = _i == 0 ? node->config.heartbeat_ms : node->config.election_min_ms;
+    peers_pause_forwarding(node, node->leader, term, _i == 0 ? ERR_NO_LEADER : ERR_SHUTTING_DOWN);
+    /* Neither a refusal with a shorter pause nor one of an earlier term changes the pause. */
+    peers_pause_forwarding(node, node->leader, term, ERR_NO_LEADER);
+    peers_pause_forwarding(node, node->leader, term - 1, ERR_SHUTTING_DOWN);
+    struct client_op op;
+    client_put(cluster, follower, &op, "k", "v", HOUR_MS);
+    cluster_run(cluster, pause_ms - 1);
+    ck_assert(!peers_can_forward(node));
+    cluster_run(cluster, 1);
+    ck_assert(peers_can_forward(node));
+    must_succeed(&op);
+    ck_assert_uint_eq(node->term, term);
+    cluster_free(cluster);
+}
+
 static void on_transferred(struct op *op)
 {
     ck_assert_uint_eq(op->change.leader, op->change.request->id);
