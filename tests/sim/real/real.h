@@ -332,6 +332,7 @@ struct real_world {
     char key[REAL_KEYS_MAX][16];
     struct linear_history *history;
     TAILQ_HEAD(, real_op) ops;
+    uint64_t last_write_sent, last_write_applied; /* of real_write_one, numbered from 1 */
 
     /* oracle */
     bool keeps_order; /* no body overtakes another, as on a connection that does not break */
@@ -429,7 +430,8 @@ void real_clients_check(struct real_world *w);
 void real_clients_end(struct real_world *w);
 /* Reads the latest value of the step's key into the step; the value is kept in `text`. */
 enum err real_get(struct statemachine *sm, struct linear_step *step, char text[32]);
-bool real_write_one(struct real_world *w, uint32_t node, bool *done);
+/* Sends a write that belongs to no client.  Returns false if the node is down or a witness. */
+bool real_write_one(struct real_world *w, uint32_t node);
 
 /* ---- real_snapshot.c */
 void real_snapshot_options(struct real_world *w);

@@ -499,28 +499,28 @@ void real_clients_start(struct real_world *w)
         next_soon(w, client);
 }
 
-/* One more write by the last client's successor; *done is set when it has been applied. */
 struct last_write {
     struct op op;
-    bool *done;
+    uint64_t number;
 };
 
 static void last_done(struct op *op)
 {
     struct last_write *last = op->user;
+    struct real_world *w = real_world();
     if (op->outcome == OUTCOME_APPLIED)
-        *last->done = true;
+        w->last_write_applied = max_u64(w->last_write_applied, last->number);
     op_clear(op);
     free(last);
 }
 
-bool real_write_one(struct real_world *w, uint32_t node, bool *flag)
+bool real_write_one(struct real_world *w, uint32_t node)
 {
     if (!real_is_up(w, node) || real_is_witness(w, node))
         return false;
     struct kv_op kv = { .type = KV_SET, .key = slice_text("last"), .value = slice_text("write") };
     struct last_write *last = memory_new(sizeof *last);
-    last->done = flag;
+    last->number = ++w->last_write_sent;
     uint64_t timeout_ms = max_u64(1000, node_request_timeout_ms(w->node[node].node));
     last->op = (struct op){ .type = OP_WRITE,
                             .deadline_ms = real_local_ms(&w->node[node]) + timeout_ms,

@@ -664,12 +664,10 @@ static bool is_in_time(struct real_world *w, uint64_t end)
 /* Some write goes through within the bound, whichever node gets it. */
 static void must_write(struct real_world *w)
 {
-    /* a pending write may finish after this run's last check, so the flag outlives it */
-    static bool written;
-    written = false;
+    uint64_t first = w->last_write_sent + 1; /* the late answer to an earlier one proves nothing */
     uint64_t retry_us = 150000 * machine_slowness(&w->machine);
     uint64_t end = w->now_us + deadline_us(w), next = w->now_us;
-    while (!written) {
+    while (w->last_write_applied < first) {
         MUST(is_in_time(w, end), "I13: no write within ten election timeouts after healing");
         if (w->now_us >= next) {
             uint32_t i = sim_below(&w->random, w->options.n);
@@ -678,7 +676,7 @@ static void must_write(struct real_world *w)
                 real_run_event(w);
                 continue;
             }
-            next = real_write_one(w, i, &written) ? w->now_us + retry_us : w->now_us;
+            next = real_write_one(w, i) ? w->now_us + retry_us : w->now_us;
         }
         real_run_event(w);
     }

@@ -402,9 +402,7 @@ static void play_in_place(struct real_world *w, uint32_t members, uint64_t stop_
     while (w->node[leader].node->role == RAFT_LEADER)
         real_run_event(w);
     memset(w->cut, 0, sizeof w->cut);
-    do
-        must_write(w); /* a late answer of the old leader can satisfy this */
-    while (real_leader(w) < 0);
+    must_write(w);
     uint32_t follower = sim_below(&w->random, w->options.n);
     /* A restarted member abstains for a while, so it could spoil the return of a preferred leader.
      */
