@@ -14,8 +14,17 @@ struct chunk {
 
 #define BLANK_RESULT(kind, end, text)                                                              \
     {                                                                                              \
-        .error = (kind), .outcome = (end), .code = "", .message = (text), .hint = "", .node = "",  \
-        .leader = "", .cursor = "", .branch = "", .json = { "", 0 }, .failed_op = SIZE_MAX,        \
+        .error = (kind),                                                                           \
+        .outcome = (end),                                                                          \
+        .code = "",                                                                                \
+        .message = (text),                                                                         \
+        .hint = "",                                                                                \
+        .node = "",                                                                                \
+        .leader = "",                                                                              \
+        .cursor = "",                                                                              \
+        .branch = "",                                                                              \
+        .json = { "", 0 },                                                                         \
+        .failed_op = SIZE_MAX,                                                                     \
         .oldest_time = "",                                                                         \
     }
 
@@ -64,13 +73,13 @@ void result_save(struct result *result, struct result *before)
     result->public.attempts = before->public.attempts;
 }
 
-/* Ranks how useful an error is to the user.  A failure without any response ranks lowest.  Next
- * comes the refusal of a witness.  Any other error from a node ranks highest. */
+/* Ranks an error by how much it tells the user.  From lowest to highest: no response, the response
+ * of a server other than Holdfast, the refusal of a witness, and any other error from a node. */
 static int usefulness(const struct holdfast_result *r)
 {
     if (r->code[0] == '\0')
-        return 0;
-    return strcmp(r->code, "witness") == 0 ? 1 : 2;
+        return r->error == HOLDFAST_BROKEN_ANSWER && r->http_status != 0 ? 1 : 0;
+    return strcmp(r->code, "witness") == 0 ? 2 : 3;
 }
 
 void result_prefer_response(struct result *result, struct result *before)

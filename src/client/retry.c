@@ -451,6 +451,8 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
     buffer_free(&exchange.body);
     enum idempotency_step next = idempotency_next_step(&call->key, &call->result->public);
     bool has_new_token = switch_token(call);
+    if (verdict == CALL_DONE)
+        result_clear(&before); /* No earlier error may hide why the call has ended. */
     result_prefer_response(call->result, &before);
     call->dropped_key |= next == KEY_SEND_WITHOUT;
     if (next == KEY_SEND_WITHOUT || has_new_token) {

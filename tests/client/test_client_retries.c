@@ -73,6 +73,32 @@ TEST(a_nodes_error_is_preferred_to_a_connection_error)
     close(fd);
 }
 
+/* The last attempt may begin so close to the deadline that it times out at any server. */
+TEST(a_foreign_response_is_preferred_to_a_timeout)
+{
+    fake_respond(a, 404, NULL, "404 page not found");
+    fake_add(a, (struct fake_step){ .kind = FAKE_SILENT, .forever = true });
+    open_a(2000);
+    struct holdfast_result *r = get("k");
+    expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_NOT_APPLIED);
+    ck_assert_int_eq(r->http_status, 404);
+    ck_assert_uint_ge(r->attempts, 2);
+    holdfast_result_free(r);
+}
+
+TEST(an_error_that_ends_the_call_is_preferred_to_earlier_ones)
+{
+    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
+    options.answer_max = 100 * 1000;
+    options.timeout_ms = PATIENT_MS;
+    fake_respond(a, 503, NULL, NO_LEADER);
+    fake_add(a, (struct fake_step){ .status = 200, .filler = 2 * options.answer_max });
+    ck_assert(holdfast_open(fake_url(a), &options, &db, NULL) == HOLDFAST_OK);
+    struct holdfast_result *r = get("k");
+    expect_end(r, HOLDFAST_TOO_LARGE, HOLDFAST_NOT_APPLIED);
+    holdfast_result_free(r);
+}
+
 TEST(a_read_is_retried_when_the_connection_breaks)
 {
     fake_add(a, (struct fake_step){ .kind = FAKE_CLOSE });
