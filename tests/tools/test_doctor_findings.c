@@ -318,7 +318,8 @@ TEST(an_unused_endpoint_is_not_a_problem)
 {
     cluster.nodes[3] = (struct observed_node){ .url = "http://localhost:8003" };
     cluster.n_nodes = 4;
-    expect(0, 0, "ok       http://localhost:8003: no answer, but no member has this HTTP address");
+    expect(0, 0,
+           "ok       http://localhost:8003: no answer, as expected: not a member's HTTP address");
 }
 
 TEST(a_member_that_never_started_is_named_by_its_raft_address)

@@ -512,7 +512,7 @@ static void check_non_members(struct report *report, const struct observed_clust
         if (node->responds)
             warning(report, node_label(node), advice, "is no longer a member of its cluster");
         else
-            passed(report, node->url, "no answer, but no member has this HTTP address");
+            passed(report, node->url, "no answer, as expected: not a member's HTTP address");
     }
 }
 
