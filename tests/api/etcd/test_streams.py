@@ -213,10 +213,12 @@ def abandoned_calls(channel):
     yield receive(queue)
     cancelled = channel.start(g.LOCK, name=b"lock", lease=22)
     yield receive(queue)
-    cancelled.cancel()
-    yield receive(queue)
     late = channel.open(g.LOCK, **{"grpc-timeout": "3S"}).send(name=b"lock", lease=23).end()
     yield receive(queue), receive(queue), isinstance(receive(late), tuple)
+    # etcd leaves the key behind if the cancel arrives while it is still writing that key, and the event can come before
+    # that write has returned.  So the cancel follows the deadline above.
+    cancelled.cancel()
+    yield receive(queue)
     patient = channel.open(g.LOCK, **{"grpc-timeout": "99999999H"}).send(name=b"lock", lease=24).end()
     yield receive(queue)
     channel.call(g.UNLOCK, key=key)
