@@ -14,17 +14,8 @@ struct chunk {
 
 #define BLANK_RESULT(kind, end, text)                                                              \
     {                                                                                              \
-        .error = (kind),                                                                           \
-        .outcome = (end),                                                                          \
-        .code = "",                                                                                \
-        .message = (text),                                                                         \
-        .hint = "",                                                                                \
-        .node = "",                                                                                \
-        .leader = "",                                                                              \
-        .cursor = "",                                                                              \
-        .branch = "",                                                                              \
-        .json = { "", 0 },                                                                         \
-        .failed_op = SIZE_MAX,                                                                     \
+        .error = (kind), .outcome = (end), .code = "", .message = (text), .hint = "", .node = "",  \
+        .leader = "", .cursor = "", .branch = "", .json = { "", 0 }, .failed_op = SIZE_MAX,        \
         .oldest_time = "",                                                                         \
     }
 
