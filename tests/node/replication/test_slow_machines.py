@@ -11,8 +11,8 @@ import unittest
 
 from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import DEFAULT_TIMEOUTS, env_int, main, wait_for
-from support.machine import Machine
+from support.cluster import DEFAULT_TIMEOUTS, INSTRUMENTATION, env_int, main, wait_for
+from support.machine import MIB, Machine
 
 SLOW_DISK = Machine(flush_ms=env_int("HOLDFAST_FLUSH_MS", 200))
 
@@ -79,10 +79,13 @@ class SlowMachines(unittest.TestCase):
             self.fails_over(cluster)
 
     def test_saturated_disks_slow_the_clients_down_without_elections(self):
+        # A value occupies a disk for a sixth of a second in every build.  Under ThreadSanitizer the values are
+        # smaller and the disks slower, because handling a few MiB there takes longer than an election timeout.
+        disk_mib_s = 1 if b"tsan" in INSTRUMENTATION else 6
         with default_cluster(3) as cluster:
             cluster.wait_ready()
-            cluster.set_machine(Machine(disk_mib_s=6))
-            self.keeps_its_leader(cluster, writes=2, value=os.urandom(1 << 20))
+            cluster.set_machine(Machine(disk_mib_s=disk_mib_s))
+            self.keeps_its_leader(cluster, writes=2, value=os.urandom(disk_mib_s * MIB // 6))
 
     def test_one_hung_disk_costs_its_node_the_leadership(self):
         with default_cluster(3) as cluster:
