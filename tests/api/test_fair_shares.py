@@ -249,12 +249,13 @@ class Backlogs(Shares):
     """A guest sends many expensive requests on one connection."""
 
     RANGE = {"key": b"k/", "range_end": b"k0"}
+    NO_DEADLINE = "--timeout=1h", "--max-timeout=1h"  # the last request of a backlog waits for all others
 
     def send(self, channel, method, token, **message):
         return channel.open(method, token=token).send(**message).end()
 
     def check_root_overtakes(self, method, backlog, root_method, **request):
-        self.start("--timeout=60s", "--memory=1GiB", secured=True)
+        self.start(*self.NO_DEADLINE, "--memory=1GiB", secured=True)
         auth.set_role(self.node, "guest", {"prefix": "", "access": "write"})
         guest, channel, root = auth.make_token(self.node, "guest", "guest")["token"], self.channel(), self.channel()
         for first in range(0, 20_000, 1000):
@@ -286,7 +287,7 @@ class Backlogs(Shares):
             return int(re.search(r"VmHWM:\s+(\d+)", file.read())[1]) * 1024
 
     def test_ranges_that_sort_large_values_take_bounded_memory(self):
-        self.start("--timeout=60s")
+        self.start(*self.NO_DEADLINE)
         channel = self.channel()
         for key in b"k/a", b"k/b":
             channel.call(g.PUT, key=key, value=key * 300_000)
