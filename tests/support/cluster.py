@@ -44,8 +44,7 @@ INSTRUMENTATION = set(
 # Whether the program has a sanitizer, which takes memory and address space of its own.
 SANITIZED = bool(INSTRUMENTATION & {b"asan", b"tsan"})
 # A test fails if nothing at all happens for this long.  It is the limit for one step, such as a request or a start,
-# which
-# takes a hundredth of it.  So it says that something hangs, and never that the machine is slow.
+# which takes a hundredth of it.  So it says that something hangs, and never that the machine is slow.
 HANG_S = 120
 
 # Half of the tests have HTTP threads, as nodes on larger machines do.  The name of the test decides, not this machine.
