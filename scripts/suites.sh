@@ -4,6 +4,7 @@
 # A cluster test waits for most of its time.  On average it uses less than two fifths of a processor.
 tests_at_once=$((5 * jobs / 2))
 passed=0 failed=0 skips=() failures=()
+kept_logs='' # the folder of --resume
 # A failure in a thread of Python, or in a program whose status a test ignores, shows only in the log.
 unnoticed_failure='Exception in thread|(ERROR|WARNING): \w+Sanitizer'
 
@@ -57,20 +58,43 @@ build_in() {
     [ "${PIPESTATUS[0]}" = 0 ] || die "the build in $1 failed"
 }
 
-# run_suite FOLDER SUITE MAKE-ARGUMENTS...: builds and runs the tests, with a line for each that ends.
-run_suite() {
-    local folder=$1 arguments=("TESTS=\$($2)" "${@:3}" "${make_arguments[@]}") total ended=0 result test log
-    build_in "$folder" test-programs "${arguments[@]}"
-    total=$(make -C "$folder" -s list-TESTS "${arguments[@]}" | wc -w)
-    [ "$total" != 0 ] || die "there are no tests in ${arguments[*]}"
+# kept_log FOLDER TEST: where --resume keeps the log of a test that has passed.
+kept_log() {
+    echo "$kept_logs/${1##*/}/${2%.*}.log"
+}
+
+# run_tests FOLDER TESTS MAKE-ARGUMENTS...: runs the built tests, with a line for each that ends.
+run_tests() {
+    local folder=$1 tests=$2 total ended=0 result test log failed_before
+    total=$(wc -w <<<"$tests")
     say "running $total tests, $tests_at_once at a time"
     while read -r result test; do
         [[ $result =~ ^(PASS|SKIP|FAIL|ERROR):$ ]] || continue
-        ended=$((ended + 1)) log=$folder/${test%.*}.log
+        ended=$((ended + 1)) log=$folder/${test%.*}.log failed_before=$failed
         printf '[%3d/%d] %s %s (%s)\n' "$ended" "$total" "$result" "$test" "$(sed -n 's/.*TIME: //p' "$log" | tail -n 1)"
         record_result "${result%:}" "$log"
-    done < <(make -C "$folder" -s -j "$tests_at_once" check VERBOSE= AM_COLOR_TESTS=no "${arguments[@]}" </dev/null)
+        if [[ -n $kept_logs && $result = PASS: && $failed = "$failed_before" ]]; then
+            install -D -m 644 "$log" "$(kept_log "$folder" "$test")"
+        fi
+    done < <(make -C "$folder" -s -j "$tests_at_once" check VERBOSE= AM_COLOR_TESTS=no "${@:3}" "TESTS=$tests" </dev/null)
     [ "$ended" = "$total" ] || record_failure "only $ended of $total tests ran in ${folder#"$top"/}"
+}
+
+# run_suite FOLDER SUITE MAKE-ARGUMENTS...: builds and runs the tests.
+run_suite() {
+    local folder=$1 arguments=("TESTS=\$($2)" "${@:3}" "${make_arguments[@]}") tests test left=() passed_before=$passed
+    build_in "$folder" test-programs "${arguments[@]}"
+    tests=$(make -C "$folder" -s list-TESTS "${arguments[@]}")
+    [ -n "$tests" ] || die "there are no tests in ${arguments[*]}"
+    for test in $tests; do
+        if [[ -n $kept_logs && -f $(kept_log "$folder" "$test") ]]; then
+            record_result PASS "$(kept_log "$folder" "$test")"
+        else
+            left+=("$test")
+        fi
+    done
+    [ "$passed" = "$passed_before" ] || say "$((passed - passed_before)) tests have passed in an earlier run"
+    [ ${#left[@]} = 0 ] || run_tests "$folder" "${left[*]}" "${arguments[@]}"
 }
 
 # Fails unless tests have run, and all have passed.

@@ -2,6 +2,7 @@
 """scripts/check fails whenever it should.  Its functions run a small project with Automake's real test harness."""
 
 import os
+import re
 import subprocess
 import tempfile
 import unittest
@@ -45,9 +46,9 @@ class Check(unittest.TestCase):
         self.assertEqual(ran.returncode, status, ran.stdout)
         return ran.stdout
 
-    def check(self, tests, status, may_lack_programs="yes", build="true"):
+    def check(self, tests, status, may_lack_programs="yes", build="true", resume=""):
         return self.shell(
-            f"may_lack_programs={may_lack_programs} make_arguments=('SUITE={tests}' BUILD={build});"
+            f"may_lack_programs={may_lack_programs} kept_logs={resume} make_arguments=('SUITE={tests}' BUILD={build});"
             "run_suite . SUITE; print_summary",
             status,
         )
@@ -79,6 +80,19 @@ class Check(unittest.TestCase):
         self.assertIn(
             "failed: lacks_a_program: test_a: nginx", self.check("lacks_a_program.sh", 1, may_lack_programs="no")
         )
+
+    def test_a_resumed_run_repeats_all_tests_but_those_that_have_passed(self):
+        tests = "passes.sh fails.sh fails_in_a_thread.sh needs_root.sh"
+        self.assertIn("1 passed, 2 failed", self.check(tests, 1, resume="kept"))
+        output = self.check(tests, 1, resume="kept")
+        self.assertCountEqual(re.findall(r"\] \w+: (\S+)", output), tests.split()[1:])
+        self.assertIn("1 passed, 2 failed", output)
+
+    def test_a_resumed_run_still_shows_what_an_earlier_one_has_skipped(self):
+        self.check("lacks_a_program.sh", 0, resume="complete")
+        output = self.check("lacks_a_program.sh", 0, resume="complete")
+        self.assertNotIn("running", output)
+        self.assertRegex(output, r"(?s)skipped: lacks_a_program: test_a: nginx.*\n1 passed, 0 failed\n$")
 
     def test_each_folder_must_reach_the_minimum_of_coverage(self):
         for missing_lines, status in (0, 0), (1, 1):

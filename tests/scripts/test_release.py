@@ -16,9 +16,10 @@ CHECK = """#!/bin/sh
 step=${0##*/}
 [ "$step" != check ] || step=${1#--}
 echo "$step" >>build-calls
-[ "$step" != long ] || echo "$4" >>build-long-parts
-[ "$step" != "$FAILS" ] || exit 1
+[ "$step" != long ] || echo "$5" >>build-long-parts
+case $2 in --resume=*) mkdir -p "${2#*=}" && echo "$step" >>"${2#*=}/calls" && cp "${2#*=}/calls" build-resumed ;; esac
 [ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
+[ "$step" != "$FAILS" ] || exit 1
 mkdir -p build-distcheck build-deb build-static/release
 touch build-distcheck/holdfast-1.2.3.tar.xz build-static/release/holdfast
 [ "$step" != deb ] || [ "$FORGETS" = deb ] || touch build-deb/holdfast_1.2.3_amd64.deb
@@ -94,6 +95,21 @@ class Release(unittest.TestCase):
         self.commit("src/b.c")
         self.assertEqual(self.release("tsan", says="not passed yet: style chart"), ["tsan"])
         self.assertCountEqual(self.release() + ["tsan"], every_check)
+
+    def test_a_step_keeps_its_passed_tests_only_for_the_same_product(self):
+        def attempts(step, **environment):
+            """How many attempts have shared the folder that this attempt got for its logs."""
+            self.release(step, FAILS=step, says=f"{step} FAILED", **environment)
+            return len((self.top / "build-resumed").read_text("utf-8").split())
+
+        self.assertEqual([attempts("tsan"), attempts("clang"), attempts("tsan")], [1, 1, 2])
+        self.commit("tests/test_repaired.py")
+        self.assertEqual(attempts("tsan"), 3)
+        self.commit("src/b.c")
+        self.assertEqual(attempts("tsan"), 1)
+        self.assertEqual(attempts("tsan", EDITS="tsan"), 2)
+        self.git("reset", "--hard", "HEAD^")
+        self.assertEqual(attempts("tsan"), 1)
 
     def test_each_long_test_is_in_one_step(self):
         def tests_of(assignment):
