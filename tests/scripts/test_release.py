@@ -91,7 +91,7 @@ class Release(unittest.TestCase):
         self.assertEqual(len(listed.splitlines()), 6, listed)
 
         self.commit("docs/page.md")
-        self.assertEqual(self.release(), ["style", "distcheck", "deb"])
+        self.assertEqual(self.release(), ["style", "chart", "distcheck", "deb", "static"])
         self.commit("src/b.c")
         self.assertEqual(self.release("tsan", says="not passed yet: style chart"), ["tsan"])
         self.assertCountEqual(self.release() + ["tsan"], every_check)
@@ -104,6 +104,7 @@ class Release(unittest.TestCase):
 
         self.assertEqual([attempts("tsan"), attempts("clang"), attempts("tsan")], [1, 1, 2])
         self.commit("tests/test_repaired.py")
+        self.commit("scripts/repaired.sh")
         self.assertEqual(attempts("tsan"), 3)
         self.commit("src/b.c")
         self.assertEqual(attempts("tsan"), 1)
