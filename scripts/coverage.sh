@@ -23,7 +23,7 @@ check_coverage() {
     local folder=$1
     configure_with_gcc "$folder" --enable-coverage
     find "$folder" -name '*.gcda' -delete # of earlier runs
-    run_suite "$folder" ALL_TESTS
+    kept_logs='' run_suite "$folder" ALL_TESTS
     # Only the objects in src: the simulator's copies with planted bugs claim the same file names.
     (cd "$folder" && gcovr -r "$top" --filter "$top/src/" --txt coverage.txt --csv coverage.csv src)
     judge_coverage "$folder/coverage.csv" || record_failure "the coverage is too low; see $folder/coverage.txt"

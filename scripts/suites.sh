@@ -58,9 +58,14 @@ build_in() {
     [ "${PIPESTATUS[0]}" = 0 ] || die "the build in $1 failed"
 }
 
-# kept_log FOLDER TEST: where --resume keeps the log of a test that has passed.
+# kept_log TEST: where --resume keeps the test's log.  A log counts only for the same program and the same
+# source file of the test, so its name has their checksums.  run_suite sets `program_sum`.
 kept_log() {
-    echo "$kept_logs/${1##*/}/${2%.*}.log"
+    echo "$kept_logs/$program_sum/${1%.*}-$(checksum "$top/$1").log"
+}
+
+checksum() {
+    sha256sum <"$1" | cut -c 1-16
 }
 
 # run_tests FOLDER TESTS MAKE-ARGUMENTS...: runs the built tests, with a line for each that ends.
@@ -74,7 +79,7 @@ run_tests() {
         printf '[%3d/%d] %s %s (%s)\n' "$ended" "$total" "$result" "$test" "$(sed -n 's/.*TIME: //p' "$log" | tail -n 1)"
         record_result "${result%:}" "$log"
         if [[ -n $kept_logs && $result = PASS: && $failed = "$failed_before" ]]; then
-            install -D -m 644 "$log" "$(kept_log "$folder" "$test")"
+            install -D -m 644 "$log" "$(kept_log "$test")"
         fi
     done < <(make -C "$folder" -s -j "$tests_at_once" check VERBOSE= AM_COLOR_TESTS=no "${@:3}" "TESTS=$tests" </dev/null)
     [ "$ended" = "$total" ] || record_failure "only $ended of $total tests ran in ${folder#"$top"/}"
@@ -82,13 +87,16 @@ run_tests() {
 
 # run_suite FOLDER SUITE MAKE-ARGUMENTS...: builds and runs the tests.
 run_suite() {
-    local folder=$1 arguments=("TESTS=\$($2)" "${@:3}" "${make_arguments[@]}") tests test left=() passed_before=$passed
+    local folder=$1 arguments=("TESTS=\$($2)" "${@:3}" "${make_arguments[@]}") tests test left=()
+    local passed_before=$passed program_sum
     build_in "$folder" test-programs "${arguments[@]}"
     tests=$(make -C "$folder" -s list-TESTS "${arguments[@]}")
     [ -n "$tests" ] || die "there are no tests in ${arguments[*]}"
+    [ -z "$kept_logs" ] || program_sum=$(checksum "$folder/holdfast")
     for test in $tests; do
-        if [[ -n $kept_logs && -f $(kept_log "$folder" "$test") ]]; then
-            record_result PASS "$(kept_log "$folder" "$test")"
+        if [[ -n $kept_logs && -f $(kept_log "$test") ]]; then
+            install -D -m 644 "$(kept_log "$test")" "$folder/${test%.*}.log"
+            record_result PASS "$folder/${test%.*}.log"
         else
             left+=("$test")
         fi

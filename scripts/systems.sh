@@ -97,6 +97,7 @@ check_static() {
     [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
     (cd "$top" && tests/platforms/follow_install_guide.sh static "${common_flags[@]}")
     configure_shared_build
-    HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/platforms/holdfast \
+    # The program has just been linked anew, perhaps with updated libraries, so no earlier pass counts.
+    kept_logs='' HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/platforms/holdfast \
         run_suite "$top/$shared_build" STATIC_RUN
 }

@@ -13,6 +13,7 @@ PROJECT = {
     "configure.ac": "AC_INIT([a], [1])\nAM_INIT_AUTOMAKE([foreign])\nAC_CONFIG_FILES([Makefile])\nAC_OUTPUT\n",
     "Makefile.am": "TESTS =\nTEST_EXTENSIONS = .sh\nSH_LOG_COMPILER = sh\n"
     "test-programs:\n\t$(BUILD)\nlist-TESTS:\n\techo $(TESTS)\n",
+    "holdfast": "the built program",
     "passes.sh": "true",
     "fails.sh": "echo 'AssertionError: 1 != 2'; exit 1",
     "fails_in_a_thread.sh": "python3 -c 'import threading; threading.Thread(target=lambda: 1 / 0).start()'",
@@ -48,8 +49,8 @@ class Check(unittest.TestCase):
 
     def check(self, tests, status, may_lack_programs="yes", build="true", resume=""):
         return self.shell(
-            f"may_lack_programs={may_lack_programs} kept_logs={resume} make_arguments=('SUITE={tests}' BUILD={build});"
-            "run_suite . SUITE; print_summary",
+            f"may_lack_programs={may_lack_programs} make_arguments=('SUITE={tests}' BUILD={build});"
+            f"top=$PWD kept_logs={resume}; run_suite . SUITE; print_summary",
             status,
         )
 
@@ -87,6 +88,13 @@ class Check(unittest.TestCase):
         output = self.check(tests, 1, resume="kept")
         self.assertCountEqual(re.findall(r"\] \w+: (\S+)", output), tests.split()[1:])
         self.assertIn("1 passed, 2 failed", output)
+
+    def test_a_pass_counts_only_for_the_same_program_and_the_same_test(self):
+        self.check("passes.sh", 0, resume="changed")
+        for name in "holdfast", "passes.sh":
+            self.assertNotIn("running", self.check("passes.sh", 0, resume="changed"))
+            (self.folder / name).write_text(PROJECT[name] + " # changed")
+            self.assertIn("running 1 tests", self.check("passes.sh", 0, resume="changed"))
 
     def test_a_resumed_run_still_shows_what_an_earlier_one_has_skipped(self):
         self.check("lacks_a_program.sh", 0, resume="complete")

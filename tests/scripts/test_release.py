@@ -111,6 +111,9 @@ class Release(unittest.TestCase):
         self.assertEqual(attempts("tsan", EDITS="tsan"), 2)
         self.git("reset", "--hard", "HEAD^")
         self.assertEqual(attempts("tsan"), 1)
+        self.release("tsan", says="tsan passed")
+        (self.top / "build-release/passed/tsan").unlink()
+        self.assertEqual(attempts("tsan"), 1)
 
     def test_each_long_test_is_in_one_step(self):
         def tests_of(assignment):
