@@ -21,7 +21,8 @@ def tls(cluster, _cleanup):
     """A cluster key between the nodes, and https for clients."""
     holdfast(cluster, "keygen", "cluster.key")
     holdfast(cluster, "cert", "init")
-    holdfast(cluster, "cert", "issue", "node", *{node.host for node in cluster.slots})
+    # The copy of a drill listens on loopback, also if the members are in network namespaces.
+    holdfast(cluster, "cert", "issue", "node", *{"127.0.0.1", *(node.host for node in cluster.slots)})
     cluster.tls = ssl.create_default_context(cafile=f"{cluster.directory}/ca.crt")
     return [
         f"--cluster-key-file={cluster.directory}/cluster.key",
