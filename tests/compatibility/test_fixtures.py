@@ -162,7 +162,9 @@ class Fixtures(unittest.TestCase):
 
     def test_keys_of_an_early_backup_keep_their_time_to_live(self):
         with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster:  # not started before the restore
-            restore(cluster, f"{TOP}/tests/compatibility/before-0.2.0-ttl.backup", "--min-revision=1")
+            # The static program is tested in a root directory without the sources.
+            copy = shutil.copy(f"{TOP}/tests/compatibility/before-0.2.0-ttl.backup", cluster.directory)
+            restore(cluster, copy, "--min-revision=1")
             node = cluster.start().wait_leader()
             with node.client() as db:
                 self.assertEqual([db.list(key)[0].ttl for key in ("day", "replaced")], [86400, 7200])
