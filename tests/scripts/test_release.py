@@ -17,6 +17,7 @@ step=${0##*/}
 [ "$step" != check ] || step=${1#--}
 echo "$step" >>build-calls
 [ "$step" != long ] || echo "$5" >>build-long-parts
+echo "$HOLDFAST_SEED" >build-seed
 case $2 in --resume=*) mkdir -p "${2#*=}" && echo "$step" >>"${2#*=}/calls" && cp "${2#*=}/calls" build-resumed ;; esac
 [ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
 [ "$step" != "$FAILS" ] || exit 1
@@ -114,6 +115,18 @@ class Release(unittest.TestCase):
         self.release("tsan", says="tsan passed")
         (self.top / "build-release/passed/tsan").unlink()
         self.assertEqual(attempts("tsan"), 1)
+
+    def test_a_long_step_keeps_its_seed_until_the_product_changes(self):
+        def seed(chosen=""):
+            self.release("long-node", FAILS="long", HOLDFAST_SEED=chosen, says="long-node FAILED")
+            return int((self.top / "build-seed").read_text("utf-8"))
+
+        first = seed()
+        self.commit("tests/test_repaired.py")
+        self.assertEqual(seed(), first)
+        self.commit("src/b.c")
+        self.assertNotEqual(seed(), first)
+        self.assertEqual(seed(chosen="7"), 7)
 
     def test_each_long_test_is_in_one_step(self):
         def tests_of(assignment):
