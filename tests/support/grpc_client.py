@@ -157,6 +157,7 @@ class Stream:
         self.input, self.status = bytearray(), None
         self.headers = {}
         self.credit = 0  # besides the server's initial window
+        self.received = 0  # of the stream's window
 
     def send(self, **message):
         return self.send_bytes(prefixed(encode(self.method.request, message)))
@@ -189,8 +190,8 @@ class Stream:
 
 
 class Channel:
-    """One connection.  A stream gets `window` bytes, and more only after `widen`.  The server's own
-    windows are ignored, unless `flow_control` is set."""
+    """One connection.  A stream with a small `window` gets more only after `widen`; a wide window never
+    runs out.  The server's own windows are ignored, unless `flow_control` is set."""
 
     def __init__(self, address, timeout=HANG_S, window=WIDE, tls=None, flow_control=False, source=None):
         self.socket = socket.create_connection(address, timeout, source and (source, 0))
@@ -258,16 +259,23 @@ class Channel:
         NGHTTP2.nghttp2_hd_inflate_end_headers(self.inflater)
         return headers
 
+    def renew_window(self, receiver, number, size):
+        """Counts data against the window of a stream or of the connection, and renews it at half of WIDE."""
+        receiver.received += size
+        if receiver.received > WIDE // 2:
+            self.write(WINDOW_UPDATE, 0, number, struct.pack(">I", receiver.received))
+            receiver.received = 0
+
     def read_frame(self):
         size, kind, flags, number = struct.unpack(">IBBI", b"\0" + self.read(9))
         payload, stream = self.read(size), self.streams.get(number)
         headers = self.inflate(payload) if kind == HEADERS else {}
         if stream is not None:
             stream.headers.update(headers)
-        self.received += size if kind == DATA else 0
-        if self.received > WIDE // 2:
-            self.write(WINDOW_UPDATE, 0, 0, struct.pack(">I", self.received))
-            self.received = 0
+        if kind == DATA:
+            self.renew_window(self, 0, size)
+        if kind == DATA and stream is not None:
+            self.renew_window(stream, number, size)
         if kind == SETTINGS:
             settings = dict(struct.iter_unpack(">HI", payload))
             self.streams_max, self.initial_window = (
