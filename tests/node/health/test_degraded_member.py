@@ -10,6 +10,7 @@ import unittest
 from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
 from support.cluster import PROGRAM, env_int, main, metrics, series, wait_for
+from support.load import Load
 
 setUpModule = ram_disk.use_in_module
 
@@ -17,13 +18,14 @@ setUpModule = ram_disk.use_in_module
 class Degradation(unittest.TestCase):
     def degrade(self, cause, alarm, set_fault, finding):
         """Returns the figure in the doctor's finding."""
-        with ChaosCluster(3, "--degraded-after=1s", "--election-timeout=900-1500ms") as cluster:
+        # The writes must not pause while the doctor runs, because a node forgets the latency of an idle disk.
+        with ChaosCluster(3, "--degraded-after=1s", "--election-timeout=900-1500ms") as cluster, Load(cluster, 2, 0.05):
             victim = cluster.wait_ready()
             other = next(node for node in cluster.nodes if node is not victim)
             metric = f'holdfast_member_degraded{{member="{victim.name}",cause="{cause}"}}'
 
             def wait(what, condition):
-                return wait_for(what, lambda: other.put("load", b"") and condition(), every=0.1)
+                return wait_for(what, condition, every=0.1)
 
             def handed_over():
                 leads = cluster.leader() is victim
