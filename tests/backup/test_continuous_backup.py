@@ -11,6 +11,7 @@ import re
 import resource
 import shutil
 import time
+import types
 import unittest
 
 from support import disk_faults as disk
@@ -66,8 +67,8 @@ def lose_everything(cluster):
 
 
 class ContinuousBackup(unittest.TestCase):
-    def start(self, n, *flags):
-        self.cluster = self.enterContext(Cluster(n, *flags, environment=STABLE_LEADER))
+    def start(self, n, *flags, witness=False):
+        self.cluster = self.enterContext(Cluster(n, *flags, environment=STABLE_LEADER, witness=witness))
         self.folder = pathlib.Path(self.cluster.directory, "backups")
         return self.cluster.wait_ready()
 
@@ -294,6 +295,72 @@ class ContinuousBackup(unittest.TestCase):
         self.assertEqual(len(saved(self.folder)), 5)
         self.assertIn("does not cover", self.refusal(2, f"--at={in_gap}"))
         self.assertEqual(len(saved(self.folder, *offered(self.refusal(2, f"--at={time_in_gap}")))), 3)
+
+    def start_with_stopped_backup(self, n=3, witness=False):
+        """Returns the leader, and a node that does not lead."""
+        leader = self.start(n, witness=witness)
+        self.cluster.wait_announced()
+        self.follow().stop()
+        return leader, next(node for node in self.cluster.data_nodes() if node is not leader)
+
+    def write_and_drop(self, keeper=None):
+        """Makes two writes, and empties all logs but the keeper's.  Returns the revision of the first write."""
+        leader = self.cluster.wait_leader()
+        revision = put(leader, "a")
+        put(leader, "b")
+        self.cluster.wait_applied()
+        for node in self.cluster.data_nodes():
+            if node is not keeper:
+                self.assertEqual(ask(node, "POST", "/defrag").status, 200)
+        return revision
+
+    def assert_saved_without_gap(self, follower, revision):
+        follower.wait_saved(revision + 1)
+        self.assertEqual(len(follower.runs()), 1, follower.lines)
+        self.assertEqual(set(saved(self.folder, f"--at={revision}")), {b"a"})
+
+    def test_a_gap_is_filled_by_a_member_that_is_no_endpoint(self):
+        leader, keeper = self.start_with_stopped_backup()
+        revision = self.write_and_drop(keeper)
+        self.assert_saved_without_gap(self.follow(nodes=[leader]), revision)
+
+    def test_a_gap_is_filled_by_a_node_that_answers_late(self):
+        _, keeper = self.start_with_stopped_backup()
+        revision = self.write_and_drop(keeper)
+        keeper.pause()
+        follower = self.enterContext(Follower(self.folder, self.cluster.nodes))
+        follower.prints(".* dropped entries .*")
+        keeper.resume()
+        self.assert_saved_without_gap(follower, revision)
+        follower.prints("holdfast: saving entries again")
+
+    def test_a_gap_is_accepted_if_a_node_stays_down_but_the_next_is_filled_when_it_restarts(self):
+        _, keeper = self.start_with_stopped_backup()
+        revision = self.write_and_drop(keeper)
+        keeper.kill()
+        follower = self.follow()
+        self.assertEqual((len(follower.runs()), set(saved(self.folder))), (2, {b"a", b"b"}))
+        self.assertIn("does not cover", self.refusal(2, f"--at={revision}"))
+
+        keeper.start()
+        self.cluster.wait_applied()
+        follower.wait_saved(put(keeper, "c"))
+        with follower.paused():
+            revision = self.write_and_drop(keeper)
+            keeper.kill()
+        follower.wait_until("a second search", lambda: "".join(follower.lines).count("asking the other nodes") == 2)
+        keeper.start()
+        follower.wait_saved(revision + 1)
+        self.assertEqual(len(follower.runs()), 2, follower.lines)
+
+    def test_a_gap_is_accepted_at_once_if_every_member_with_data_has_answered(self):
+        self.start_with_stopped_backup(2, witness=True)
+        self.write_and_drop()
+        unannounced = [node.url.replace("127.0.0.1", "localhost") for node in self.cluster.nodes]
+        urls = [*unannounced, f"http://127.0.0.1:{self.cluster.ports.take()}"]  # The last was a member's, long ago.
+        follower = self.follow(nodes=[types.SimpleNamespace(url=url, cluster=self.cluster) for url in urls])
+        self.assertEqual(len(follower.runs()), 2)
+        self.assertNotIn("asking the other nodes", "".join(follower.lines))
 
     def test_a_revision_in_a_block_of_a_backlog_needs_no_later_block(self):
         node = self.start(1)

@@ -37,6 +37,14 @@ static void list_nodes(const struct fetcher *fetcher, struct nodes *out)
             out->preferred = i;
 }
 
+static struct holdfast_call call_to(const struct fetcher *fetcher, const char *node)
+{
+    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    call.node = node;
+    call.timeout_ms = fetcher->timeout_ms;
+    return call;
+}
+
 void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db)
 {
     *fetcher = (struct fetcher){ db, .n_endpoints = holdfast_nodes(db, NULL, 0) };
@@ -54,11 +62,9 @@ void backup_fetch_change_node(struct fetcher *fetcher)
 static struct fetched request(const struct fetcher *fetcher, const char *node,
                               const struct log_place *place, bool is_stored)
 {
-    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    const struct holdfast_call call = call_to(fetcher, node);
     struct fetched out = { .outcome = FETCH_FAILED };
     char path[128];
-    call.node = node;
-    call.timeout_ms = fetcher->timeout_ms;
     int size =
         snprintf(path, sizeof path, "/snapshot/entries?timeout=%" PRIu32 "ms", fetcher->timeout_ms);
     if (place != NULL)
@@ -99,10 +105,43 @@ static bool is_better(const struct fetched *next, const struct fetched *best)
     return connect_is_refusal(next->result);
 }
 
+static bool is_among(const struct holdfast_member *member, struct holdfast_result *const *statuses,
+                     size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (statuses[i]->status != NULL && strcmp(statuses[i]->status->id, member->id) == 0)
+            return true;
+    return false;
+}
+
+/* Refreshes the list of nodes.  Returns true if every member with data is at one of the `n` URLs.
+ * Only the node at a URL can say which member it is, because a member may have many addresses. */
+static bool refresh_and_match_members(struct fetcher *fetcher, const char *const *urls, size_t n)
+{
+    struct holdfast_result *statuses[URLS_MAX];
+    struct holdfast_call call = call_to(fetcher, fetcher->node);
+    struct holdfast_result *info = holdfast_info(fetcher->db, &call);
+    for (size_t i = 0; i < n; i++) {
+        call.node = urls[i];
+        statuses[i] = holdfast_status(fetcher->db, &call);
+    }
+    bool has_all = info->error == HOLDFAST_OK;
+    for (size_t i = 0; has_all && i < info->n_members; i++) {
+        const struct holdfast_member *member = &info->members[i];
+        has_all = strcmp(member->role, "witness") == 0 || is_among(member, statuses, n);
+    }
+    for (size_t i = 0; i < n; i++)
+        holdfast_result_free(statuses[i]);
+    holdfast_result_free(info);
+    return has_all;
+}
+
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored)
 {
     struct fetched best = { .outcome = FETCH_FAILED };
     struct nodes nodes;
+    const char *dropped_at[URLS_MAX];
+    size_t n_dropped = 0;
     bool has_timed_out = false;
     list_nodes(fetcher, &nodes);
     fetcher->timeout_ms = (uint32_t)max_u64(fetcher->timeout_ms, TIMEOUT_MIN_MS);
@@ -113,6 +152,8 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
         bool reports = is_stored && i == 0 && fetcher->has_continued;
         struct fetched next = ask(fetcher, nodes.urls[at], place, reports);
         has_timed_out = has_timed_out || next.result->error == HOLDFAST_TIMEOUT;
+        if (next.outcome == FETCH_DROPPED)
+            dropped_at[n_dropped++] = nodes.urls[at];
         bool counts = at < fetcher->n_endpoints || next.outcome >= FETCH_DROPPED;
         if (counts && is_better(&next, &best)) {
             holdfast_result_free(best.result);
@@ -122,6 +163,8 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
             holdfast_result_free(next.result);
         }
     }
+    if (best.outcome == FETCH_DROPPED)
+        best.may_be_elsewhere = !refresh_and_match_members(fetcher, dropped_at, n_dropped);
     fetcher->has_continued = best.outcome == FETCH_OK;
     if (best.outcome == FETCH_OK)
         fetcher->timeout_ms -= fetcher->timeout_ms / TIMEOUT_DECAY_DIVISOR;
@@ -132,8 +175,6 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
 
 void backup_fetch_learn_members(struct fetcher *fetcher)
 {
-    struct holdfast_call call = HOLDFAST_CALL_INIT;
-    call.node = fetcher->node;
-    call.timeout_ms = TIMEOUT_MIN_MS;
+    const struct holdfast_call call = call_to(fetcher, fetcher->node);
     holdfast_result_free(holdfast_info(fetcher->db, &call));
 }

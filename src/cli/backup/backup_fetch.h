@@ -21,7 +21,7 @@ struct fetcher {
 enum fetch_outcome {
     FETCH_FAILED,    /* No node has answered with a block. */
     FETCH_OTHER_LOG, /* The cluster is another one, or its log contradicts the saved one. */
-    FETCH_DROPPED,   /* The cluster has dropped the wanted entries. */
+    FETCH_DROPPED,   /* A node has dropped the wanted entries, and none has supplied them. */
     FETCH_OK,
 };
 
@@ -33,6 +33,9 @@ struct fetched {
     /* Points into `result`.  After FETCH_OTHER_LOG and FETCH_DROPPED, the block is empty, and says
      * where the cluster's log ends. */
     struct entry_block block;
+    /* After FETCH_DROPPED: true unless every member with data has said so.  A later fetch also asks
+     * the members that were not known before. */
+    bool may_be_elsewhere;
 };
 
 /* Call this before `db` has made a request. */

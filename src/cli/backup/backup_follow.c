@@ -42,6 +42,9 @@
 enum {
     POLL_MS = 200, /* The time between two commits, and between two requests once caught up. */
     LEARN_MEMBERS_MS = 30 * 1000,
+    /* How long to search for a member that still has dropped entries.  A gap is permanent, but
+     * nothing is saved during the search. */
+    SEARCH_S = 30,
     CHECKPOINT_EVERY_DEFAULT_MS = 24 * 3600 * 1000,
     /* A download puts load on the cluster, so the pause between downloads doubles until a
      * checkpoint passes its check. */
@@ -73,6 +76,7 @@ struct backup_loop {
     struct connect_retry retry;
     bool is_failing, has_more; /* The outcome of the last fetch. */
     uint64_t next_learn_ms;
+    uint64_t searched_ms; /* The time spent in search of dropped entries since the last block. */
 
     struct run_writer writer;
     struct base base;
@@ -277,6 +281,7 @@ static int on_block(struct backup_loop *loop, const struct entry_block *block)
     const uint64_t now_ms = clock_monotonic_ms(), segment = loop->writer.head.number;
     if (has_run_changed(loop))
         loop->next_check_ms = 0;
+    loop->searched_ms = 0;
     loop->has_more = !entry_block_is_complete(block);
     loop->base.facts.entries_bytes += block->records.size;
     int code = run_writer_append(&loop->writer, block, now_ms);
@@ -318,6 +323,18 @@ static int begin_run_and_download(struct backup_loop *loop, const struct entry_b
     return code == 0 ? start_job_if_due(loop, clock_monotonic_ms()) : code;
 }
 
+/* Only the fetches that a node answers count, so that an outage does not use up the search.  The
+ * last fetch begins after SEARCH_S, so it reaches a member that has returned within that time. */
+static int on_search_failed(struct backup_loop *loop, uint64_t fetch_ms)
+{
+    if (loop->searched_ms == 0)
+        say("%s has dropped entries that were not saved yet; asking the other nodes, and giving "
+            "them at least %d s to answer",
+            loop->fetcher.node, SEARCH_S);
+    loop->searched_ms += max_u64(fetch_ms, POLL_MS);
+    return run_writer_commit(&loop->writer);
+}
+
 /* A running download is completed and kept.  Otherwise a backup that cannot keep up with the
  * writers would never get a checkpoint. */
 static int on_entries_dropped(struct backup_loop *loop, const struct entry_block *log_end)
@@ -338,7 +355,7 @@ static int on_entries_dropped(struct backup_loop *loop, const struct entry_block
     return code == 0 ? add_checkpoint(loop) : code;
 }
 
-static int on_fetched(struct backup_loop *loop, const struct fetched *fetched)
+static int on_fetched(struct backup_loop *loop, const struct fetched *fetched, uint64_t fetch_ms)
 {
     const bool was_failing = loop->is_failing;
     loop->is_failing = fetched->outcome == FETCH_FAILED;
@@ -349,12 +366,14 @@ static int on_fetched(struct backup_loop *loop, const struct fetched *fetched)
                 : "the response is damaged, or comes from a later release of Holdfast");
     if (loop->is_failing)
         return has_run(loop) ? run_writer_commit(&loop->writer) : 0;
-    if (was_failing)
+    if (fetched->outcome == FETCH_OK && (was_failing || loop->searched_ms != 0))
         say("saving entries again");
     if (fetched->outcome == FETCH_OK)
         return on_block(loop, &fetched->block);
     if (is_stopping)
         return 0;
+    if (fetched->may_be_elsewhere && loop->searched_ms < SEARCH_S * 1000)
+        return on_search_failed(loop, fetch_ms);
     if (fetched->outcome == FETCH_DROPPED)
         return on_entries_dropped(loop, &fetched->block);
     return begin_run_and_download(loop, &fetched->block,
@@ -379,12 +398,13 @@ static int poll_once(struct backup_loop *loop)
     if (code != 0)
         return code;
     const struct log_place *place = has_run(loop) ? &loop->writer.head.end : NULL;
+    const uint64_t began_ms = clock_monotonic_ms();
     struct fetched fetched = backup_fetch(&loop->fetcher, place, may_report_stored(loop));
     if (!connect_should_retry(&loop->retry, fetched.result)) {
         loop->status = client_fail(loop->session, fetched.result);
         return 0;
     }
-    code = on_fetched(loop, &fetched);
+    code = on_fetched(loop, &fetched, clock_monotonic_ms() - began_ms);
     holdfast_result_free(fetched.result);
     return code;
 }
