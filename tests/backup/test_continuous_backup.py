@@ -21,6 +21,7 @@ from support.commands import backup, restore, run
 from support.follower import Follower, covered, exported
 
 DAYS_30_MS = 30 * 24 * 3600 * 1000
+ENDPOINTS_MAX = 32
 
 setUpModule = ram_disk.use_in_module
 
@@ -303,6 +304,9 @@ class ContinuousBackup(unittest.TestCase):
         self.follow().stop()
         return leader, next(node for node in self.cluster.data_nodes() if node is not leader)
 
+    def nodes_at(self, *urls):
+        return [types.SimpleNamespace(url=url, cluster=self.cluster) for url in urls]
+
     def write_and_drop(self, keeper=None):
         """Makes two writes, and empties all logs but the keeper's.  Returns the revision of the first write."""
         leader = self.cluster.wait_leader()
@@ -319,10 +323,11 @@ class ContinuousBackup(unittest.TestCase):
         self.assertEqual(len(follower.runs()), 1, follower.lines)
         self.assertEqual(set(saved(self.folder, f"--at={revision}")), {b"a"})
 
-    def test_a_gap_is_filled_by_a_member_that_is_no_endpoint(self):
+    def test_a_gap_is_filled_by_a_member_that_is_none_of_the_many_endpoints(self):
         leader, keeper = self.start_with_stopped_backup()
         revision = self.write_and_drop(keeper)
-        self.assert_saved_without_gap(self.follow(nodes=[leader]), revision)
+        former = [f"http://127.0.0.1:{self.cluster.ports.take()}" for _ in range(ENDPOINTS_MAX - 1)]
+        self.assert_saved_without_gap(self.follow(nodes=self.nodes_at(leader.url, *former)), revision)
 
     def test_a_gap_is_filled_by_a_node_that_answers_late(self):
         _, keeper = self.start_with_stopped_backup()
@@ -358,7 +363,7 @@ class ContinuousBackup(unittest.TestCase):
         self.write_and_drop()
         unannounced = [node.url.replace("127.0.0.1", "localhost") for node in self.cluster.nodes]
         urls = [*unannounced, f"http://127.0.0.1:{self.cluster.ports.take()}"]  # The last was a member's, long ago.
-        follower = self.follow(nodes=[types.SimpleNamespace(url=url, cluster=self.cluster) for url in urls])
+        follower = self.follow(nodes=self.nodes_at(*urls))
         self.assertEqual(len(follower.runs()), 2)
         self.assertNotIn("asking the other nodes", "".join(follower.lines))
 

@@ -7,7 +7,6 @@
 
 #include <base/arithmetic.h>
 #include <base/err.h>
-#include <base/limits.h>
 #include <base/slice.h>
 #include <tools/connect.h>
 
@@ -20,17 +19,14 @@
  * after a fetch fails by timing out, and shrinks by 1/16 after each successful fetch. */
 enum { TIMEOUT_MIN_MS = 500, TIMEOUT_MAX_MS = 30 * 1000, TIMEOUT_DECAY_DIVISOR = 16 };
 
-/* The library may know a member by two URLs: as an endpoint, and as the member announced it. */
-enum { URLS_MAX = 2 * MEMBERS_MAX };
-
 struct nodes {
-    char urls[URLS_MAX][HOLDFAST_URL_MAX];
+    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
     size_t n, preferred;
 };
 
 static void list_nodes(const struct fetcher *fetcher, struct nodes *out)
 {
-    out->n = min_u64(holdfast_nodes(fetcher->db, out->urls, URLS_MAX), URLS_MAX);
+    out->n = holdfast_nodes(fetcher->db, out->urls, HOLDFAST_NODES_MAX);
     out->preferred = 0;
     for (size_t i = 0; i < out->n; i++)
         if (strcmp(out->urls[i], fetcher->node) == 0)
@@ -118,7 +114,7 @@ static bool is_among(const struct holdfast_member *member, struct holdfast_resul
  * Only the node at a URL can say which member it is, because a member may have many addresses. */
 static bool refresh_and_match_members(struct fetcher *fetcher, const char *const *urls, size_t n)
 {
-    struct holdfast_result *statuses[URLS_MAX];
+    struct holdfast_result *statuses[HOLDFAST_NODES_MAX];
     struct holdfast_call call = call_to(fetcher, fetcher->node);
     struct holdfast_result *info = holdfast_info(fetcher->db, &call);
     for (size_t i = 0; i < n; i++) {
@@ -140,7 +136,7 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
 {
     struct fetched best = { .outcome = FETCH_FAILED };
     struct nodes nodes;
-    const char *dropped_at[URLS_MAX];
+    const char *dropped_at[HOLDFAST_NODES_MAX];
     size_t n_dropped = 0;
     bool has_timed_out = false;
     list_nodes(fetcher, &nodes);
