@@ -22,6 +22,7 @@ from support.follower import Follower, covered, exported
 
 DAYS_30_MS = 30 * 24 * 3600 * 1000
 ENDPOINTS_MAX = 32
+SEARCH_S = 30  # How long the backup waits for a member that may still have dropped entries.
 
 setUpModule = ram_disk.use_in_module
 
@@ -297,9 +298,9 @@ class ContinuousBackup(unittest.TestCase):
         self.assertIn("does not cover", self.refusal(2, f"--at={in_gap}"))
         self.assertEqual(len(saved(self.folder, *offered(self.refusal(2, f"--at={time_in_gap}")))), 3)
 
-    def start_with_stopped_backup(self, n=3, witness=False):
+    def start_with_stopped_backup(self, n=3, *flags, witness=False):
         """Returns the leader, and a node that does not lead."""
-        leader = self.start(n, witness=witness)
+        leader = self.start(n, *flags, witness=witness)
         self.cluster.wait_announced()
         self.follow().stop()
         return leader, next(node for node in self.cluster.data_nodes() if node is not leader)
@@ -343,7 +344,9 @@ class ContinuousBackup(unittest.TestCase):
         _, keeper = self.start_with_stopped_backup()
         revision = self.write_and_drop(keeper)
         keeper.kill()
+        began = time.monotonic()
         follower = self.follow()
+        self.assertGreater(time.monotonic() - began, SEARCH_S)
         self.assertEqual((len(follower.runs()), set(saved(self.folder))), (2, {b"a", b"b"}))
         self.assertIn("does not cover", self.refusal(2, f"--at={revision}"))
 
@@ -356,6 +359,38 @@ class ContinuousBackup(unittest.TestCase):
         follower.wait_until("a second search", lambda: "".join(follower.lines).count("asking the other nodes") == 2)
         keeper.start()
         follower.wait_saved(revision + 1)
+        self.assertEqual(len(follower.runs()), 2, follower.lines)
+
+    def test_an_outage_does_not_use_up_the_wait_for_a_member(self):
+        _, keeper = self.start_with_stopped_backup()
+        revision = self.write_and_drop(keeper)
+        keeper.kill()
+        follower = self.enterContext(Follower(self.folder, self.cluster.nodes))
+        follower.prints(".* asking the other nodes.*")
+        others = [node for node in self.cluster.nodes if node is not keeper]
+        for node in others:
+            node.kill()
+        time.sleep(SEARCH_S + 1)
+        for node in others:
+            node.start()
+        self.cluster.wait_leader()
+        time.sleep(1)  # The backup hears again that the entries are dropped.
+        keeper.start()
+        self.assert_saved_without_gap(follower, revision)
+
+    def test_the_backup_of_a_busy_cluster_goes_on_after_a_gap_while_a_member_hangs(self):
+        leader, hung = self.start_with_stopped_backup(3, "--log-keep=100", "--flush-interval=100ms")
+        self.write_and_drop()
+        hung.pause()
+        follower = self.enterContext(Follower(self.folder, self.cluster.nodes))
+
+        def prints_under_writes(text):
+            """The log holds the writes of ten seconds or a little more, and the backup waits longer for `hung`."""
+            wait_for(text, lambda: put(leader, "busy") and any(text in line for line in follower.lines), every=0.1)
+
+        prints_under_writes("beginning run 2")
+        prints_under_writes("following the cluster")
+        follower.wait_saved(put(leader, "last"))
         self.assertEqual(len(follower.runs()), 2, follower.lines)
 
     def test_a_gap_is_accepted_at_once_if_every_member_with_data_has_answered(self):

@@ -132,6 +132,20 @@ static bool refresh_and_match_members(struct fetcher *fetcher, const char *const
     return has_all;
 }
 
+/* The next run begins where the log ends.  But a busy cluster may have dropped that place while we
+ * waited for a hung node, and then would do the same to every later run. */
+static void refresh_log_end(const struct fetcher *fetcher, const struct log_place *place,
+                            struct fetched *best)
+{
+    struct fetched again = ask(fetcher, fetcher->node, place, false);
+    if (again.outcome == best->outcome) {
+        holdfast_result_free(best->result);
+        *best = again;
+    } else {
+        holdfast_result_free(again.result);
+    }
+}
+
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored)
 {
     struct fetched best = { .outcome = FETCH_FAILED };
@@ -159,8 +173,11 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
             holdfast_result_free(next.result);
         }
     }
-    if (best.outcome == FETCH_DROPPED)
-        best.may_be_elsewhere = !refresh_and_match_members(fetcher, dropped_at, n_dropped);
+    const bool may_be_elsewhere =
+        best.outcome == FETCH_DROPPED && !refresh_and_match_members(fetcher, dropped_at, n_dropped);
+    if (best.outcome != wanted && best.outcome != FETCH_FAILED)
+        refresh_log_end(fetcher, place, &best);
+    best.may_be_elsewhere = may_be_elsewhere;
     fetcher->has_continued = best.outcome == FETCH_OK;
     if (best.outcome == FETCH_OK)
         fetcher->timeout_ms -= fetcher->timeout_ms / TIMEOUT_DECAY_DIVISOR;

@@ -76,7 +76,9 @@ struct backup_loop {
     struct connect_retry retry;
     bool is_failing, has_more; /* The outcome of the last fetch. */
     uint64_t next_learn_ms;
-    uint64_t searched_ms; /* The time spent in search of dropped entries since the last block. */
+    /* The time spent in search of dropped entries.  Only a block resets it, so a run that is
+     * dropped before its first block does not wait for the same member again. */
+    uint64_t searched_ms;
 
     struct run_writer writer;
     struct base base;
@@ -323,9 +325,9 @@ static int begin_run_and_download(struct backup_loop *loop, const struct entry_b
     return code == 0 ? start_job_if_due(loop, clock_monotonic_ms()) : code;
 }
 
-/* Only the fetches that a node answers count, so that an outage does not use up the search.  The
- * last fetch begins after SEARCH_S, so it reaches a member that has returned within that time. */
-static int on_search_failed(struct backup_loop *loop, uint64_t fetch_ms)
+/* Failed fetches do not count, so that an outage does not use up the search.  The last fetch begins
+ * after SEARCH_S, so it reaches a member that has returned within that time. */
+static int continue_search(struct backup_loop *loop, uint64_t fetch_ms)
 {
     if (loop->searched_ms == 0)
         say("%s has dropped entries that were not saved yet; asking the other nodes, and giving "
@@ -373,7 +375,7 @@ static int on_fetched(struct backup_loop *loop, const struct fetched *fetched, u
     if (is_stopping)
         return 0;
     if (fetched->may_be_elsewhere && loop->searched_ms < SEARCH_S * 1000)
-        return on_search_failed(loop, fetch_ms);
+        return continue_search(loop, fetch_ms);
     if (fetched->outcome == FETCH_DROPPED)
         return on_entries_dropped(loop, &fetched->block);
     return begin_run_and_download(loop, &fetched->block,
