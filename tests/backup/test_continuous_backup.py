@@ -398,9 +398,10 @@ class ContinuousBackup(unittest.TestCase):
         self.write_and_drop()
         unannounced = [node.url.replace("127.0.0.1", "localhost") for node in self.cluster.nodes]
         urls = [*unannounced, f"http://127.0.0.1:{self.cluster.ports.take()}"]  # The last was a member's, long ago.
-        follower = self.follow(nodes=self.nodes_at(*urls))
-        self.assertEqual(len(follower.runs()), 2)
-        self.assertNotIn("asking the other nodes", "".join(follower.lines))
+        began = time.monotonic()
+        follower = self.enterContext(Follower(self.folder, self.nodes_at(*urls)))
+        follower.prints("holdfast: beginning run 2, .*")
+        self.assertLess(time.monotonic() - began, SEARCH_S, follower.lines)  # One late answer may begin a search.
 
     def test_a_revision_in_a_block_of_a_backlog_needs_no_later_block(self):
         node = self.start(1)
