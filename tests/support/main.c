@@ -32,6 +32,7 @@ struct item {
 /* Sorted by line, because compilers do not promise an order for the constructors of a file. */
 static struct item items[ITEMS_MAX];
 static size_t n_items;
+static pid_t runner_pid;
 
 static void insert(struct item item)
 {
@@ -68,11 +69,21 @@ void test_log_errors_only(void)
     log_set_level(LOG_LEVEL_ERROR);
 }
 
+/* libcheck reports the duration of a case as an int of microseconds, and fails a case for which that
+ * overflows, after 36 minutes.  So the process of a long case exits before that report. */
+static void exit_as_passed(void)
+{
+    if (getpid() != runner_pid) /* They are equal with CK_FORK=no. */
+        exit(EXIT_SUCCESS);
+}
+
 static TCase *new_tcase(const struct item *item, const struct test_settings *settings)
 {
     TCase *tcase = tcase_create(item->case_name);
     bool is_long = settings->length_variable != NULL && getenv(settings->length_variable) != NULL;
 
+    if (is_long) /* The fixture that is added first is torn down last. */
+        tcase_add_checked_fixture(tcase, NULL, exit_as_passed);
     tcase_add_checked_fixture(tcase, settings->set_up, settings->tear_down);
     tcase_set_timeout(tcase, is_long ? 0 : CASE_HANG_S); /* 0: no timeout */
     item->add_case(tcase);
@@ -107,6 +118,7 @@ int main(int argc, char **argv)
     int n_skipped = add_cases(suite);
     SRunner *runner = srunner_create(suite);
 
+    runner_pid = getpid();
     fflush(stdout); /* otherwise each child process would print the buffered text again */
     srunner_run_all(runner, CK_ENV);
     int n_run = srunner_ntests_run(runner), n_failed = srunner_ntests_failed(runner);
