@@ -69,8 +69,8 @@ void test_log_errors_only(void)
     log_set_level(LOG_LEVEL_ERROR);
 }
 
-/* libcheck reports the duration of a case as an int of microseconds, and fails a case for which that
- * overflows, after 36 minutes.  So the process of a long case exits before that report. */
+/* libcheck reports the duration of a case as an int of microseconds.  That overflows after 36
+ * minutes, and the case then fails.  So the process of a long case exits before that report. */
 static void exit_as_passed(void)
 {
     if (getpid() != runner_pid) /* They are equal with CK_FORK=no. */
