@@ -402,6 +402,7 @@ class ContinuousBackup(unittest.TestCase):
         follower = self.enterContext(Follower(self.folder, self.nodes_at(*urls)))
         follower.prints("holdfast: beginning run 2, .*")
         self.assertLess(time.monotonic() - began, SEARCH_S, follower.lines)  # One late answer may begin a search.
+        self.assertEqual(len(follower.wait_following().runs()), 2)
 
     def test_a_revision_in_a_block_of_a_backlog_needs_no_later_block(self):
         node = self.start(1)
