@@ -126,9 +126,10 @@ class Recipe:
         return wait_for(what, condition, every=0.1)
 
     def compact(self):
-        """Discards the history, including the last change.  Without another write, a watch could still resume at that
-        change."""
+        """Discards the history on every node, including the last change.  A watch could still resume at that change
+        without another write, or at a follower that has not applied the compaction yet."""
         self.db.compact(self.db.put("compacted", ""))
+        self.cluster.wait_applied()
 
     def blocks_not_run(self):
         for name, block in self.files.items():
