@@ -53,7 +53,7 @@ class SickNode(WithChannels):
             held = at_healthy.call(g.LOCK, name=b"etcd", lease=leases[0])["key"]
 
             requests = [
-                pool.submit(sick.request, *request)
+                pool.submit(sick.request, *request, timeout=600)  # they wait while the node fills up
                 for request in (("POST", "/locks/rest?ttl=10m&wait=10m"), ("POST", "/batch?wait=10m", POP))
             ]
             streams = [
