@@ -210,6 +210,8 @@ class CopiedValues(Configured):
 
     SIZE = 1_000_000
     RATE = 50_000  # lets all requests of a burst in
+    # The last request of a burst waits for all others.
+    ENVIRONMENT = {**PATIENT, "HOLDFAST_TIMEOUT": "1h", "HOLDFAST_MAX_TIMEOUT": "1h"}
 
     def burst(self, path, bodies):
         """Sends all requests before it reads a response.  Returns the statuses of the responses."""
