@@ -6,7 +6,18 @@ import threading
 
 from support import grpc_client as g
 from support import overload
-from support.cluster import PATIENT, SANITIZED, STABLE_LEADER, Cluster, SharedCluster, main, metrics, series, wait_for
+from support.cluster import (
+    PATIENT,
+    SANITIZED,
+    STABLE_LEADER,
+    VERY_PATIENT,
+    Cluster,
+    SharedCluster,
+    main,
+    metrics,
+    series,
+    wait_for,
+)
 from support.etcd_channels import WithChannels, under
 from support.hostile import MIB, private_bytes
 from support.watcher import Watch
@@ -14,6 +25,7 @@ from support.watcher import Watch
 
 class OneNode(WithChannels, SharedCluster):
     NODES = 1
+    ENVIRONMENT = VERY_PATIENT
 
     def test_rest_and_grpc_see_the_same_keys(self):
         node, channel = self.cluster.nodes[0], self.connect()

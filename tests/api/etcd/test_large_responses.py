@@ -9,7 +9,18 @@ import random
 import subprocess
 
 from support import grpc_client as g
-from support.cluster import HANG_S, PATIENT, PROGRAM, SANITIZED, Cluster, SharedCluster, env_int, main, wait_for
+from support.cluster import (
+    HANG_S,
+    PATIENT,
+    PROGRAM,
+    SANITIZED,
+    VERY_PATIENT,
+    Cluster,
+    SharedCluster,
+    env_int,
+    main,
+    wait_for,
+)
 from support.commands import run
 from support.etcd_channels import WithChannels, under
 from support.hostile import MIB, private_bytes
@@ -86,7 +97,7 @@ class Streaming(WithChannels):
 class OneNode(Streaming, SharedCluster):
     NODES = 1
     # Revoking the largest lease is one request, which takes seconds of processor time.
-    ENVIRONMENT = PATIENT | {"HOLDFAST_TIMEOUT": f"{HANG_S}s", "HOLDFAST_MAX_TIMEOUT": f"{HANG_S}s"}
+    ENVIRONMENT = VERY_PATIENT
 
     def test_many_slow_clients_get_a_large_range_in_little_memory(self):
         items = fill(self.connect(), b"list", 100, 200_000)

@@ -13,7 +13,7 @@ from http.client import HTTPConnection
 from support import grpc_client as g
 from support import ram_disk
 from support.auth import expect_status
-from support.cluster import HANG_S, PATIENT, Cluster, SharedCluster, main, metrics, series, wait_for
+from support.cluster import HANG_S, PATIENT, VERY_PATIENT, Cluster, SharedCluster, main, metrics, series, wait_for
 from support.commands import run
 from support.etcd_channels import WithChannels, under
 
@@ -210,8 +210,7 @@ class CopiedValues(Configured):
 
     SIZE = 1_000_000
     RATE = 50_000  # lets all requests of a burst in
-    # The last request of a burst waits for all others.
-    ENVIRONMENT = {**PATIENT, "HOLDFAST_TIMEOUT": "1h", "HOLDFAST_MAX_TIMEOUT": "1h"}
+    ENVIRONMENT = VERY_PATIENT  # the last request of a burst waits for all others
 
     def burst(self, path, bodies):
         """Sends all requests before it reads a response.  Returns the statuses of the responses."""
