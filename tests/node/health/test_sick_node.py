@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import grpc_client as g
 from support import ram_disk
-from support.cluster import HANG_S, Cluster, ask, main, wait_for
+from support.cluster import HANG_S, STABLE_LEADER, Cluster, ask, main, wait_for
 from support.etcd_channels import WithChannels, under
 from support.members import lead
 from support.watcher import Watch
@@ -37,7 +37,7 @@ class SickNode(WithChannels):
         self.assertIn(WHY, response.json()["error"]["message"])
 
     def test_waiting_clients_are_sent_away(self):
-        cluster = Cluster(3)
+        cluster = Cluster(3, environment=STABLE_LEADER)
         healthy, other, sick = cluster.nodes
         with contextlib.ExitStack() as stack:
             pool = stack.enter_context(ThreadPoolExecutor())
