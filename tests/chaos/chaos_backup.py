@@ -35,8 +35,12 @@ class Backup:
 
     def __enter__(self):
         self.start()
-        # On a slow machine the faults could otherwise keep the first download from ending until the run is over.
-        self.follower.wait_following()
+        try:
+            # On a slow machine the faults could otherwise keep the first download from ending until the run is over.
+            self.follower.wait_following()
+        except BaseException:
+            self.follower.end()  # Python does not call __exit__ if __enter__ fails
+            raise
         return self
 
     def __exit__(self, *_):
