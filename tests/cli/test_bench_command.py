@@ -314,10 +314,11 @@ class Loads(SharedCluster, ResultChecks):
                     return True
             return re.search(pattern, output)
 
+        # The line for second 0 is also shown while the clients connect, when an interrupt leaves no result.
         wait_for(
             "the progress is shown",
             lambda: shown(
-                rb"\r\d+ of 600 s  \d+/s  p50 [\d.]+\S+  p99 [\d.]+\S+  "
+                rb"\r[1-9]\d* of 600 s  \d+/s  p50 [\d.]+\S+  p99 [\d.]+\S+  "
                 rb"failed 0\x1b\[K"
             ),
         )
@@ -325,7 +326,7 @@ class Loads(SharedCluster, ResultChecks):
         wait_for("it says that it ends", lambda: shown(rb"\nstopping; interrupt again to exit immediately"))
         out, _ = process.communicate(timeout=HANG_S)
         os.close(ours)
-        self.assertEqual(process.returncode, 0)
+        self.assertEqual(process.returncode, 0, output)
         self.assertIn("until it was interrupted", out)
 
     def test_an_interrupt_does_not_abort_the_cleanup(self):
