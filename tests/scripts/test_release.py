@@ -5,6 +5,7 @@ The checks take hours, so here they are replaced by a script that notes its call
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -96,6 +97,12 @@ class Release(unittest.TestCase):
         self.commit("src/b.c")
         self.assertEqual(self.release("tsan", says="not passed yet: style chart"), ["tsan"])
         self.assertCountEqual(self.release() + ["tsan"], every_check)
+
+    def test_each_variant_of_the_checks_is_in_a_step(self):
+        usage = subprocess.check_output([TOP / "scripts/check", "--help"], text=True)
+        variants = set(re.findall(r"(?m)^ +--(\w+)", usage[usage.index("  --gcc ") : usage.index("--gcc shares")]))
+        # --all includes the first two, and the parts of --systems are steps of their own.
+        self.assertEqual(variants - set(self.release()), {"gcc", "asan", "systems"})
 
     def test_a_step_keeps_its_passed_tests_only_for_the_same_product(self):
         def attempts(step, **environment):
