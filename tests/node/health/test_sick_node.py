@@ -75,7 +75,8 @@ class SickNode(WithChannels):
                 self.assert_ends(stream, 14, WHY)
             self.assert_ends(locking, 14, WHY)
 
-            at_healthy = self.connect(healthy)  # the node closes a connection that has been idle for two minutes
+            # A node closes a connection that has been idle for two minutes.
+            at_healthy, at_sick = self.connect(healthy), self.connect(sick)
             self.assert_sent_away(sick.request("GET", "/watch?key=a&consistency=stale"))
             self.assert_ends(at_sick.start(g.RANGE, key=b"a"), 14, "this node")
             self.assert_ends(at_sick.start(g.KEEP, ID=leases[1]), 14, WHY)
