@@ -393,7 +393,7 @@ class ContinuousBackup(unittest.TestCase):
         follower.wait_saved(put(leader, "last"))
         self.assertEqual(len(follower.runs()), 2, follower.lines)
 
-    def test_a_gap_is_accepted_at_once_if_every_member_with_data_has_answered(self):
+    def test_a_gap_is_accepted_without_a_full_search_if_every_member_with_data_has_answered(self):
         self.start_with_stopped_backup(2, witness=True)
         self.write_and_drop()
         unannounced = [node.url.replace("127.0.0.1", "localhost") for node in self.cluster.nodes]

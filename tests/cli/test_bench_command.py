@@ -314,7 +314,7 @@ class Loads(SharedCluster, ResultChecks):
                     return True
             return re.search(pattern, output)
 
-        # The line for second 0 is also shown while the clients connect, when an interrupt leaves no result.
+        # Second 0 is also shown while the clients connect.  An interrupt at that point gives no result.
         wait_for(
             "the progress is shown",
             lambda: shown(

@@ -126,8 +126,8 @@ class Recipe:
         return wait_for(what, condition, every=0.1)
 
     def compact(self):
-        """Discards the history on every node, including the last change.  A watch could still resume at that change
-        without another write, or at a follower that has not applied the compaction yet."""
+        """Discards the history on every node.  The extra write keeps a watch from resuming at the last change, and the
+        wait keeps it from resuming at a follower that lags."""
         self.db.compact(self.db.put("compacted", ""))
         self.cluster.wait_applied()
 

@@ -210,7 +210,7 @@ class CopiedValues(Configured):
 
     SIZE = 1_000_000
     RATE = 50_000  # lets all requests of a burst in
-    ENVIRONMENT = VERY_PATIENT  # the last request of a burst waits for all others
+    ENVIRONMENT = VERY_PATIENT  # each revert of a burst reads a large value before it is refused
 
     def burst(self, path, bodies):
         """Sends all requests before it reads a response.  Returns the statuses of the responses."""

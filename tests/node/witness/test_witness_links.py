@@ -142,7 +142,7 @@ class Guide(unittest.TestCase):
         output = cluster.paste(as_app + "holdfast get greeting; holdfast status; holdfast doctor")
         self.assertRegex(output, r"(?s)^hello.*:8001 +witness .*\nok +witness: is running")
         # On a busy machine, the doctor may rightly find a slow disk.
-        self.assertNotRegex(output, r"(?m)^(problem|warning) (?!.*disk is slow)")
+        self.assertNotRegex(output, r"(?m)^(problem |warning (?!.*disk is slow))")
 
 
 if __name__ == "__main__":
