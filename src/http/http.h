@@ -91,7 +91,8 @@ struct http_config {
      * connection is a stranger only during its TLS handshake.
      *
      * The server reads from strangers at the lowest priority, gives them only a small share of the
-     * event loop's time, and closes each one after its first response. */
+     * event loop's time, and closes each one after its first response.  It refuses the requests of
+     * web pages, except for a GET or HEAD without an Origin header. */
     bool members_only;
     /* Set this for connections between nodes, to read and write up to 1 MiB at a time instead of 64
      * KiB. */

@@ -85,6 +85,16 @@ static void on_burst_pause_end(evutil_socket_t fd, short what, void *server)
 
 /* ---- dispatch */
 
+/* A raft port on localhost may run without authentication, and a web page can reach it through a
+ * visitor's browser.  Browsers add Origin to every request except GET and HEAD, even after DNS
+ * rebinding, and nodes never send it.  So a GET on the raft port must have no effect. */
+static void refuse_web_page(const struct http_request *request, struct rejection *rejection)
+{
+    if (http_request_header(request, "Origin") != NULL)
+        rejection_set(rejection, 403, "forbidden",
+                      "this port is for the nodes of the cluster; web pages use --http-addr");
+}
+
 static void on_request(struct evhttp_request *ev, void *arg)
 {
     struct http_server *server = arg;
@@ -105,6 +115,8 @@ static void on_request(struct evhttp_request *ev, void *arg)
     request->ev = ev;
     request->headers.name_sizes = connection->head.name_sizes;
     connection->request = request;
+    if (server->config.members_only)
+        refuse_web_page(request, &rejection);
     if (rejection.status != 0) {
         struct error_response error;
         rejection_build_response(connection, &rejection, &error);

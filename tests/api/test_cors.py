@@ -2,12 +2,14 @@
 """Cross-origin requests and unknown Host headers are refused unless they are allowed."""
 
 import contextlib
+import json
 import unittest
 
-from support.cluster import PATIENT, Cluster, Connection, main, wait_for
+from support.cluster import PATIENT, Cluster, Connection, ask, main, wait_for
 from support.etcd_auth import call, login
 
 APP = "https://app.example.com"
+JOIN = {"id": "00000000deadbeef", "raft_addr": "127.0.0.1:1", "format_version": 9, "cluster_version": 2}
 
 
 class CrossOrigin(unittest.TestCase):
@@ -102,6 +104,39 @@ class CrossOrigin(unittest.TestCase):
                 response = node.request("GET", path, None, {"Host": "etcd.example.org"})
                 self.assertEqual(response.status, 401)
                 self.assertIn(flag, response.json()["error"]["hint"])
+
+
+class RaftPort(unittest.TestCase):
+    """It asks for no token, so on localhost only the refusal of web pages keeps them from joining the cluster."""
+
+    def send(self, node, path, **headers):
+        with contextlib.closing(Connection(node.raft_port)) as connection:
+            return connection.request("POST", path, json.dumps(JOIN), headers)
+
+    def assert_refuses_pages(self, node):
+        for path in "/cluster/members", "/raft/control", "/raft/bulk", "/raft/survivor", "/raft/answer":
+            # After DNS rebinding, the page has the same origin as the port.
+            for origin in "https://evil.example.org", "null", APP, f"http://{node.raft_addr}":
+                self.assertEqual(self.send(node, path, Origin=origin).status, 403, (path, origin))
+
+    def test_a_member_refuses_every_page(self):
+        node = self.enterContext(Cluster(1, f"--allow-origin={APP}", environment=PATIENT)).wait_ready()
+        self.assert_refuses_pages(node)
+        self.assertEqual(len(ask(node, "GET", "/cluster/members").json()["members"]), 1)
+        self.assertEqual(self.send(node, "/cluster/members").status, 200)
+
+    def test_a_node_that_waits_to_join_refuses_every_page(self):
+        cluster = Cluster(1)
+        cluster.extra = [f"--join=127.0.0.1:{cluster.ports.take()}"]
+        node = self.enterContext(cluster).nodes[0]
+
+        def is_waiting():
+            with contextlib.suppress(ConnectionError):
+                return self.send(node, "/").status == 503
+            return False
+
+        wait_for("the node listens", is_waiting)
+        self.assert_refuses_pages(node)
 
 
 if __name__ == "__main__":

@@ -216,6 +216,7 @@ class OneWay(unittest.TestCase):
                 {"Nonce": f"{int(nonce, 16) ^ 1:016x}", "Status": "200"},
             ):
                 self.assertEqual(send("POST", "/raft/answer", b"{}", **headers).status, 503)
+            self.assertEqual(send("GET", "/raft/answer", Nonce=nonce, Status="400").status, 503)
             for status, body in ("abc", b"\xff" * 1000), ("-11", b""), ("503", b'{"error":7}'):
                 self.assertEqual(send("POST", "/raft/answer", body, Nonce=nonce, Status=status).status, 200)
             cluster.nodes.append(member.start("--peers="))

@@ -127,8 +127,9 @@ static bool take_answer(struct question *question, struct http_request *request)
     const char *text = http_request_header(request, NONCE_HEADER);
     const char *status = http_request_header(request, QUESTION_STATUS_HEADER);
     uint64_t nonce;
-    if (text == NULL || !text_read_id(slice_text(text), &nonce) || nonce != question->nonce ||
-        status == NULL || strlen(status) != 3)
+    if (http_request_method(request) != HTTP_POST || text == NULL ||
+        !text_read_id(slice_text(text), &nonce) || nonce != question->nonce || status == NULL ||
+        strlen(status) != 3)
         return false;
     blob_unref(question->response.body);
     question->response =

@@ -56,8 +56,7 @@ bool survivor_notice_prepare(struct process *process, const char *contact, const
     return true;
 }
 
-/* Parses and validates the request.  The JSON content type is required so that a web page cannot
- * forge the request: a browser sends that type to another origin only after a CORS preflight. */
+/* Parses and validates the request. */
 static bool read_notice(struct http_request *request, struct survivor *out)
 {
     const char *type = http_request_header(request, "Content-Type");

@@ -17,7 +17,7 @@ import unittest
 from support import ram_disk
 from support.auth import ROOT, make_token, root_file, set_role
 from support.browser import Browser
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Connection, ask, holdfast, main, wait_for
 from support.commands import Program, backup, restore
 from support.grpc_client import WATCH, Channel, Status
 from support.watcher import Watch
@@ -513,6 +513,16 @@ class OtherOrigin(Page):
         with open(self.audit, encoding="utf-8") as file:
             logs = file.read() + node.log()
         self.assertFalse(token[-20:] in logs or cookie[-20:] in logs)
+
+    def test_a_page_cannot_add_a_member_through_the_raft_port(self):
+        url = f"http://{self.node.raft_addr}/cluster/members"
+        join = {"id": "00000000deadbeef", "raft_addr": "127.0.0.1:1", "format_version": 9, "cluster_version": 2}
+        for policy in "origin", "no-referrer":
+            options = {"method": "POST", "mode": "no-cors", "referrerPolicy": policy, "body": json.dumps(join)}
+            self.assertEqual(browser.run("return fetch(...arguments).then(r => r.type)", url, options), "opaque")
+        self.assertEqual(len(ask(self.node, "GET", "/cluster/members").json()["members"]), 1)
+        with contextlib.closing(Connection(self.node.raft_port)) as connection:
+            self.assertEqual(connection.request("POST", "/cluster/members", json.dumps(join)).status, 200)
 
     def test_the_cache_never_answers_for_the_node(self):
         raw = {"Accept": "application/octet-stream"}
