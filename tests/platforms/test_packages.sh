@@ -144,11 +144,12 @@ systemctl restart holdfast-backup.timer
 timeout 120 sh -c 'until [ -n "$(systemctl show -P ExecMainExitTimestamp holdfast-backup)" ]; do sleep 0.5; done'
 [ "$(systemctl show -P Result holdfast-backup)" = success ]
 (cd /var/lib/holdfast-backup && sha256sum -c holdfast-*.sha256)
+rm -r /run/systemd/system/holdfast-backup.timer.d
+systemctl daemon-reload
 [ "$(systemctl is-enabled holdfast-follow)" = disabled ]
 systemctl enable --now holdfast-follow
 timeout 120 sh -c 'until holdfast doctor --backup=/var/lib/holdfast-follow | grep -q "^ok *newest"; do sleep 0.5; done'
-systemctl disable --now holdfast-follow
-[ "$(systemctl show -P Result holdfast-follow)" = success ]
+follower=$(systemctl show -P MainPID holdfast-follow)
 printf 'id = b\nhttp-addr = localhost:8002\nraft-addr = localhost:9002\n' >/etc/holdfast/b.conf
 echo 'join = localhost:9001' >>/etc/holdfast/b.conf
 timeout 120 systemctl start holdfast@b
@@ -156,6 +157,11 @@ timeout 120 systemctl start holdfast@b
 apt-get -q -y install --reinstall /srv/holdfast.deb </dev/null
 [ "$(systemctl show -P MainPID holdfast)" != "$pid" ]
 [ "$(holdfast get greeting --timeout=60s)" = hello ]
+systemctl is-active holdfast-backup.timer
+systemctl is-active holdfast-follow
+[ "$(systemctl show -P MainPID holdfast-follow)" != "$follower" ]
+systemctl disable --now holdfast-follow
+[ "$(systemctl show -P Result holdfast-follow)" = success ]
 systemctl stop holdfast@b
 # One of two voters cannot serve.  Its start waits, but holds up neither the boot nor the other member.
 if timeout 10 systemctl restart holdfast; then exit 1; fi
@@ -166,6 +172,12 @@ timeout 120 systemctl start holdfast
 systemctl stop holdfast@b
 END
     follow_the_service_guide
+    booted sh -ex >"$folder/systemd.log" 2>&1 <<'END' || fail "$(tail "$folder/systemd.log")"
+printf 'id = c\nhttp-addr = localhost:8003\nraft-addr = localhost:9003\n' >/etc/holdfast/c.conf
+systemctl start holdfast@c holdfast-backup.timer
+apt-get -q -y remove holdfast </dev/null
+if systemctl list-units --state=active,activating 'holdfast*' | grep holdfast; then exit 1; fi
+END
     stop
 }
 
