@@ -41,6 +41,17 @@ install_packages() {
         fail "the packages cannot be installed, see $folder/install.log"
 }
 
+# The machine that has built the packages would hide a missing dependency.
+compile_the_example() {
+    cp "$folder"/libholdfast-dev_*.deb "$root/srv/"
+    cp "$top/examples/holdfast-example.c" "$root/srv/"
+    inside sh -e >"$folder/install.log" 2>&1 <<'END' || fail "the example does not compile, see $folder/install.log"
+apt-get -q -y install --no-install-recommends /srv/libholdfast-dev_*.deb gcc libc6-dev pkgconf </dev/null
+flags=$(pkg-config --cflags --libs libholdfast)
+cc /srv/holdfast-example.c $flags -o /srv/example
+END
+}
+
 # serve USER DIR COMMAND...: runs a node in a network of its own; systemd does not run here.
 serve() {
     local user=$1 dir=$2 tries=100
@@ -225,6 +236,7 @@ grep -qx '# edited' "$root/etc/holdfast/holdfast.conf" || fail "an upgrade repla
 service
 [ "$(client get greeting)" = hello ] || fail "an upgrade lost the data"
 stop
+compile_the_example
 inside apt-get -q -y purge holdfast >"$folder/purge.log" 2>&1 || fail "purge failed, see $folder/purge.log"
 [ ! -e "$root/etc/holdfast" ] || fail "purge left /etc/holdfast"
 [ -d "$root/var/lib/holdfast/node1" ] || fail "purge removed the data, which only the operator may do"
