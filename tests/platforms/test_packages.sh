@@ -23,6 +23,7 @@ build() {
 
 check_packages() {
     lintian --fail-on error,warning "$folder"/*.changes || fail "lintian complains"
+    ! dpkg-deb --contents "$folder"/holdfast-doc_*.deb | grep '\.md\.gz$' || fail "links cannot reach compressed pages"
     local unit
     for unit in "$top"/debian/holdfast.service "$top/debian/holdfast@.service" "$top"/debian/holdfast.*.service; do
         systemd-analyze security --offline=true --threshold=20 "$unit" >"$folder/security.log" ||
