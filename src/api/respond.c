@@ -314,7 +314,8 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_NO_LEASE] =
         "POST /leases creates a new one; GET /leases lists yours; a key with a ttl has "
         "a lease of its own, which takes no other keys",
-    [ERR_KEY_REUSED] = "use a new key for each request; reuse a key only to retry the same request",
+    [ERR_KEY_REUSED] = "repeat the first request byte for byte to get its result; "
+                       "use a new key only for a new write",
     [ERR_IDEMPOTENCY_FULL] =
         "acknowledge responses with Idempotency-Done, or shorten --idempotency-window",
     [ERR_NO_MEMBER] = "GET /cluster/members lists the members",
