@@ -1,7 +1,7 @@
 # The guides are docs/operations/kubernetes.md and the pages that it links to.
 
 image:
-  # No image is published yet.  Build one from ../Containerfile, and push it to your registry.
+  # No image is published yet.  Build deploy/kubernetes/Containerfile of the sources, and push it to your registry.
   repository: localhost/holdfast
   tag: latest # quote a tag that looks like a number
   pullPolicy: IfNotPresent
