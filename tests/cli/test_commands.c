@@ -507,6 +507,18 @@ TEST(a_misspelled_flag_is_named)
     ck_assert_ptr_nonnull(strstr(err, "--timeout needs a value"));
 }
 
+TEST(a_habit_from_another_store_gets_our_equivalent)
+{
+    run("list", "-recurse");
+    ck_assert_ptr_nonnull(strstr(err, "leave it out"));
+    run("get", "k", "-recurse");
+    ck_assert_ptr_nonnull(strstr(err, "use: holdfast list PREFIX"));
+    run("get", "k", "-o", "json");
+    ck_assert_ptr_nonnull(strstr(err, "did you mean --output?"));
+    run("kv", "get", "k");
+    ck_assert_ptr_nonnull(strstr(err, "get KEY"));
+}
+
 TEST(every_command_has_help)
 {
     static const char *const names[] = { "get", "put",    "delete", "list",  "batch",

@@ -93,12 +93,13 @@ bool flags_list_has(const char *names, const char *name)
     return false;
 }
 
-/* If `name` is a flag of etcdctl, or of another of our subcommands, returns the flags to suggest
- * instead, separated by spaces.  Otherwise returns NULL. */
+/* If `name` is a flag of another tool, or of another of our subcommands, returns the flags to
+ * suggest instead, separated by spaces.  Otherwise returns NULL. */
 static const char *our_names_for(const char *name, size_t size)
 {
     static const char *const names[][2] = {
         { "name", "id" },
+        { "o", "output" },
         { "w", "output" },
         { "write-out", "output" },
         { "rev", "at to from-revision" },
@@ -127,7 +128,7 @@ static const char *advice_for(const char *command, const char *name)
          * every subcommand. */
         const char *commands, *names, *advice;
     } rows[] = {
-        { "get", "prefix keys-only limit order sort-by", "use: holdfast list PREFIX" },
+        { "get", "prefix recurse keys-only limit order sort-by", "use: holdfast list PREFIX" },
         { "get", "from-key", "use: holdfast list --start=KEY" },
         { "get", "count-only", "use: holdfast list PREFIX --count" },
         { "get", "print-value-only", "leave it out: only the value is printed" },
@@ -136,6 +137,7 @@ static const char *advice_for(const char *command, const char *name)
         { "status defrag", "cluster", "leave it out: all members are included" },
         { "health", "cluster", "for each member's health, use: holdfast member list" },
         { "compact", "physical", "to shrink the files afterwards, use: holdfast defrag" },
+        { "list", "recurse", "leave it out: all keys with the prefix are listed" },
         { "list", "order", "keys are in ascending order, or descending with --reverse" },
         { "restore", "bump-revision mark-compacted", "leave it out: the revision always jumps" },
         { "restore", "to rev revision timestamp target target-time", "use --at=WHEN" },
