@@ -172,15 +172,18 @@ apt-get -q -y install --reinstall /srv/holdfast.deb </dev/null
 systemctl is-active holdfast-backup.timer
 systemctl is-active holdfast-follow
 [ "$(systemctl show -P MainPID holdfast-follow)" != "$follower" ]
-systemctl disable --now holdfast-follow
-[ "$(systemctl show -P Result holdfast-follow)" = success ]
 systemctl stop holdfast@b
-# One of two voters cannot serve.  Its start waits, but holds up neither the boot nor the other member.
+# One of two voters cannot serve.  Its start waits, but holds up neither the boot, a backup nor the other member.
 if timeout 10 systemctl restart holdfast; then exit 1; fi
 [ "$(systemctl show -P StatusText holdfast)" = "this node knows no leader" ]
 if systemctl show -P After multi-user.target | grep -w holdfast.service; then exit 1; fi
+timeout 120 systemctl restart holdfast-follow
+if systemctl show -P After holdfast-backup | grep -w holdfast.service; then exit 1; fi
 timeout 120 systemctl start holdfast@b
 timeout 120 systemctl start holdfast
+timeout 120 sh -c 'until journalctl "_PID=$(systemctl show -P MainPID holdfast-follow)" | grep -q following; do sleep 0.5; done'
+systemctl disable --now holdfast-follow
+[ "$(systemctl show -P Result holdfast-follow)" = success ]
 systemctl stop holdfast@b
 END
     follow_the_service_guide
