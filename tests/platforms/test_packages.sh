@@ -192,6 +192,9 @@ printf 'id = c\nhttp-addr = localhost:8003\nraft-addr = localhost:9003\n' >/etc/
 systemctl start holdfast@c holdfast-backup.timer
 apt-get -q -y remove holdfast </dev/null
 if systemctl list-units --state=active,activating 'holdfast*' | grep holdfast; then exit 1; fi
+apt-get -q -y install /srv/holdfast.deb </dev/null
+systemctl is-active holdfast-backup.timer
+systemctl is-active holdfast-follow
 END
     stop
 }
