@@ -60,7 +60,7 @@ DEFAULT_TIMEOUTS = {"HOLDFAST_ELECTION_TIMEOUT": "150-300ms", "HOLDFAST_HEARTBEA
 STABLE_LEADER = {"HOLDFAST_ELECTION_TIMEOUT": "2400-4000ms"}
 # For tests that also count on each request to succeed.  Each election among several nodes takes three seconds.
 PATIENT = {"HOLDFAST_ELECTION_TIMEOUT": "3000-4000ms", "HOLDFAST_TIMEOUT": "30s"}
-# For tests with huge requests, or with many that wait for each other.  A request may take as long as a step.
+# For tests with huge requests, or with many that wait for each other.  A request may take up to HANG_S.
 VERY_PATIENT = PATIENT | {"HOLDFAST_TIMEOUT": f"{HANG_S}s", "HOLDFAST_MAX_TIMEOUT": f"{HANG_S}s"}
 # The shortest and the longest pause between two tries of wait_for.
 POLL_MIN_S, POLL_MAX_S = 0.02, 0.2

@@ -1,7 +1,8 @@
 # The guides are docs/operations/kubernetes.md and the pages that it links to.
 
 image:
-  # No image is published yet.  Build deploy/kubernetes/Containerfile of the sources, and push it to your registry.
+  # No image is published yet.  Build one from deploy/kubernetes/Containerfile in the source tree,
+  # and push it to your registry.
   repository: localhost/holdfast
   tag: latest # quote a tag that looks like a number
   pullPolicy: IfNotPresent
@@ -172,6 +173,7 @@ networkPolicy:
   monitoring:
     - namespaceSelector: {} # all pods of all namespaces
 
-# Render a manifest for any namespace, without hooks and without a ConfigMap.  ../holdfast.yaml
-# is made that way.  Such a cluster does not notice the loss of all volumes, and is shrunk by hand.
+# Render a manifest for any namespace, without hooks and without a ConfigMap, such as
+# deploy/kubernetes/holdfast.yaml in the source tree.  Such a cluster does not notice the loss of all
+# volumes, and is shrunk by hand.
 standalone: false

@@ -56,7 +56,6 @@ bool survivor_notice_prepare(struct process *process, const char *contact, const
     return true;
 }
 
-/* Parses and validates the request. */
 static bool read_notice(struct http_request *request, struct survivor *out)
 {
     const char *type = http_request_header(request, "Content-Type");
