@@ -262,21 +262,30 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
+/* Monitoring routes show no stored data.  `route` may be NULL. */
+static bool is_monitoring(const struct route *route)
+{
+    return route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
+                             route->handle == health_get || route->handle == metrics_get);
+}
+
+static bool may_be_linked(const struct call *call)
+{
+    const struct route *route = call->route;
+    return route != NULL && call->rpc == NULL &&
+           (is_monitoring(route) || route->handle == console_get || route->handle == info_routes);
+}
+
 /* Returns true if this request cannot be an attack by a hostile web page, assuming that it has no
  * Origin header.  (The caller checks for that header.)  Such a request can skip the check of the
  * Host header, which guards against DNS rebinding. */
 static bool is_safe_without_origin(const struct call *call)
 {
-    const struct route *route = call->route;
     /* etcd's methods use POST, and browsers add Origin to every POST.  So an etcd call without
      * Origin does not come from a web page. */
     if (call->rpc != NULL)
         return true;
-    /* Monitoring routes show no stored data. */
-    bool is_monitoring =
-        route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
-                          route->handle == health_get || route->handle == metrics_get);
-    if (is_monitoring)
+    if (is_monitoring(call->route))
         return true;
     /* A request that needs a token is safe, because a hostile web page knows no token.  These
      * requests need no token, and so are not safe:
@@ -296,12 +305,13 @@ static bool check_origin(struct call *call, struct problem *problem)
     const struct browser_headers headers = {
         .host = http_request_host(call->http),
         .origin = http_request_header(call->http, "Origin"),
+        .user_agent = http_request_header(call->http, "User-Agent"),
         .fetch_site = http_request_header(call->http, "Sec-Fetch-Site"),
         .fetch_mode = http_request_header(call->http, "Sec-Fetch-Mode"),
         .forwarded_proto = http_request_header(call->http, "X-Forwarded-Proto"),
         .tls = call->is_secure,
         .is_safe_without_origin = is_safe_without_origin(call),
-        .reads = (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD)) != 0,
+        .may_be_linked = may_be_linked(call),
     };
     if (headers.origin != NULL && cross_origin_is_allowed(rules, headers.origin)) {
         call->origin = headers.origin;

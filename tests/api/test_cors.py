@@ -33,12 +33,26 @@ class CrossOrigin(unittest.TestCase):
             {"Origin": "https://evil.example.org"},
             {"Origin": "null"},
             {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Mode": "no-cors"},
+            {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Mode": "navigate"},
             {"Host": "evil.example.org:8001"},
         ):
             for method in "GET", "PUT":
                 response = self.ask(method, **headers)
                 self.assertEqual((response.status, response.code()), (403, "forbidden"), headers)
                 self.assertNotIn("Access-Control-Allow-Origin", response.headers)
+
+    def test_other_sites_may_link_only_to_what_shows_no_data(self):
+        link = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
+        for path in "/", "/ui", "/metrics", "/health", "/version":
+            self.assertEqual(self.node.request("GET", path, None, link).status, 200, path)
+        for path in "/kv/absent", "/watch?wait=1ms", "/snapshot", "/snapshot/entries?stored&after=1":
+            self.assertEqual(self.node.request("GET", path, None, link).status, 403, path)
+            self.assertNotEqual(self.node.request("GET", path, None, link | {"Sec-Fetch-Site": "none"}).status, 403)
+
+    def test_only_browsers_may_not_use_other_addresses_of_localhost(self):
+        for host in "0.0.0.0:8001", "[::]:8001", "[::ffff:7f00:1]:8001":
+            self.assertEqual(self.ask(Host=host, User_Agent="Mozilla/5.0").status, 403, host)
+            self.assertEqual(self.ask(Host=host, User_Agent="curl/8").status, 200, host)
 
     def test_an_allowed_origin_may_read_responses(self):
         response = self.ask(Origin=APP)

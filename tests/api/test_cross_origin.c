@@ -16,15 +16,19 @@ static bool may(struct browser_headers headers)
     struct problem problem = { 0 };
     bool allowed = cross_origin_allows_request(&rules, &headers, &problem);
     ck_assert(allowed == (problem.message[0] == '\0'));
-    ck_assert(allowed ||
-              (problem.err == ERR_FORBIDDEN && strstr(problem.message, "--allow-") != NULL));
+    ck_assert(allowed || problem.err == ERR_FORBIDDEN);
+    /* No flag allows a link, so its refusal points to the console instead. */
+    if (!allowed && headers.fetch_mode != NULL && strcmp(headers.fetch_mode, "navigate") == 0)
+        ck_assert_ptr_nonnull(strstr(problem.hint, "/ui"));
+    else if (!allowed)
+        ck_assert_ptr_nonnull(strstr(problem.message, "--allow-"));
     return allowed;
 }
 
 TEST(clients_without_browser_headers_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "localhost:8001" }));
-    ck_assert(may((struct browser_headers){ .host = "127.0.0.1:8001", .reads = true }));
+    ck_assert(may((struct browser_headers){ .host = "127.0.0.1:8001" }));
     ck_assert(may((struct browser_headers){ .host = "[::1]:8001" }));
     ck_assert(may((struct browser_headers){ .host = "node1" }));
     ck_assert(may((struct browser_headers){ 0 }));
@@ -32,8 +36,8 @@ TEST(clients_without_browser_headers_are_served)
 
 TEST(dns_rebinding_is_refused)
 {
-    ck_assert(!may((struct browser_headers){ .host = "evil.example.org:8001", .reads = true }));
-    ck_assert(!may((struct browser_headers){ .host = "127.0.0.1.evil.org", .reads = true }));
+    ck_assert(!may((struct browser_headers){ .host = "evil.example.org:8001" }));
+    ck_assert(!may((struct browser_headers){ .host = "127.0.0.1.evil.org" }));
     ck_assert(!may((struct browser_headers){ .host = "xlb.example.net" }));
     ck_assert(!may((struct browser_headers){ .host = "cluster.local.evil.org" }));
 }
@@ -76,14 +80,13 @@ TEST(pages_of_other_origins_are_refused)
     ck_assert(!may((struct browser_headers){ .host = "localhost:8001",
                                              .fetch_site = "cross-site",
                                              .fetch_mode = "no-cors",
-                                             .reads = true }));
+                                             .may_be_linked = true }));
     ck_assert(!may((struct browser_headers){ .host = "localhost:8001",
                                              .fetch_site = "same-site",
                                              .fetch_mode = "cors",
-                                             .reads = true }));
-    ck_assert(!may((struct browser_headers){ .host = "localhost:8001",
-                                             .fetch_site = "cross-site",
-                                             .fetch_mode = "navigate" })); /* a form */
+                                             .may_be_linked = true }));
+    ck_assert(!may((struct browser_headers){
+        .host = "localhost:8001", .fetch_site = "cross-site", .fetch_mode = "navigate" }));
 }
 
 TEST(same_origin_allowed_origins_and_links_are_served)
@@ -100,5 +103,5 @@ TEST(same_origin_allowed_origins_and_links_are_served)
     ck_assert(may((struct browser_headers){ .host = "localhost:8001",
                                             .fetch_site = "cross-site",
                                             .fetch_mode = "navigate",
-                                            .reads = true }));
+                                            .may_be_linked = true }));
 }

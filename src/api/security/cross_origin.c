@@ -77,6 +77,18 @@ static bool may_be_dns_rebinding(const struct browser_headers *headers)
     return !tls && (headers->origin != NULL || !headers->is_safe_without_origin);
 }
 
+/* The wildcard addresses and the IPv6 form of an IPv4 address can lead to a node on localhost.  But
+ * a browser does not treat them as local, and so leaves out Sec-Fetch-Site.  Other programs may use
+ * them. */
+static bool is_disguised_localhost(const struct browser_headers *headers)
+{
+    const char *host = headers->host;
+    return host != NULL && headers->user_agent != NULL &&
+           slice_has_prefix(slice_text(headers->user_agent), slice_text("Mozilla/")) &&
+           (list_has("0.0.0.0,[::]", host, host_size(host), false) ||
+            slice_has_prefix(slice_text(host), slice_text("[::ffff:")));
+}
+
 bool cross_origin_is_own(const char *origin, const char *host)
 {
     const char *authority = strstr(origin, "://");
@@ -86,14 +98,6 @@ bool cross_origin_is_own(const char *origin, const char *host)
 bool cross_origin_is_allowed(const struct browser_rules *rules, const char *origin)
 {
     return list_has(rules->origins, origin, strlen(origin), false);
-}
-
-/* Returns true if the user has followed a link to the node.  That is harmless even from another
- * site, because the page with the link cannot see the response. */
-static bool is_navigation(const struct browser_headers *headers)
-{
-    return headers->reads && headers->fetch_mode != NULL &&
-           strcmp(headers->fetch_mode, "navigate") == 0;
 }
 
 bool cross_origin_allows_request(const struct browser_rules *rules,
@@ -107,6 +111,10 @@ bool cross_origin_allows_request(const struct browser_rules *rules,
                            "the name %s in the Host header is not known to this node "
                            "(--allow-host)",
                            problem_quote(slice_text(headers->host)).text);
+    if (is_disguised_localhost(headers))
+        return problem_set(problem, ERR_FORBIDDEN, "use localhost, or the node's own address",
+                           "a browser may not use the address %s",
+                           problem_quote(slice_text(headers->host)).text);
     if (headers->origin != NULL) {
         if (cross_origin_is_own(headers->origin, headers->host) ||
             cross_origin_is_allowed(rules, headers->origin))
@@ -116,9 +124,13 @@ bool cross_origin_allows_request(const struct browser_rules *rules,
                            "pages from %s may not use this node (--allow-origin)",
                            problem_quote(slice_text(headers->origin)).text);
     }
-    if (site == NULL || strcmp(site, "same-origin") == 0 || strcmp(site, "none") == 0 ||
-        is_navigation(headers))
+    if (site == NULL || strcmp(site, "same-origin") == 0 || strcmp(site, "none") == 0)
         return true;
+    if (headers->fetch_mode != NULL && strcmp(headers->fetch_mode, "navigate") == 0)
+        return headers->may_be_linked ||
+               problem_set(problem, ERR_FORBIDDEN,
+                           "paste the address into a new tab, or link to the console at /ui",
+                           "pages from other origins may not link to this path");
     return problem_set(problem, ERR_FORBIDDEN,
                        "start the node with --allow-origin=ORIGIN to allow it",
                        "pages from other origins may not use this node (--allow-origin)");

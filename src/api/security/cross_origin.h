@@ -20,10 +20,13 @@ struct browser_rules {
 
 /* The facts about a request that the checks need.  A header that the request lacks is NULL. */
 struct browser_headers {
-    const char *host, *origin;
+    const char *host, *origin, *user_agent;
     const char *fetch_site, *fetch_mode; /* The headers Sec-Fetch-Site and Sec-Fetch-Mode. */
     const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
-    bool reads;                          /* True if the method is GET or HEAD. */
+    /* True if other sites may link to the route.  A page can follow its own links, also in a hidden
+     * frame, and learns whether and when the response arrives.  So the response must not depend on
+     * the stored data. */
+    bool may_be_linked;
     bool tls;
     /* True if the check against DNS rebinding can be skipped when the request has no Origin header.
      * That is safe in three cases:
@@ -35,8 +38,7 @@ struct browser_headers {
 
 /* Returns false if the request comes from a web page whose origin is not allowed.  Also returns
  * false if the request's Host header is unknown to this node, which may indicate a DNS rebinding
- * attack.  In both cases, sets `problem` to ERR_FORBIDDEN, and its message names the flag that
- * would allow the request.
+ * attack.  In both cases, sets `problem` to ERR_FORBIDDEN, with a hint on what would be allowed.
  *
  * Programs such as curl send neither Origin nor Sec-Fetch-Site, so only their Host header is
  * checked. */

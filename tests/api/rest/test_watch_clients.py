@@ -524,6 +524,17 @@ class OtherOrigin(Page):
         with contextlib.closing(Connection(self.node.raft_port)) as connection:
             self.assertEqual(connection.request("POST", "/cluster/members", json.dumps(join)).status, 200)
 
+    def test_a_page_cannot_tell_whether_a_key_exists(self):
+        node = self.enterContext(Cluster(1)).wait_ready()
+        put(node, "present")
+        embed = """return new Promise(resolve => {
+            const done = event => resolve(event.type), properties = { data: arguments[0], onload: done, onerror: done };
+            document.body.append(Object.assign(document.createElement("object"), properties));
+        })"""
+        for host in "127.0.0.1", "localhost", "[::ffff:127.0.0.1]", "0.0.0.0", "[::ffff:0.0.0.0]":
+            url = f"http://{host}:{node.http_port}/kv/"
+            self.assertEqual(browser.run(embed, url + "present"), browser.run(embed, url + "absent"), host)
+
     def test_the_cache_never_answers_for_the_node(self):
         raw = {"Accept": "application/octet-stream"}
         put(self.node, "a", "hello")
