@@ -55,16 +55,41 @@ static bool read_id(const char *text, uint64_t *id)
            text_read_id(slice_of(text + PREFIX_SIZE, ID_SIZE), id);
 }
 
+static bool is_secret_character(char c)
+{
+    return (isascii(c) && isalnum(c)) || c == '-' || c == '_';
+}
+
 bool credential_is_token(struct slice token, struct credential *out)
 {
     const char *text = token.data;
     if (token.size != TOKEN_TEXT_SIZE || !read_id(text, &out->id))
         return false;
     for (const char *c = text + SECRET_AT; c < text + TOKEN_TEXT_SIZE; c++)
-        if (!(isascii(*c) && isalnum(*c)) && *c != '-' && *c != '_')
+        if (!is_secret_character(*c))
             return false;
     credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), out->digest);
     return true;
+}
+
+/* Returns the offset of the secret if text[0..size) begins like a token or a key, and else 0. */
+static size_t secret_offset(const char *text, size_t size)
+{
+    const struct slice key_prefix = slice_text("hfk1_");
+    if (size >= SECRET_AT && read_id(text, &(uint64_t){ 0 }))
+        return SECRET_AT;
+    return slice_has_prefix(slice_of(text, size), key_prefix) ? key_prefix.size : 0;
+}
+
+void credential_hide_secrets(char *text, size_t size)
+{
+    const char *end = text + size;
+    for (char *at = text; (at = memchr(at, 'h', (size_t)(end - at))) != NULL;) {
+        size_t offset = secret_offset(at, (size_t)(end - at));
+        at += offset > 0 ? offset : 1;
+        while (offset > 0 && at < end && is_secret_character(*at))
+            *at++ = '*';
+    }
 }
 
 uint64_t random_id(void)

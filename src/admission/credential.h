@@ -36,4 +36,8 @@ bool login_token_read(struct slice text, struct credential *out);
 /* Returns true if the login token's signature is valid.  The check takes about 0.1 ms. */
 bool login_token_is_signed(struct slice text);
 
+/* Finds each token, login token and key from `holdfast keygen` in text[0..size), also if its end is
+ * missing, and overwrites its secret with asterisks. */
+void credential_hide_secrets(char *text, size_t size);
+
 #endif

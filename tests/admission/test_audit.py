@@ -286,6 +286,18 @@ class Audit(SharedCluster):
         )
         self.expect(operations=[{"type": "set", "key": "then"}], status=200)
 
+    def test_a_token_that_is_given_as_a_name_loses_its_secret(self):
+        guest = self.tokens["guest"]
+        for token, shown in (guest, guest[:20] + "*" * 43), ("hfk1_" + "A" * 43, "hfk1_" + "*" * 43):
+            self.send(ROOT, "DELETE", f"/auth/tokens/{token}")
+            self.expect(name=shown)
+            self.send(None, "GET", f"/auth/token/{token}/x")
+            self.expect(path=f"/auth/token/{shown}/x")
+            self.send(guest, "GET", f"/kv/{token}")
+            self.expect(key=shown, needs=f'read on key "{shown}"')
+            by_grpc(self.node, "Authenticate", None, {"name": token.encode(), "password": b"x"})
+            self.assertIn(shown, self.expect().values())
+
     def test_long_names_are_truncated(self):
         for token, limit in (None, 128), (ROOT, 8192):
             for size in limit, limit + 1:

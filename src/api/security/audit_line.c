@@ -12,6 +12,7 @@
 #include <api/security/audit_line.h>
 
 #include <admission/admission.h>
+#include <admission/credential.h>
 #include <api/call.h>
 #include <api/http_worker.h>
 #include <api/parameters.h>
@@ -425,6 +426,8 @@ static void compose_line(struct audit_line *line, struct call *call, int status,
         json_bool(out, "cut", true);
     json_u64(out, "status", (uint64_t)status);
     end_line(out);
+    /* A user may give a token by mistake, for example instead of its name to delete it. */
+    credential_hide_secrets(out->data, out->size);
 }
 
 /* Queues an audit log line that lists every operation of the request.  Returns false if the audit
