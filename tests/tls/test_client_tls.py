@@ -173,7 +173,8 @@ class ClientTls(unittest.TestCase):
         self.assertEqual(len(node.tokens), 1)
 
     def test_a_token_never_leaves_the_machine_in_plain_text(self):
-        for endpoint in ("db1", "http://192.0.2.1:8001", "http://127.evil.example:80", "https://db1,http://db2"):
+        names = "http://127.evil.example:80", "http://127.0.0.256:80", "http://127.1.1.1.1:80"
+        for endpoint in "db1", "http://192.0.2.1:8001", "https://db1,http://db2", *names:
             self.assertIn("plain text", self.get(endpoint, "--token-file=app.token", expect=2))
 
     def test_a_leader_advertised_as_http_is_still_contacted_by_https(self):
