@@ -257,4 +257,4 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: holdfast-backups }
-# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: ec62ca74ea2e831e
+# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: f7cac94138295fc7
