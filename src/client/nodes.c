@@ -6,7 +6,8 @@
  * requests may be sent to them. */
 #include <client/nodes.h>
 
-#include <arpa/inet.h>
+#include <client/resolve.h>
+
 #include <stdio.h>
 #include <string.h>
 
@@ -156,21 +157,13 @@ static bool host_is(const char *url, const char *prefix)
     return strncmp(host, prefix, strlen(prefix)) == 0;
 }
 
-static bool host_is_ipv4_address(const char *url)
-{
-    const char *host = strstr(url, "://") + 3;
-    char text[INET_ADDRSTRLEN];
-    int size = snprintf(text, sizeof text, "%.*s", (int)strcspn(host, ":"), host);
-    return size < (int)sizeof text && inet_pton(AF_INET, text, &(struct in_addr){ 0 }) == 1;
-}
-
 /* Returns true if the URL leads to this machine: its host is localhost, a loopback address or a
  * wildcard address.  A name that merely begins like one, such as 127.evil.example or 127.0.0.256,
  * does not count. */
 static bool url_is_loopback(const char *url)
 {
     return host_is(url, "localhost:") || host_is(url, "[::1]") || host_is(url, "0.0.0.0:") ||
-           host_is(url, "[::]") || (host_is(url, "127.") && host_is_ipv4_address(url));
+           host_is(url, "[::]") || (host_is(url, "127.") && !resolve_is_needed(url));
 }
 
 bool url_is_https(const char *url)
