@@ -15,6 +15,7 @@
 #include <base/err.h>
 #include <base/panic.h>
 #include <base/random.h>
+#include <base/secret_file.h>
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -75,7 +76,7 @@ bool credential_is_token(struct slice token, struct credential *out)
 /* Returns the offset of the secret if text[0..size) begins like a token or a key, and else 0. */
 static size_t secret_offset(const char *text, size_t size)
 {
-    const struct slice key_prefix = slice_text("hfk1_");
+    const struct slice key_prefix = slice_text(CLUSTER_KEY_PREFIX);
     if (size >= SECRET_AT && read_id(text, &(uint64_t){ 0 }))
         return SECRET_AT;
     return slice_has_prefix(slice_of(text, size), key_prefix) ? key_prefix.size : 0;

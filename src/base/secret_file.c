@@ -118,7 +118,8 @@ static bool read_secret(const char *path, bool may_protect, size_t max, char *ou
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     /* Our tokens and keys begin with these prefixes.  If the user passed a secret instead of a file
      * name, the message must not repeat it. */
-    if (fd < 0 && (strncmp(path, "hf_", 3) == 0 || strncmp(path, "hfk1_", 5) == 0))
+    if (fd < 0 && (strncmp(path, "hf_", 3) == 0 ||
+                   strncmp(path, CLUSTER_KEY_PREFIX, strlen(CLUSTER_KEY_PREFIX)) == 0))
         return reject(why, "expected a file name, but got a secret; a token can also be set in "
                            "HOLDFAST_TOKEN");
     if (fd < 0 && strstr(path, "-----BEGIN") != NULL)

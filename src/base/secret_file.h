@@ -9,6 +9,9 @@
 #include <stddef.h>
 #include <stdio.h>
 
+/* Each key from `holdfast keygen` begins with this text. */
+#define CLUSTER_KEY_PREFIX "hfk1_"
+
 /* Reads a whole file of at most `max` bytes into `out`, and appends a NUL.  `out` must have space
  * for that extra byte.  Fails if the file is larger, cannot be read, or is accessible to other
  * users.  On failure, returns false and writes a message to `why`. */

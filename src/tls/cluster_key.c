@@ -22,9 +22,6 @@
 enum { KEYS_MAX = 2, SECRET_SIZE = 32, NAME_SIZE = 8, FILE_MAX = 4096 };
 enum { ENCODED_SIZE = 43 }; /* SECRET_SIZE bytes take 43 characters in unpadded base64. */
 
-/* In the key file, each key is a line that begins with this prefix. */
-static const char KEY_PREFIX[] = "hfk1_";
-
 struct cluster_key {
     unsigned char secret[SECRET_SIZE], name[NAME_SIZE];
 };
@@ -67,9 +64,9 @@ static bool read_key(const char *line, size_t size, const char *scope, struct cl
 {
     static const char label[] = "holdfast cluster key";
     unsigned char digest[EVP_MAX_MD_SIZE], text[sizeof label + SECRET_SIZE];
-    size_t decoded, prefix_size = sizeof KEY_PREFIX - 1;
+    size_t decoded, prefix_size = sizeof CLUSTER_KEY_PREFIX - 1;
     unsigned char secret[BASE64_DECODED_MAX(64)];
-    if (size != prefix_size + ENCODED_SIZE || memcmp(line, KEY_PREFIX, prefix_size) != 0 ||
+    if (size != prefix_size + ENCODED_SIZE || memcmp(line, CLUSTER_KEY_PREFIX, prefix_size) != 0 ||
         !base64_decode(BASE64_URL, slice_of(line + prefix_size, size - prefix_size), secret,
                        &decoded) ||
         decoded != SECRET_SIZE)
@@ -111,7 +108,7 @@ static bool read_keys(const char *path, const char *scope, struct cluster_keys *
     return reject(why,
                   "%.300s is not a cluster key file: expected one or two lines that begin with "
                   "%s; make a new one: holdfast keygen FILE",
-                  path, KEY_PREFIX);
+                  path, CLUSTER_KEY_PREFIX);
 }
 
 /* ---- the handshake */

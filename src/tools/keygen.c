@@ -31,12 +31,12 @@ static const struct usage usage = {
     .arguments_max = 1,
 };
 
-/* Writes one line of a key file to `out`: "hfk1_", a random key in base64, and a newline. */
+/* Writes one line of a key file to `out`: the prefix, a random key in base64, and a newline. */
 static void make_key(char out[KEY_LINE_MAX])
 {
     unsigned char key[KEY_BYTES];
     random_bytes(key, sizeof key);
-    size_t size = (size_t)snprintf(out, KEY_LINE_MAX, "hfk1_");
+    size_t size = (size_t)snprintf(out, KEY_LINE_MAX, CLUSTER_KEY_PREFIX);
     size += base64_encode(BASE64_URL, slice_of(key, sizeof key), out + size);
     memcpy(out + size, "\n", 2);
 }
@@ -61,7 +61,7 @@ static int add_to(const char *path, const char *key)
     if (!secret_file_read(path, KEY_FILE_MAX, old, &size, &why))
         return usage_error("%s", why.text);
     size_t first = strcspn(old, "\r\n");
-    if (strncmp(old, "hfk1_", 5) != 0)
+    if (!slice_has_prefix(slice_text(old), slice_text(CLUSTER_KEY_PREFIX)))
         return usage_error("%s holds no cluster key; create one with: holdfast keygen NEWFILE",
                            path);
     int length = snprintf(both, sizeof both, "%s%.*s\n", key, (int)first, old);
