@@ -298,6 +298,12 @@ class Audit(SharedCluster):
             by_grpc(self.node, "Authenticate", None, {"name": token.encode(), "password": b"x"})
             self.assertIn(shown, self.expect().values())
 
+    def test_a_login_token_loses_its_secret_also_where_it_is_truncated(self):
+        start, secret = "hf_00000000000000a1_", "A-_" * 46 + "A"
+        for token, shown in (ROOT, len(secret)), (None, 128 - len(start)):
+            by_grpc(self.node, "Put", token, {"key": (start + secret).encode()})
+            self.expect(key=start + "*" * shown)
+
     def test_long_names_are_truncated(self):
         for token, limit in (None, 128), (ROOT, 8192):
             for size in limit, limit + 1:
