@@ -7,9 +7,9 @@ import unittest
 
 from support.cluster import PATIENT, Cluster, Connection, ask, main, wait_for
 from support.etcd_auth import call, login
+from support.peer_protocol import JOIN
 
 APP = "https://app.example.com"
-JOIN = {"id": "00000000deadbeef", "raft_addr": "127.0.0.1:1", "format_version": 9, "cluster_version": 2}
 
 
 class CrossOrigin(unittest.TestCase):

@@ -9,6 +9,13 @@ import struct
 ENVELOPE, FRAME_HEADER = 64, 24
 FORMAT_VERSION, CLUSTER_VERSION = 9, 2
 BODY_MAX = 12 * 1024 * 1024
+# The body of POST /cluster/members on the raft port, for a node that does not exist.
+JOIN = {
+    "id": "00000000deadbeef",
+    "raft_addr": "127.0.0.1:1",
+    "format_version": FORMAT_VERSION,
+    "cluster_version": CLUSTER_VERSION,
+}
 
 xxhash = ctypes.CDLL(ctypes.util.find_library("xxhash") or "libxxhash.so.0")
 xxhash.XXH3_64bits_withSeed.restype = ctypes.c_uint64

@@ -20,6 +20,7 @@ from support.browser import Browser
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Connection, ask, holdfast, main, wait_for
 from support.commands import Program, backup, restore
 from support.grpc_client import WATCH, Channel, Status
+from support.peer_protocol import JOIN
 from support.watcher import Watch
 
 WATCHING_CLIENT = os.path.join(os.environ.get("top_builddir", "."), "tests/api/rest/watching-client")
@@ -516,13 +517,12 @@ class OtherOrigin(Page):
 
     def test_a_page_cannot_add_a_member_through_the_raft_port(self):
         url = f"http://{self.node.raft_addr}/cluster/members"
-        join = {"id": "00000000deadbeef", "raft_addr": "127.0.0.1:1", "format_version": 9, "cluster_version": 2}
         for policy in "origin", "no-referrer":
-            options = {"method": "POST", "mode": "no-cors", "referrerPolicy": policy, "body": json.dumps(join)}
+            options = {"method": "POST", "mode": "no-cors", "referrerPolicy": policy, "body": json.dumps(JOIN)}
             self.assertEqual(browser.run("return fetch(...arguments).then(r => r.type)", url, options), "opaque")
         self.assertEqual(len(ask(self.node, "GET", "/cluster/members").json()["members"]), 1)
         with contextlib.closing(Connection(self.node.raft_port)) as connection:
-            self.assertEqual(connection.request("POST", "/cluster/members", json.dumps(join)).status, 200)
+            self.assertEqual(connection.request("POST", "/cluster/members", json.dumps(JOIN)).status, 200)
 
     def test_a_page_cannot_tell_whether_a_key_exists(self):
         node = self.enterContext(Cluster(1)).wait_ready()
