@@ -4,7 +4,6 @@
  * that token or without: it sees no value of another key, and changes no other key, no role and no
  * token. */
 #include "tests/fuzz/fuzz.h"
-#include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"
 
 #include <base/config/values.h>
@@ -14,8 +13,6 @@
 #include <wire/command/command_auth.h>
 
 #include <stdio.h>
-#include <sys/socket.h>
-#include <unistd.h>
 #include <xxhash.h>
 
 /* Inputs in the corpus use it. */
@@ -90,15 +87,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     make_identity(admission);
     make_key("hidden", hidden);
     make_key("app/a", "1");
-    int fd = pipe_connect();
-    rest_answers_size = 0;
-    if (size > 0)
-        FUZZ_MUST(write(fd, data, size) == (ssize_t)size);
-    rest_server_settle(fd);
-    (void)shutdown(fd, SHUT_WR);
-    (void)rest_server_settle(fd); /* a watch stays open until the next scan */
-    close(fd);
-    rest_server_turn();
+    rest_server_serve(data, size);
     FUZZ_MUST(memmem(rest_responses, rest_answers_size, hidden, sizeof hidden - 1) == NULL);
     size_t encoded = base64_encode(BASE64_STANDARD, slice_text(hidden), base64);
     FUZZ_MUST(memmem(rest_responses, rest_answers_size, base64, encoded) == NULL);

@@ -204,8 +204,7 @@ def record_gateway(node, name, calls):
             body = "\n".join(json.dumps(as_json(method.request, message)) for message in messages)
             run(["curl", "-d", body, f"http://127.0.0.1:{port}/v3/{path}"])
     requests = b"".join(sent)
-    if name != "watch":  # the target rest expects every request to end
-        save("rest", "gateway-" + name, requests)
+    save("rest", "gateway-" + name, requests)
     save(
         "auth",
         "gateway-" + name,

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 enum { ANSWERS_MAX = 4 * 1024 * 1024, TURNS_MAX = 20000, QUIET_TURNS = 4, ELECTION_TURNS = 1000 };
+enum { WAITING_TURNS = 200, TURNS_PER_TICK = 16, PERIODIC_TIMERS_MAX = 8 };
 
 static struct event_base *base;
 struct node *rest_node;
@@ -108,19 +109,86 @@ void rest_server_stop(void)
 
 /* ---- the client */
 
-/* False: the server has ended the connection. */
-bool rest_server_settle(int fd)
+/* Returns false if the server has ended the connection. */
+static bool turn_and_read(int fd)
 {
-    bool open = true;
+    rest_server_turn();
+    return pipe_read(fd, rest_responses, &rest_answers_size, ANSWERS_MAX);
+}
+
+static void await_responses(int fd)
+{
     for (int quiet = 0, turns = 0; quiet < QUIET_TURNS; quiet++) {
         size_t before = rest_answers_size;
         rest_server_limit_turns(turns++, TURNS_MAX);
-        rest_server_turn();
-        open = pipe_read(fd, rest_responses, &rest_answers_size, ANSWERS_MAX) && open;
+        turn_and_read(fd);
         if (rest_answers_size != before || !api_idle(rest_api))
             quiet = -1;
     }
-    return open;
+}
+
+/* These requests may wait for longer than the server's timeout. */
+static bool may_wait(const uint8_t *data, size_t size)
+{
+    static const char *const words[] = { "/v3/lock/lock", "/v3/election/campaign", "wait=" };
+    for (size_t i = 0; size > 0 && i < sizeof words / sizeof words[0]; i++)
+        if (memmem(data, size, words[i], strlen(words[i])) != NULL)
+            return true;
+    return false;
+}
+
+struct timers {
+    struct event *events[PERIODIC_TIMERS_MAX];
+    size_t n;
+};
+
+static int collect_periodic_timer(const struct event_base *unused, const struct event *event,
+                                  void *arg)
+{
+    struct timers *timers = arg;
+    (void)unused;
+    if (event_get_events(event) == EV_PERSIST) {
+        FUZZ_MUST(timers->n < PERIODIC_TIMERS_MAX);
+        timers->events[timers->n++] = (struct event *)event;
+    }
+    return 0;
+}
+
+/* libevent's timers use real time, for which a fuzzer cannot wait. */
+static void fire_periodic_timers(void)
+{
+    struct timers timers = { 0 };
+    event_base_foreach_event(base, collect_periodic_timer, &timers);
+    for (size_t i = 0; i < timers.n; i++)
+        event_active(timers.events[i], EV_TIMEOUT, 0);
+}
+
+static void hang_up(int fd)
+{
+    (void)shutdown(fd, SHUT_WR);
+    for (int turns = 1; turn_and_read(fd) || !api_idle(rest_api); turns++) {
+        rest_server_limit_turns(turns, TURNS_MAX);
+        /* A stream or a request that waits notices the hang-up only at a periodic check. */
+        if (turns % TURNS_PER_TICK == 0)
+            fire_periodic_timers();
+    }
+}
+
+void rest_server_serve(const uint8_t *data, size_t size)
+{
+    int fd = pipe_connect();
+    rest_answers_size = 0;
+    if (size > 0)
+        FUZZ_MUST(write(fd, data, size) == (ssize_t)size);
+    if (may_wait(data, size)) {
+        for (int i = 0; i < WAITING_TURNS; i++)
+            turn_and_read(fd);
+    } else {
+        await_responses(fd);
+    }
+    hang_up(fd);
+    await_responses(fd);
+    close(fd);
 }
 
 static void check_header_lines(const char *head)

@@ -16,8 +16,9 @@ void rest_server_turn(void);
 /* Fails a loop that does not end.  After `max` turns it grants some real time, because passwords
  * are hashed on a thread. */
 void rest_server_limit_turns(int turns, int max);
-/* Turns until everything is answered.  False: the server has ended the connection. */
-bool rest_server_settle(int fd);
+/* A client connects, sends the bytes, reads the responses and hangs up.  Fails unless the server
+ * then ends the connection, and no request waits any more. */
+void rest_server_serve(const uint8_t *data, size_t size);
 /* Every response is HTTP with one-line headers; JSON is JSON to the letter, errors have their
  * members. */
 void rest_server_check_responses(void);
