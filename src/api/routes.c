@@ -302,7 +302,10 @@ static bool is_safe_without_origin(const struct call *call)
 static bool check_origin(struct call *call, struct problem *problem)
 {
     const struct browser_rules *rules = &call->worker->api->browsers;
+    char peer[HTTP_PEER_MAX];
+    http_request_peer(call->http, peer);
     const struct browser_headers headers = {
+        .peer = peer,
         .host = http_request_host(call->http),
         .origin = http_request_header(call->http, "Origin"),
         .user_agent = http_request_header(call->http, "User-Agent"),

@@ -49,10 +49,14 @@ class CrossOrigin(unittest.TestCase):
             self.assertEqual(self.node.request("GET", path, None, link).status, 403, path)
             self.assertNotEqual(self.node.request("GET", path, None, link | {"Sec-Fetch-Site": "none"}).status, 403)
 
-    def test_only_browsers_may_not_use_other_addresses_of_localhost(self):
-        for host in "0.0.0.0:8001", "[::]:8001", "[::ffff:7f00:1]:8001":
+    def test_a_browser_may_not_use_a_disguise_for_localhost(self):
+        for host in "0.0.0.0:8001", "[::]:8001", "[::ffff:7f00:1]:8001", "ip6-localhost", "laptop:8001", "a.internal":
             self.assertEqual(self.ask(Host=host, User_Agent="Mozilla/5.0").status, 403, host)
             self.assertEqual(self.ask(Host=host, User_Agent="curl/8").status, 200, host)
+            # A proxy has received this request by TLS.
+            self.assertEqual(self.ask(Host=host, User_Agent="Mozilla/5.0", Sec_Fetch_Site="none").status, 200, host)
+        for host in "localhost:8001", "a.localhost", "127.0.0.2", "[::1]:8001", "db.example.net":
+            self.assertEqual(self.ask(Host=host, User_Agent="Mozilla/5.0").status, 200, host)
 
     def test_an_allowed_origin_may_read_responses(self):
         response = self.ask(Origin=APP)

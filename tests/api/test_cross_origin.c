@@ -14,6 +14,8 @@ static const struct browser_rules rules = { .own_addr = "db.example.com:8001",
 static bool may(struct browser_headers headers)
 {
     struct problem problem = { 0 };
+    if (headers.peer == NULL)
+        headers.peer = "192.0.2.1";
     bool allowed = cross_origin_allows_request(&rules, &headers, &problem);
     ck_assert(allowed == (problem.message[0] == '\0'));
     ck_assert(allowed || problem.err == ERR_FORBIDDEN);
@@ -60,6 +62,21 @@ TEST(the_host_is_checked_only_where_rebinding_is_possible)
     ck_assert(may((struct browser_headers){ .host = "ip-10-0-0-1.ec2.internal" }));
     ck_assert(!may((struct browser_headers){ .host = "etcd.svc.evil.org" }));
     ck_assert(!may((struct browser_headers){ .host = "evil.org." }));
+}
+
+static bool browser_may_use(const char *host, const char *peer)
+{
+    return may((struct browser_headers){ .host = host, .peer = peer, .user_agent = "Mozilla/5.0" });
+}
+
+TEST(only_a_browser_on_this_machine_must_use_localhost)
+{
+    ck_assert(!browser_may_use("node1:8001", "127.0.0.1"));
+    ck_assert(!browser_may_use("node1:8001", "::1"));
+    ck_assert(browser_may_use("node1:8001", "192.0.2.1"));
+    ck_assert(browser_may_use("node1:8001", "2001:db8::1"));
+    ck_assert(browser_may_use("localhost:8001", "::1"));
+    ck_assert(browser_may_use("db.example.com:8001", "127.0.0.1"));
 }
 
 TEST(allowed_host_names_are_served)

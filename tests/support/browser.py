@@ -44,6 +44,7 @@ class Browser:
                 "--disable-dev-shm-usage",
                 "--force-prefers-reduced-motion",
                 "--disable-features=BackForwardCache",
+                "--host-resolver-rules=MAP localhost4 127.0.0.1",  # as in Fedora's /etc/hosts
                 f"--window-size={width},{height}",
                 *(["--force-dark-mode"] if dark else []),
             ]

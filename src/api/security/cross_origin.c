@@ -55,19 +55,58 @@ static bool is_local_name(const char *host, size_t size)
            list_has(".svc,.cluster.local,.internal,.localhost,.home.arpa", host, size, true);
 }
 
-static bool host_is_known(const struct browser_rules *rules, const char *host)
+static bool is_named_by_operator(const struct browser_rules *rules, const char *host, size_t size)
 {
+    bool is_this_node =
+        size == host_size(rules->own_addr) && strncasecmp(host, rules->own_addr, size) == 0;
+    return is_this_node || list_has(rules->hosts, host, size, true);
+}
+
+static bool has_prefix(const char *text, const char *prefix)
+{
+    return text != NULL && slice_has_prefix(slice_text(text), slice_text(prefix));
+}
+
+/* Over plain HTTP, a browser sends Sec-Fetch-Site only to hosts that it knows to be its own
+ * machine.  But other hosts lead there too, such as 0.0.0.0, or ip6-localhost from /etc/hosts.
+ * With such a host, a GET does not reveal which page has sent it. */
+static bool is_disguised_localhost(const struct browser_headers *headers, size_t size)
+{
+    bool is_from_this_machine =
+        has_prefix(headers->peer, "127.") || strcmp(headers->peer, "::1") == 0;
+    return is_from_this_machine && has_prefix(headers->user_agent, "Mozilla/") &&
+           headers->origin == NULL && headers->fetch_site == NULL &&
+           !has_prefix(headers->host, "127.") &&
+           !list_has("localhost,.localhost,[::1]", headers->host, size, true);
+}
+
+static bool check_host(const struct browser_rules *rules, const struct browser_headers *headers,
+                       struct problem *problem)
+{
+    const char *host = headers->host;
     size_t size = host_size(host);
     /* "example.com." with a trailing dot is the same host as "example.com". */
     if (size > 1 && host[size - 1] == '.')
         size--;
-    bool is_this_node =
-        size == host_size(rules->own_addr) && strncasecmp(host, rules->own_addr, size) == 0;
-    return is_this_node || is_local_name(host, size) || list_has(rules->hosts, host, size, true);
+    if (is_named_by_operator(rules, host, size))
+        return true;
+    if (!is_local_name(host, size))
+        return problem_set(problem, ERR_FORBIDDEN,
+                           "use the node's own address, or start it with --allow-host=NAME",
+                           "the name %s in the Host header is not known to this node "
+                           "(--allow-host)",
+                           problem_quote(slice_text(host)).text);
+    if (is_disguised_localhost(headers, size))
+        return problem_set(problem, ERR_FORBIDDEN,
+                           "use localhost, or start the node with --allow-host=NAME",
+                           "a browser or proxy on the node's machine may not use the host %s "
+                           "(--allow-host)",
+                           problem_quote(slice_of(host, size)).text);
+    return true;
 }
 
-/* Returns true if the request could be a DNS rebinding attack, so that its Host must be checked. */
-static bool may_be_dns_rebinding(const struct browser_headers *headers)
+/* Returns true if a hostile page could gain anything by its choice of the host. */
+static bool must_check_host(const struct browser_headers *headers)
 {
     /* TLS prevents DNS rebinding, but only if the browser itself uses TLS.  A proxy may accept
      * plain HTTP from the browser and still use TLS to reach this node.  So also check which
@@ -75,18 +114,6 @@ static bool may_be_dns_rebinding(const struct browser_headers *headers)
     const char *proto = headers->forwarded_proto;
     bool tls = headers->tls && (proto == NULL || strcasecmp(proto, "https") == 0);
     return !tls && (headers->origin != NULL || !headers->is_safe_without_origin);
-}
-
-/* The wildcard addresses and the IPv6 form of an IPv4 address can lead to a node on localhost.  But
- * a browser does not treat them as local, and so leaves out Sec-Fetch-Site.  Other programs may use
- * them. */
-static bool is_disguised_localhost(const struct browser_headers *headers)
-{
-    const char *host = headers->host;
-    return host != NULL && headers->user_agent != NULL &&
-           slice_has_prefix(slice_text(headers->user_agent), slice_text("Mozilla/")) &&
-           (list_has("0.0.0.0,[::]", host, host_size(host), false) ||
-            slice_has_prefix(slice_text(host), slice_text("[::ffff:")));
 }
 
 bool cross_origin_is_own(const char *origin, const char *host)
@@ -104,17 +131,8 @@ bool cross_origin_allows_request(const struct browser_rules *rules,
                                  const struct browser_headers *headers, struct problem *problem)
 {
     const char *site = headers->fetch_site;
-    if (headers->host != NULL && may_be_dns_rebinding(headers) &&
-        !host_is_known(rules, headers->host))
-        return problem_set(problem, ERR_FORBIDDEN,
-                           "use the node's own address, or start it with --allow-host=NAME",
-                           "the name %s in the Host header is not known to this node "
-                           "(--allow-host)",
-                           problem_quote(slice_text(headers->host)).text);
-    if (is_disguised_localhost(headers))
-        return problem_set(problem, ERR_FORBIDDEN, "use localhost, or the node's own address",
-                           "a browser may not use the address %s",
-                           problem_quote(slice_text(headers->host)).text);
+    if (headers->host != NULL && must_check_host(headers) && !check_host(rules, headers, problem))
+        return false;
     if (headers->origin != NULL) {
         if (cross_origin_is_own(headers->origin, headers->host) ||
             cross_origin_is_allowed(rules, headers->origin))

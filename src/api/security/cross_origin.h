@@ -20,6 +20,7 @@ struct browser_rules {
 
 /* The facts about a request that the checks need.  A header that the request lacks is NULL. */
 struct browser_headers {
+    const char *peer; /* The client's IP address. */
     const char *host, *origin, *user_agent;
     const char *fetch_site, *fetch_mode; /* The headers Sec-Fetch-Site and Sec-Fetch-Mode. */
     const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
@@ -28,7 +29,7 @@ struct browser_headers {
      * the stored data. */
     bool may_be_linked;
     bool tls;
-    /* True if the check against DNS rebinding can be skipped when the request has no Origin header.
+    /* True if the check of the Host header can be skipped when the request has no Origin header.
      * That is safe in three cases:
      *   - The request calls etcd's API.  That API uses POST, and browsers add Origin to every POST.
      *   - The route reveals no secrets.
@@ -37,8 +38,9 @@ struct browser_headers {
 };
 
 /* Returns false if the request comes from a web page whose origin is not allowed.  Also returns
- * false if the request's Host header is unknown to this node, which may indicate a DNS rebinding
- * attack.  In both cases, sets `problem` to ERR_FORBIDDEN, with a hint on what would be allowed.
+ * false if the request's Host header is unknown to this node, or if a browser on this machine has
+ * used a host that hides the page's origin.  In all cases, sets `problem` to ERR_FORBIDDEN, with a
+ * hint on what would be allowed.
  *
  * Programs such as curl send neither Origin nor Sec-Fetch-Site, so only their Host header is
  * checked. */

@@ -531,9 +531,10 @@ class OtherOrigin(Page):
             const done = event => resolve(event.type), properties = { data: arguments[0], onload: done, onerror: done };
             document.body.append(Object.assign(document.createElement("object"), properties));
         })"""
-        for host in "127.0.0.1", "localhost", "[::ffff:127.0.0.1]", "0.0.0.0", "[::ffff:0.0.0.0]":
-            url = f"http://{host}:{node.http_port}/kv/"
-            self.assertEqual(browser.run(embed, url + "present"), browser.run(embed, url + "absent"), host)
+        for host in "127.0.0.1", "localhost", "[::ffff:127.0.0.1]", "0.0.0.0", "[::ffff:0.0.0.0]", "localhost4":
+            url = f"http://{host}:{node.http_port}"
+            self.assertEqual(browser.run(embed, url + "/version"), "load", host)
+            self.assertEqual(browser.run(embed, url + "/kv/present"), browser.run(embed, url + "/kv/absent"), host)
 
     def test_the_cache_never_answers_for_the_node(self):
         raw = {"Accept": "application/octet-stream"}
