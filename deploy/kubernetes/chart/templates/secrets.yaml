@@ -44,7 +44,7 @@ data:
 {{- $token := lookup "v1" "Secret" $namespace $tokenName }}
 {{- $isRetired := and (dig "metadata" "annotations" "helm.sh/hook" "" $token) (ne $tokenName (include "holdfast.authSecret" .)) }}
 {{- if or $isRetired (and $makesToken (not $token)) }}
-  {{- include "holdfast.secret" (dict "root" . "suffix" "-root-token" "data" (dict "root.token" (randAlphaNum 43))) }}
+  {{- include "holdfast.secret" (dict "root" . "suffix" "-root-token" "data" (dict "root.token" (randAlphaNum 43 | printf "hfk1_%s"))) }}
 {{- end }}
 
 {{- if $makesCertificate }}
