@@ -87,9 +87,12 @@ void credential_hide_secrets(char *text, size_t size)
     const char *end = text + size;
     for (char *at = text; (at = memchr(at, 'h', (size_t)(end - at))) != NULL;) {
         size_t offset = secret_offset(at, (size_t)(end - at));
-        at += offset > 0 ? offset : 1;
-        while (offset > 0 && at < end && is_secret_character(*at))
-            *at++ = '*';
+        if (offset == 0) {
+            at++;
+            continue;
+        }
+        for (at += offset; at < end && is_secret_character(*at); at++)
+            *at = '*';
     }
 }
 
