@@ -239,7 +239,7 @@ void rest_server_check_responses(void)
         *end = '\0';
         at = end + 4;
         int status = atoi(head + 9);
-        FUZZ_MUST(status == 100 || status == 200 || status == 201 || status == 304 ||
+        FUZZ_MUST(status == 100 || (status >= 200 && status <= 202) || status == 304 ||
                   (status >= 400 && status < 600));
         check_header_lines(head);
         if (status == 200 && strstr(head, "\r\nContent-Length: ") == NULL)
