@@ -66,7 +66,7 @@ def found_cluster(run, rng, survivor):
     """Takes all nodes down, and makes `survivor` a cluster of its own."""
     cluster, backup = run.cluster, os.path.join(run.cluster.directory, "last.backup")
     wait_for("a backup is made", lambda: save_backup(cluster, survivor, backup))
-    # The survivor goes first.  Otherwise it might commit with the witness, and the old cluster could not do without it.
+    # The survivor goes first.  Otherwise it might commit with the witness, and the old cluster would need its log.
     cluster.take_down([survivor, *cluster.nodes, *cluster.leaving])
     survivor.line = [
         flag
