@@ -284,7 +284,8 @@ class ContinuousBackup(unittest.TestCase):
         resource.prlimit(follower.pid, resource.RLIMIT_FSIZE, (follower.head().size + 50,) * 2)
         put(node, "b")
         self.assertEqual(follower.wait_end(), 1)
-        self.assertIn("cannot write to", follower.lines[-1])
+        # In a build for coverage, the limit also keeps gcov from writing its counters.
+        self.assertIn("cannot write to", [line for line in follower.lines if ".gcda:" not in line][-1])
         follower = self.follow()
         put(node, "c")
         follower.stop()
