@@ -311,6 +311,7 @@ static bool check_origin(struct call *call, struct problem *problem)
         .user_agent = http_request_header(call->http, "User-Agent"),
         .fetch_site = http_request_header(call->http, "Sec-Fetch-Site"),
         .fetch_mode = http_request_header(call->http, "Sec-Fetch-Mode"),
+        .purpose = http_request_header(call->http, "Sec-Purpose"),
         .forwarded_proto = http_request_header(call->http, "X-Forwarded-Proto"),
         .tls = call->is_secure,
         .is_safe_without_origin = is_safe_without_origin(call),

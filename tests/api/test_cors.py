@@ -43,11 +43,14 @@ class CrossOrigin(unittest.TestCase):
 
     def test_other_sites_may_link_only_to_what_shows_no_data(self):
         link = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
+        typed = link | {"Sec-Fetch-Site": "none"}
+        prefetch = typed | {"Sec-Purpose": "prefetch"}
         for path in "/", "/ui", "/metrics", "/health", "/version":
             self.assertEqual(self.node.request("GET", path, None, link).status, 200, path)
         for path in "/kv/absent", "/watch?wait=1ms", "/snapshot", "/snapshot/entries?stored&after=1":
             self.assertEqual(self.node.request("GET", path, None, link).status, 403, path)
-            self.assertNotEqual(self.node.request("GET", path, None, link | {"Sec-Fetch-Site": "none"}).status, 403)
+            self.assertNotEqual(self.node.request("GET", path, None, typed).status, 403, path)
+            self.assertEqual(self.node.request("GET", path, None, prefetch).status, 403, path)
 
     def test_a_browser_may_not_use_a_disguise_for_localhost(self):
         for host in "0.0.0.0:8001", "[::]:8001", "[::ffff:7f00:1]:8001", "ip6-localhost", "laptop:8001", "a.internal":

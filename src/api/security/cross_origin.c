@@ -116,6 +116,13 @@ static bool must_check_host(const struct browser_headers *headers)
     return !tls && (headers->origin != NULL || !headers->is_safe_without_origin);
 }
 
+/* "Sec-Fetch-Site: none" marks an address that the user has entered.  But Chromium also sends it
+ * when a page's speculation rules ask for a prefetch, which only Sec-Purpose reveals. */
+static bool is_typed_by_user(const struct browser_headers *headers)
+{
+    return strcmp(headers->fetch_site, "none") == 0 && headers->purpose == NULL;
+}
+
 bool cross_origin_is_own(const char *origin, const char *host)
 {
     const char *authority = strstr(origin, "://");
@@ -142,7 +149,7 @@ bool cross_origin_allows_request(const struct browser_rules *rules,
                            "pages from %s may not use this node (--allow-origin)",
                            problem_quote(slice_text(headers->origin)).text);
     }
-    if (site == NULL || strcmp(site, "same-origin") == 0 || strcmp(site, "none") == 0)
+    if (site == NULL || strcmp(site, "same-origin") == 0 || is_typed_by_user(headers))
         return true;
     if (headers->fetch_mode != NULL && strcmp(headers->fetch_mode, "navigate") == 0)
         return headers->may_be_linked ||

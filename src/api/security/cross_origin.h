@@ -23,6 +23,7 @@ struct browser_headers {
     const char *peer; /* The client's IP address. */
     const char *host, *origin, *user_agent;
     const char *fetch_site, *fetch_mode; /* The headers Sec-Fetch-Site and Sec-Fetch-Mode. */
+    const char *purpose;                 /* Sec-Purpose, which marks a prefetch. */
     const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
     /* True if other sites may link to the route.  A page can follow its own links, also in a hidden
      * frame, and learns whether and when the response arrives.  So the response must not depend on
