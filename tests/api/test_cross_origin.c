@@ -77,6 +77,23 @@ TEST(only_a_browser_on_this_machine_must_use_localhost)
     ck_assert(browser_may_use("node1:8001", "2001:db8::1"));
     ck_assert(browser_may_use("localhost:8001", "::1"));
     ck_assert(browser_may_use("db.example.com:8001", "127.0.0.1"));
+    ck_assert(browser_may_use("127.0.0.2:8001", "127.0.0.1"));
+    ck_assert(!browser_may_use("127.x.internal:8001", "127.0.0.1"));
+}
+
+static bool page_may_post(const char *origin, const char *host, const char *peer)
+{
+    return may((struct browser_headers){ .origin = origin, .host = host, .peer = peer });
+}
+
+TEST(a_rebound_local_name_does_not_reach_localhost)
+{
+    ck_assert(!page_may_post("http://evil:8001", "evil:8001", "127.0.0.1"));
+    ck_assert(!page_may_post("http://evil.internal", "evil.internal", "::1"));
+    ck_assert(page_may_post("http://localhost:8001", "localhost:8001", "127.0.0.1"));
+    ck_assert(page_may_post("http://lb.example.net", "lb.example.net", "127.0.0.1"));
+    ck_assert(page_may_post("https://app.example.com", "node1:8001", "127.0.0.1"));
+    ck_assert(page_may_post("http://node1:8001", "node1:8001", "192.0.2.1"));
 }
 
 TEST(allowed_host_names_are_served)

@@ -45,11 +45,16 @@ static size_t host_size(const char *host)
     return bracket != NULL ? (size_t)(bracket - host) + 1 : strlen(host);
 }
 
+static bool is_ipv4_address(const char *host, size_t size)
+{
+    return strspn(host, "0123456789.") >= size;
+}
+
 /* Returns true if an attacker cannot control this host name through public DNS.  That holds for an
  * IP address, for a name without a dot, and for the private domains listed here. */
 static bool is_local_name(const char *host, size_t size)
 {
-    bool is_ip_address = *host == '[' || strspn(host, "0123456789.") >= size;
+    bool is_ip_address = *host == '[' || is_ipv4_address(host, size);
     bool has_dot = memchr(host, '.', size) != NULL;
     return is_ip_address || !has_dot ||
            list_has(".svc,.cluster.local,.internal,.localhost,.home.arpa", host, size, true);
@@ -67,17 +72,25 @@ static bool has_prefix(const char *text, const char *prefix)
     return text != NULL && slice_has_prefix(slice_text(text), slice_text(prefix));
 }
 
+static bool is_localhost(const char *host, size_t size)
+{
+    return is_ipv4_address(host, size) ? has_prefix(host, "127.")
+                                       : list_has("localhost,.localhost,[::1]", host, size, true);
+}
+
 /* Over plain HTTP, a browser sends Sec-Fetch-Site only to hosts that it knows to be its own
- * machine.  But other hosts lead there too, such as 0.0.0.0, or ip6-localhost from /etc/hosts.
- * With such a host, a GET does not reveal which page has sent it. */
+ * machine.  But other hosts lead there too: 0.0.0.0, ip6-localhost from /etc/hosts, or a local name
+ * that a hostile network resolves.  With such a host, a GET does not reveal which page has sent it,
+ * and a page that seems to be the node's own may have used DNS rebinding. */
 static bool is_disguised_localhost(const struct browser_headers *headers, size_t size)
 {
     bool is_from_this_machine =
         has_prefix(headers->peer, "127.") || strcmp(headers->peer, "::1") == 0;
-    return is_from_this_machine && has_prefix(headers->user_agent, "Mozilla/") &&
-           headers->origin == NULL && headers->fetch_site == NULL &&
-           !has_prefix(headers->host, "127.") &&
-           !list_has("localhost,.localhost,[::1]", headers->host, size, true);
+    bool is_from_unknown_page = headers->origin != NULL
+                                    ? cross_origin_is_own(headers->origin, headers->host)
+                                    : has_prefix(headers->user_agent, "Mozilla/");
+    return is_from_this_machine && is_from_unknown_page && headers->fetch_site == NULL &&
+           !is_localhost(headers->host, size);
 }
 
 static bool check_host(const struct browser_rules *rules, const struct browser_headers *headers,
