@@ -536,6 +536,28 @@ class OtherOrigin(Page):
             self.assertEqual(browser.run(embed, url + "/version"), "load", host)
             self.assertEqual(browser.run(embed, url + "/kv/present"), browser.run(embed, url + "/kv/absent"), host)
 
+    def test_a_page_cannot_prefetch_a_key(self):
+        node = self.enterContext(Cluster(1)).wait_ready()
+        put(node, "present")
+        browser.run(
+            "document.body.append(Object.assign(document.createElement('script'), arguments[0]))",
+            {"type": "speculationrules", "text": json.dumps({"prefetch": [{"urls": [node.url + "/kv/present"]}]})},
+        )
+        wait_for("the node refuses the prefetch", lambda: "link to the console" in node.log())
+
+    def test_a_page_that_has_rebound_a_local_name_can_neither_read_nor_write(self):
+        node = self.enterContext(Cluster(1)).wait_ready()
+        requests = [
+            ("/kv/a?raw", {"method": "PUT", "body": "1"}),
+            ("/kv/a", {}),
+            ("/v3/kv/range", {"method": "POST", "body": '{"key":"YQ=="}'}),
+        ]
+        for host, status in ("localhost", 200), ("localhost4", 403):
+            # After DNS rebinding, a page has the same origin as this one.
+            browser.open(f"http://{host}:{node.http_port}/version")
+            for request in requests:
+                self.assertEqual(browser.run("return fetch(...arguments).then(r => r.status)", *request), status, host)
+
     def test_the_cache_never_answers_for_the_node(self):
         raw = {"Accept": "application/octet-stream"}
         put(self.node, "a", "hello")
