@@ -86,10 +86,10 @@ static bool is_disguised_localhost(const struct browser_headers *headers, size_t
 {
     bool is_from_this_machine =
         has_prefix(headers->peer, "127.") || strcmp(headers->peer, "::1") == 0;
-    bool is_from_unknown_page = headers->origin != NULL
-                                    ? cross_origin_is_own(headers->origin, headers->host)
-                                    : has_prefix(headers->user_agent, "Mozilla/");
-    return is_from_this_machine && is_from_unknown_page && headers->fetch_site == NULL &&
+    bool may_be_hostile_page = headers->origin != NULL
+                                   ? cross_origin_is_own(headers->origin, headers->host)
+                                   : has_prefix(headers->user_agent, "Mozilla/");
+    return is_from_this_machine && may_be_hostile_page && headers->fetch_site == NULL &&
            !is_localhost(headers->host, size);
 }
 
@@ -129,9 +129,11 @@ static bool must_check_host(const struct browser_headers *headers)
     return !tls && (headers->origin != NULL || !headers->is_safe_without_origin);
 }
 
-/* "Sec-Fetch-Site: none" marks an address that the user has entered.  But Chromium also sends it
- * when a page's speculation rules ask for a prefetch, which only Sec-Purpose reveals. */
-static bool is_typed_by_user(const struct browser_headers *headers)
+/* "Sec-Fetch-Site: none" marks a navigation that the user has started, such as from the address
+ * bar.  Chromium also sends it when a page's speculation rules ask for a prefetch, which only
+ * Sec-Purpose reveals.  No header reveals that another site has redirected the user's navigation;
+ * docs/about/security.md says what that site can learn. */
+static bool is_started_by_user(const struct browser_headers *headers)
 {
     return strcmp(headers->fetch_site, "none") == 0 && headers->purpose == NULL;
 }
@@ -162,7 +164,7 @@ bool cross_origin_allows_request(const struct browser_rules *rules,
                            "pages from %s may not use this node (--allow-origin)",
                            problem_quote(slice_text(headers->origin)).text);
     }
-    if (site == NULL || strcmp(site, "same-origin") == 0 || is_typed_by_user(headers))
+    if (site == NULL || strcmp(site, "same-origin") == 0 || is_started_by_user(headers))
         return true;
     if (headers->fetch_mode != NULL && strcmp(headers->fetch_mode, "navigate") == 0)
         return headers->may_be_linked ||
