@@ -15,8 +15,8 @@ def value_of(key, round_number=0):
     return f"{key}:{round_number}:".ljust(VALUE, "v")
 
 
-def write_keys(node, first, count, batch=BATCH, round_number=0):
-    """`count` keys, from `first` on; over some connections."""
+def write_keys(node, count, batch=BATCH, round_number=0):
+    """Writes `count` keys over several connections, and returns the responses that report a failure."""
     problems = []
 
     def worker(begin, end):
@@ -33,10 +33,7 @@ def write_keys(node, first, count, batch=BATCH, round_number=0):
         connection.close()
 
     share = -(-count // 8)
-    workers = [
-        threading.Thread(target=worker, args=(b, min(b + share, first + count)))
-        for b in range(first, first + count, share)
-    ]
+    workers = [threading.Thread(target=worker, args=(b, min(b + share, count))) for b in range(0, count, share)]
     for thread in workers:
         thread.start()
     for thread in workers:

@@ -28,13 +28,13 @@ class SnapshotKills(unittest.TestCase):
         with Cluster(3, *flags, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             total, again, resumed, interrupted = 10000, 3000, 0, 0
-            self.assertEqual(write_keys(leader, 0, total), [])
+            self.assertEqual(write_keys(leader, total), [])
             for round_number in range(1, ROUNDS + 1):
                 leader = cluster.wait_ready()
                 lagging = cluster.followers()[0]
                 lagging.kill()
                 missed_from = leader.status()["log_last_index"]
-                self.assertEqual(write_keys(leader, 0, again, batch=1, round_number=round_number), [])
+                self.assertEqual(write_keys(leader, again, batch=1, round_number=round_number), [])
                 wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
                 lagging.start()
                 wait_for(
@@ -71,7 +71,7 @@ class SnapshotKills(unittest.TestCase):
             lagging = cluster.followers()[0]
             lagging.kill()
             missed_from = leader.status()["log_last_index"]
-            self.assertEqual(write_keys(leader, 0, 100000), [])
+            self.assertEqual(write_keys(leader, 100000), [])
             wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
             lagging.start()
             wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, every=0.02)

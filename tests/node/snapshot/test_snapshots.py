@@ -86,7 +86,7 @@ class Snapshots(unittest.TestCase):
             self.assertEqual(lagging.stop(), 0)
             missed_from = leader.status()["log_last_index"]
             # one write in ten holds ten keys: as many entries, and a state worth fetching
-            self.assertEqual(write_keys(leader, 0, MISSED, batch=1 if MISSED <= 20000 else 10), [])
+            self.assertEqual(write_keys(leader, MISSED, batch=1 if MISSED <= 20000 else 10), [])
             wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
             with Clients(cluster) as clients:
                 begun = time.monotonic()
