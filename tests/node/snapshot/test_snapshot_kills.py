@@ -74,7 +74,7 @@ class SnapshotKills(unittest.TestCase):
             self.assertEqual(write_keys(leader, 100000), [])
             wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
             lagging.start()
-            wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, every=0.02)
+            wait_for("it has fetched more than 40 MiB", lambda: fetched_bytes(lagging) > 40 << 20, every=0.02)
             lagging.kill()
             lagging.start()
             wait_for("it has installed a snapshot", lambda: fetched(lagging))
