@@ -168,7 +168,7 @@ static void on_installed(void *arg)
     fetch_installed(node);
     configs_installed(node);
     check_removed(node);
-    cluster_clock_start(node);
+    cluster_clock_on_snapshot(node);
     digest_start(node);
     apply_start(node);
     space_start(node);

@@ -24,8 +24,9 @@ enum {
 
 struct cluster_clock {
     int64_t offset_ms;
-    /* A majority replaces a guessed offset, or one borrowed from a follower, without a step. */
-    enum { GUESSED, BORROWED, KNOWN } trust;
+    /* An offset is unconfirmed if it comes from a follower, or may have missed a step.  Unless it
+     * is known, a majority replaces it without a step. */
+    enum { GUESSED, UNCONFIRMED, KNOWN } trust;
     bool has_majority;
     int64_t wanted_step_ms; /* The distance to the majority's clock if that is a step, or 0. */
     int64_t own_ms;         /* The offset of this node's wall clock at the last check. */
@@ -34,7 +35,7 @@ struct cluster_clock {
     struct logged_step {
         raft_index index;
         int64_t size_ms;
-        uint64_t at_ms;
+        uint64_t at_us;
     } step;
 };
 
@@ -77,18 +78,24 @@ static struct clock_bounds measure_peer(uint64_t time_ms, uint64_t sent_ms, uint
                                   offset_of(time_ms, sent_ms) + ROUNDING_MS };
 }
 
+/* A probe that was sent before a step may show the old time, and would undo that step. */
+static bool has_current_probe(const struct node *node, const struct peer *peer)
+{
+    return peer->probe.answered_us >= node->cluster_clock->step.at_us &&
+           node_now(node) < peer->probe.valid_until_ms;
+}
+
 /* Fills in the members' clocks, and after them this node's, which need not be a member. */
 static void collect_clocks(struct node *node, const struct raft_members *members,
                            struct clock_bounds *clocks)
 {
     int64_t own_ms = node->cluster_clock->own_ms;
-    uint64_t now_ms = node_now(node);
     clocks[members->n] = (struct clock_bounds){ true, own_ms - ROUNDING_MS, own_ms + ROUNDING_MS };
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
         if (members->at[i].id == node->config.identity.id)
             clocks[i] = clocks[members->n];
-        else if (peer != NULL && now_ms < peer->probe.valid_until_ms)
+        else if (peer != NULL && has_current_probe(node, peer))
             clocks[i] = peer->probe.clock;
     }
 }
@@ -124,7 +131,7 @@ static void follow(struct node *node, struct clock_bounds theirs, bool is_leader
     struct cluster_clock *clock = node->cluster_clock;
     if (clock->trust != KNOWN) {
         clock->offset_ms = clock_majority_pick(theirs, clock->own_ms);
-        clock->trust = is_leader ? KNOWN : BORROWED;
+        clock->trust = is_leader ? KNOWN : UNCONFIRMED;
         return;
     }
     int64_t by_ms =
@@ -139,8 +146,7 @@ void cluster_clock_on_reply(struct node *node, raft_id from, const struct frame 
     uint64_t now_ms = node_now(node), cluster_ms = reply->report_reply.cluster_ms;
     struct peer *peer = peers_find(node, from);
     peer->probe.clock = measure_peer(reply->report_reply.wall_ms, sent_ms, now_ms);
-    /* A reply that a step has overtaken would undo that step. */
-    if (cluster_ms != 0 && sent_ms > node->cluster_clock->step.at_ms)
+    if (cluster_ms != 0 && has_current_probe(node, peer))
         follow(node, measure_peer(cluster_ms, sent_ms, now_ms), from == node->leader);
     cluster_clock_check(node);
     if (node->role == RAFT_LEADER && cluster_clock_wants_step(node))
@@ -194,7 +200,7 @@ static void note_appended(struct node *node, const struct record *record)
     if (!record_is_step(record))
         return;
     int64_t size_ms = offset_of(record->time_ms, min_u64(record->stepped_from_ms, TIME_MAX_MS));
-    clock->step = (struct logged_step){ record->index, size_ms, node_now(node) };
+    clock->step = (struct logged_step){ record->index, size_ms, node_now_us(node) };
     clock->wanted_step_ms = 0;
 }
 
@@ -220,13 +226,20 @@ void cluster_clock_stamp(struct node *node, struct record *record)
     note_appended(node, record);
 }
 
+/* The clock runs on, until the reply to a new probe replaces its offset. */
+static void doubt_offset(struct cluster_clock *clock)
+{
+    if (clock->trust == KNOWN)
+        clock->trust = UNCONFIRMED;
+}
+
 void cluster_clock_on_received(struct node *node, const struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
     if (record->index <= clock->step.index) { /* The new leader's log lacks that step. */
         move(node, -clock->step.size_ms);
         clock->step.index = 0;
-        clock->trust = BORROWED;
+        clock->trust = UNCONFIRMED;
     }
     note_appended(node, record);
     if (!record_is_step(record))
@@ -235,8 +248,9 @@ void cluster_clock_on_received(struct node *node, const struct record *record)
     int64_t from_old_ms = llabs(offset_of(record->stepped_from_ms, time_ms));
     int64_t from_new_ms = llabs(offset_of(record->time_ms, time_ms));
     if (from_old_ms > CLOCK_STEP_MS && from_new_ms > CLOCK_STEP_MS)
-        clock->trust = GUESSED; /* The step is old, and this node may already have followed it. */
-    else if (from_old_ms < from_new_ms)
+        doubt_offset(clock); /* The step is old, and this node may already have followed it. */
+    bool shows_old_time = from_old_ms < from_new_ms && from_old_ms < llabs(clock->step.size_ms);
+    if (shows_old_time)
         move(node, clock->step.size_ms);
 }
 
@@ -246,16 +260,29 @@ static bool take_stamp(void *arg, raft_index index, struct slice record)
     return false;
 }
 
-void cluster_clock_start(struct node *node)
+static uint64_t read_last_stamp(struct node *node)
 {
     raft_index last = raft_last_index(node->raft);
     uint64_t stamp_ms =
         max_u64(statemachine_applied_moment(node->sm).time_ms, statemachine_token_clock(node->sm));
     if (!node_is_witness(node) && last >= raft_first_index(node->raft))
         log_writer_read(node, last, take_stamp, &stamp_ms);
-    if (node->cluster_clock == NULL)
-        node->cluster_clock = memory_new(sizeof *node->cluster_clock);
-    *node->cluster_clock =
-        (struct cluster_clock){ .last_stamp_ms = min_u64(stamp_ms, TIME_MAX_MS) };
+    return min_u64(stamp_ms, TIME_MAX_MS);
+}
+
+void cluster_clock_start(struct node *node)
+{
+    node->cluster_clock = memory_new(sizeof *node->cluster_clock);
+    node->cluster_clock->last_stamp_ms = read_last_stamp(node);
+    cluster_clock_check(node);
+}
+
+void cluster_clock_on_snapshot(struct node *node)
+{
+    struct cluster_clock *clock = node->cluster_clock;
+    clock->last_stamp_ms = read_last_stamp(node);
+    /* The entries that the snapshot replaces may include a step. */
+    clock->step = (struct logged_step){ .at_us = node_now_us(node) };
+    doubt_offset(clock);
     cluster_clock_check(node);
 }

@@ -12,8 +12,9 @@
 #include <wire/frame/frame.h>
 #include <wire/log_record.h>
 
-/* Call at the start, and when a snapshot has replaced the state. */
 void cluster_clock_start(struct node *node);
+/* Call when a snapshot has replaced the state. */
+void cluster_clock_on_snapshot(struct node *node);
 /* Compares the cluster's clock with this node's wall clock and the latest probes. */
 void cluster_clock_check(struct node *node);
 /* Takes the reply to a probe that was sent at the monotonic time `sent_ms`. */

@@ -61,13 +61,18 @@ static uint64_t put(int64_t ahead_ms)
     return op.revision;
 }
 
-static void lead(uint32_t i)
+static void hand_over(uint32_t i)
 {
     struct client_op op;
-    cluster_run(cluster, 500);
     client_transfer(cluster, leader(), &op, cluster_id(cluster, i), 5000);
     client_wait(&op);
     ck_assert_uint_eq(leader(), i);
+}
+
+static void lead(uint32_t i)
+{
+    cluster_run(cluster, 500);
+    hand_over(i);
 }
 
 static void restart(uint32_t i)
@@ -176,6 +181,82 @@ LOOP_TEST(a_correction_is_logged_once_in_an_idle_cluster, 0, 24)
     ck_assert_uint_eq(steps(), 1);
     for (uint32_t i = 0; i < 3; i++)
         ck_assert_uint_eq(cluster_clock_applied(cluster_node(cluster, i)), true_ms());
+    cluster_free(cluster);
+}
+
+/* Node `i` has been isolated.  Returns as soon as its log has caught up. */
+static void rejoin(uint32_t i)
+{
+    raft_index last = raft_last_index(cluster_node(cluster, leader())->raft);
+    uint64_t deadline_ms = cluster_now(cluster) + 5000;
+    cluster_isolate(cluster, i, false);
+    while (raft_last_index(cluster_node(cluster, i)->raft) < last)
+        ck_assert(cluster_step(cluster, deadline_ms));
+}
+
+static void compact_beyond(uint32_t i)
+{
+    raft_index next = raft_last_index(cluster_node(cluster, i)->raft) + 1;
+    for (int n = 0; raft_first_index(cluster_node(cluster, leader())->raft) <= next; n++) {
+        struct client_op op;
+        ck_assert_int_lt(n, 100);
+        client_put(cluster, leader(), &op, "k", "v", 5000);
+        client_wait(&op);
+    }
+}
+
+enum arrival { AT_ONCE, LATE, IN_SNAPSHOT, ARRIVALS };
+
+/* A node takes over right after it has learned of a step.  It probes `phase_ms` later than the
+ * others. */
+static void take_over_after_step(uint32_t n, enum arrival arrival, int64_t step_ms, int64_t own_ms,
+                                 uint64_t phase_ms)
+{
+    /* With uneven delays, the votes can overtake the replies to the candidate's probes. */
+    uint32_t delay_max_ms = arrival == LATE ? 15 : 2;
+    start((struct cluster_options){
+        .n = n, .delay_max_ms = delay_max_ms, .log_keep = 4, .write_buffer_bytes = 500 });
+    uint32_t successor = (leader() + 1) % n;
+    cluster_run(cluster, 2000 + phase_ms - true_ms() % 1000);
+    restart(successor);
+    cluster_run(cluster, 2950 - phase_ms);
+    cluster_isolate(cluster, successor, arrival != AT_ONCE);
+    for (uint32_t i = 0; i < n; i++)
+        cluster_set_clock(cluster, i, i == successor ? own_ms : step_ms);
+    uint64_t deadline_ms = cluster_now(cluster) + 1100;
+    while (cluster_clock_applied(cluster_node(cluster, leader())) == true_ms())
+        ck_assert(cluster_step(cluster, deadline_ms));
+    if (arrival == LATE)
+        cluster_run(cluster, CLOCK_STEP_MS + 100);
+    if (arrival == IN_SNAPSHOT)
+        compact_beyond(successor);
+    rejoin(successor);
+    hand_over(successor);
+    put(step_ms);
+    cluster_free(cluster);
+}
+
+LOOP_TEST(a_new_leader_does_not_undo_a_step, 0, 4 * ARRIVALS)
+{
+    const int64_t step_ms = _i % 2 == 0 ? YEAR_MS : -MINUTE_MS;
+    const int64_t own_ms[] = { step_ms, 0, 5 * YEAR_MS };
+    for (int own = 0; own < 3; own++)
+        for (uint64_t phase_ms = 100; phase_ms < 1000; phase_ms += 200)
+            take_over_after_step(_i % 4 < 2 ? 3 : 5, (enum arrival)(_i / 4), step_ms, own_ms[own],
+                                 phase_ms);
+}
+
+TEST(a_snapshot_gives_a_wrong_clock_no_effect)
+{
+    start((struct cluster_options){ .n = 3, .log_keep = 4, .write_buffer_bytes = 500 });
+    uint32_t wrong = (leader() + 1) % 3;
+    cluster_run(cluster, 2000);
+    cluster_set_clock(cluster, wrong, YEAR_MS);
+    cluster_isolate(cluster, wrong, true);
+    compact_beyond(wrong);
+    rejoin(wrong);
+    for (uint64_t end_ms = cluster_now(cluster) + 2000; cluster_step(cluster, end_ms);)
+        ck_assert_uint_le(cluster_clock_now(cluster_node(cluster, wrong)), true_ms() + ERROR_MS);
     cluster_free(cluster);
 }
 
