@@ -23,6 +23,15 @@ def leave_inodes(path, n):
     subprocess.run(["mount", "-o", f"remount,nr_inodes={disk.f_files - disk.f_ffree + n}", path], check=True)
 
 
+def free_bytes(node):
+    """Returns the free bytes according to the node and to its disk, or None if the disk has changed meanwhile."""
+    disk = os.statvfs(node.data)
+    reported = node.status()["space"]["free_bytes"]
+    if os.statvfs(node.data).f_bavail != disk.f_bavail:
+        return None
+    return reported, disk.f_bavail * disk.f_frsize
+
+
 class Advice(unittest.TestCase):
     def start(self, n, size="64m"):
         """Returns the last node, which has the small disk."""
@@ -77,8 +86,8 @@ class Advice(unittest.TestCase):
         )
         check("after a snapshot", node.status()["space"])
         os.remove(node.data + "/filler")
-        disk = os.statvfs(node.data)
-        self.assertGreater(node.status()["space"]["free_bytes"], disk.f_bavail * disk.f_frsize - 24 * MIB)
+        reported, actual = wait_for("the node is not resizing its files", lambda: free_bytes(node))
+        self.assertGreater(reported, actual - 24 * MIB)
 
     def test_a_defragmentation_names_the_inodes_whichever_file_lacks_one(self):
         node = self.start(1)
