@@ -3,6 +3,7 @@
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
 
+#include <base/arithmetic.h>
 #include <base/error_text.h>
 #include <base/panic.h>
 #include <statemachine/statemachine_members.h>
@@ -32,6 +33,7 @@ struct outgoing { /* frames of one turn to one peer on one lane */
     uint32_t linger_ms; /* as the node wishes */
     uint64_t until_ms;  /* what is queued waits for more; 0: it does not */
     uint64_t posted;    /* how often something left */
+    uint64_t last_arrival_ms;
 };
 
 struct member {
@@ -226,8 +228,9 @@ static void post(struct member *member, uint32_t to, enum lane lane)
 {
     struct cluster *cluster = member->cluster;
     const struct cluster_options *o = &cluster->options;
-    struct blob *body = make_body(member, to, &member->out[to][lane]);
-    member->out[to][lane].posted++;
+    struct outgoing *out = &member->out[to][lane];
+    struct blob *body = make_body(member, to, out);
+    out->posted++;
     uint32_t copies = draw(cluster) % 100 < o->duplicate_percent ? 2 : 1;
     bool alone = copies == 1;
     while (copies-- > 0) {
@@ -235,6 +238,9 @@ static void post(struct member *member, uint32_t to, enum lane lane)
         *packet = (struct packet){ .from = member->self, .to = to, .lane = lane, .alone = alone };
         packet->body = blob_ref(body);
         packet->at_ms = cluster->now_ms + between(cluster, o->delay_min_ms, o->delay_max_ms);
+        if (o->keeps_order)
+            packet->at_ms = max_u64(packet->at_ms, out->last_arrival_ms);
+        out->last_arrival_ms = packet->at_ms;
         enqueue(cluster, packet);
     }
     blob_unref(body);

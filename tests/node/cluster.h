@@ -37,6 +37,8 @@ struct cluster_options {
 
     /* The monotonic and the wall clock at the start.  0 selects a fixed default. */
     uint64_t start_ms, start_wall_ms;
+    /* No body overtakes an earlier one to the same peer on the same lane, as with TCP. */
+    bool keeps_order;
     /* Each write is durable as soon as the node submits it, and needs no step of the cluster. */
     bool has_instant_disks;
     /* An empty state store, such as one on LMDB, in place of the memory store.  The cluster takes

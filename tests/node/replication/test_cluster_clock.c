@@ -212,10 +212,13 @@ enum arrival { AT_ONCE, LATE, IN_SNAPSHOT, ARRIVALS };
 static void take_over_after_step(uint32_t n, enum arrival arrival, int64_t step_ms, int64_t own_ms,
                                  uint64_t phase_ms)
 {
-    /* With uneven delays, the votes can overtake the replies to the candidate's probes. */
-    uint32_t delay_max_ms = arrival == LATE ? 15 : 2;
-    start((struct cluster_options){
-        .n = n, .delay_max_ms = delay_max_ms, .log_keep = 4, .write_buffer_bytes = 500 });
+    /* With uneven delays, the votes can overtake the replies to the candidate's probes.  A snapshot
+     * does not tell the time, so there the candidate relies on the order of a connection. */
+    start((struct cluster_options){ .n = n,
+                                    .delay_max_ms = arrival == AT_ONCE ? 2 : 15,
+                                    .keeps_order = arrival == IN_SNAPSHOT,
+                                    .log_keep = 4,
+                                    .write_buffer_bytes = 500 });
     uint32_t successor = (leader() + 1) % n;
     cluster_run(cluster, 2000 + phase_ms - true_ms() % 1000);
     restart(successor);
