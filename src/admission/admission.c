@@ -102,6 +102,15 @@ bool admission_open(const struct admission_config *config, struct admission **ou
     return false;
 }
 
+bool admission_check(const struct admission_config *config, struct error_text *why)
+{
+    struct root_tokens *tokens = NULL;
+    if (given(config->root_token_file) && !root_tokens_open(config->root_token_file, &tokens, why))
+        return false;
+    root_tokens_close(tokens);
+    return !given(config->audit_log) || audit_check(config->audit_log, why);
+}
+
 void admission_close(struct admission *admission)
 {
     if (admission == NULL)

@@ -37,6 +37,8 @@ struct admission;
  * returns false and writes a message to `why`. */
 bool admission_open(const struct admission_config *config, struct admission **out,
                     struct error_text *why);
+/* Fails if admission_open would, but keeps nothing open, and does not create the audit log. */
+bool admission_check(const struct admission_config *config, struct error_text *why);
 /* Flushes the audit log, and frees `admission`, which no thread may still be using.  Does nothing
  * if `admission` is NULL. */
 void admission_close(struct admission *admission);

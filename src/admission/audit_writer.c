@@ -17,6 +17,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -127,11 +128,36 @@ static void *run(void *arg)
 
 /* ---- interface */
 
+static bool refuse_path(const char *path, int code, struct error_text *why)
+{
+    return reject(why, "cannot write the audit log %.500s: %s%s", path, strerror(code),
+                  code == EROFS ? "; under systemd, put it in /var/log/holdfast, or add its "
+                                  "directory to ReadWritePaths of the unit"
+                                : "");
+}
+
+bool audit_check(const char *path, struct error_text *why)
+{
+    struct stat found;
+    char *copy = memory_strdup(path);
+    int code = 0;
+    file_user_suspend();
+    if (stat(path, &found) != 0)
+        code = errno == ENOENT && access(dirname(copy), W_OK) == 0 ? 0 : errno;
+    else if (S_ISDIR(found.st_mode))
+        code = EISDIR;
+    else if (access(path, W_OK) != 0)
+        code = errno;
+    file_user_resume();
+    free(copy);
+    return code == 0 || refuse_path(path, code, why);
+}
+
 bool audit_open(const char *path, struct audit **out, struct error_text *why)
 {
     int fd = open_file(path);
     if (fd < 0)
-        return reject(why, "cannot write the audit log %.500s: %s", path, strerror(errno));
+        return refuse_path(path, errno, why);
     struct audit *audit = memory_new(sizeof *audit);
     audit->fd = fd;
     audit->path = memory_strdup(path);

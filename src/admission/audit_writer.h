@@ -11,6 +11,8 @@ struct audit;
 /* Opens the file for appending, and starts the writer thread.  A missing file is created with mode
  * 0600.  On failure, returns false with a message in `why`. */
 bool audit_open(const char *path, struct audit **out, struct error_text *why);
+/* Like audit_open, but only asks whether this user could write the file, and does not create it. */
+bool audit_check(const char *path, struct error_text *why);
 /* Writes the queued lines, and frees `audit`.  If the disk hangs, gives up after two seconds.  Does
  * nothing if `audit` is NULL. */
 void audit_close(struct audit *audit);

@@ -663,7 +663,7 @@ static int open_all(struct process *process)
     process->stopped_early = !server_await_addresses(process);
     if (process->stopped_early)
         return EXIT_STATUS_OK;
-    if (!server_open_tls(process, &why))
+    if (!server_open_tls(&process->options, &process->client_tls, &process->peer_tls, &why))
         return refuse_start(why.text);
     process->stopped_early = process->after_stop == AFTER_STOP_RELEASE;
     if (process->stopped_early)
@@ -829,6 +829,16 @@ static int run_after_stop_action(const struct process *process, int status)
     return status;
 }
 
+/* `holdfast server --check`.  Returns the exit status. */
+static int check_only(const struct options *options)
+{
+    struct error_text why;
+    if (!server_check_files(options, &why))
+        return refuse_start(why.text);
+    puts("the options, keys and certificates are valid");
+    return EXIT_STATUS_OK;
+}
+
 int server_command(int argc, char **argv)
 {
     static const struct usage usage = {
@@ -845,6 +855,8 @@ int server_command(int argc, char **argv)
     log_setup(LOG_LEVEL_INFO, (enum log_format)options_find_log_format(argc, argv), "");
     http_capture_libevent_log();
     int status = options_read(&usage, &argc, argv, &process->options);
+    if (status == COMMAND_CONTINUE && process->options.check)
+        status = check_only(&process->options);
     uint64_t asked_bytes = process->options.memory_bytes;
     process->memory_bytes = asked_bytes > 0 ? asked_bytes : memory_detect();
     memory_set_limit(process->memory_bytes);

@@ -13,6 +13,7 @@
 #include <server/bootstrap/first_start.h>
 #include <server/process.h>
 #include <server/tls_files.h>
+#include <tls/tls.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,6 +43,16 @@ struct admission_config server_admission_config(const struct options *options)
                                       .request_bytes = options->request_bytes,
                                       .identity_rate = options->identity_rate,
                                       .identity_bytes = options->identity_bytes };
+}
+
+bool server_check_files(const struct options *options, struct error_text *why)
+{
+    const struct admission_config admission = server_admission_config(options);
+    struct tls *client_tls = NULL, *peer_tls = NULL;
+    bool good = server_open_tls(options, &client_tls, &peer_tls, why);
+    tls_free(client_tls);
+    tls_free(peer_tls);
+    return good && admission_check(&admission, why);
 }
 
 static void apply(struct process *process)

@@ -68,12 +68,12 @@ static bool check_tokens(const struct options *options, struct error_text *why)
 
 /* Checks that this node's own certificate for peer connections names the host in --raft-addr.  If
  * it did not, the other nodes would refuse this node's connections. */
-static bool check_own_name(const struct process *process, struct error_text *why)
+static bool check_own_name(const struct options *options, struct tls *peer_tls,
+                           struct error_text *why)
 {
-    const struct options *options = &process->options;
     char host[256];
     server_host_of(options->raft_addr, host);
-    return tls_own_matches_host(process->peer_tls, host) ||
+    return tls_own_matches_host(peer_tls, host) ||
            reject(why,
                   "the certificate %.200s does not name %.100s, the host of raft-addr: issue one "
                   "that does: holdfast cert issue %s %.100s",
@@ -107,9 +107,9 @@ static bool refuse_exposed(const struct options *options, struct error_text *why
         options->raft_addr, options->id, host, options->id, options->id);
 }
 
-bool server_open_tls(struct process *process, struct error_text *why)
+bool server_open_tls(const struct options *options, struct tls **client_tls, struct tls **peer_tls,
+                     struct error_text *why)
 {
-    const struct options *options = &process->options;
     const struct tls_files clients = { .certificate = options->tls_cert,
                                        .key = options->tls_key,
                                        .ca = options->tls_client_ca,
@@ -129,13 +129,13 @@ bool server_open_tls(struct process *process, struct error_text *why)
     if (!check_tokens(options, why))
         return false;
     if (options->tls_cert[0] != '\0') {
-        process->client_tls = tls_new(&clients, why);
-        if (process->client_tls == NULL)
+        *client_tls = tls_new(&clients, why);
+        if (*client_tls == NULL)
             return false;
     }
     if (options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0') {
-        process->peer_tls = tls_new(&peers, why);
-        if (process->peer_tls == NULL || !check_own_name(process, why))
+        *peer_tls = tls_new(&peers, why);
+        if (*peer_tls == NULL || !check_own_name(options, *peer_tls, why))
             return false;
         if (!options->optional.peer_tls)
             return true;

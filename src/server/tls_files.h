@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 struct event;
+struct options;
 struct process;
 
 /* The state of the periodic check of the certificate files. */
@@ -23,11 +24,13 @@ struct tls_watch {
     bool client_expiry_is_logged, peer_expiry_is_logged;
 };
 
-/* Reads the certificates and keys into process->client_tls and process->peer_tls.  Returns false
- * with a message in `why` if a file is unusable.  Unless --insecure is set, it also
- * fails if other machines could reach the raft port without TLS, or if clients would send their
- * tokens over the network in plain text. */
-bool server_open_tls(struct process *process, struct error_text *why);
+/* Reads the certificates and keys into *client_tls and *peer_tls, which must be NULL, and stay so
+ * for a port without TLS.  The caller frees both, also after a failure.  Returns false with a
+ * message in `why` if a file is unusable.  Unless --insecure is set, it also fails if other
+ * machines could reach the raft port without TLS, or if clients would send their tokens over the
+ * network in plain text. */
+bool server_open_tls(const struct options *options, struct tls **client_tls, struct tls **peer_tls,
+                     struct error_text *why);
 
 /* Starts a timer that reloads the certificate and key files when they change, and warns of
  * certificates that expire soon. */

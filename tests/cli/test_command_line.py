@@ -187,7 +187,7 @@ class Commands(unittest.TestCase):
         for flag in flags:
             with self.subTest(flag=flag):
                 self.assertIn(f".It Fl -{flag}", pages[0])
-                if flag != "config":
+                if flag not in ("config", "check"):
                     self.assertRegex(pages[1], rf"(?m)^\.It Cm .*\b{flag}\b")
         for flag in re.findall(r"(?m)^\.It Fl -([a-z-]+)", pages[0]):
             self.assertIn(flag, flags, "the manual names a flag that does not exist")

@@ -38,6 +38,9 @@ static bool set_option(struct options *out, const char *where, const char *name,
         return reject(why, "%.200s: there is no option %.60s; did you mean %s?", where, name,
                       nearest);
     }
+    /* As a setting, it would turn each start of a service into a successful exit. */
+    if (strcmp(name, "check") == 0)
+        return reject(why, "%.200s: check is only a flag: holdfast server --check", where);
     if (flag->read(flag, text, (char *)out + flag->at, why))
         return true;
     return reject(why, "%.200s: %s: %.500s", where, name, why->text);
@@ -407,5 +410,9 @@ int options_read(const struct usage *usage, int *argc, char **argv, struct optio
     if (etcd_settings_explain_flags(*argc, argv))
         return COMMAND_USAGE;
     enum flags_end end = options_load(argc, argv, out, &why);
+    /* The tools accept the server's flags.  They must not change data if asked only to check. */
+    if (end == FLAGS_READ && out->check && usage->groups != 0)
+        return usage_error("%s has no flag --check; to check the options: holdfast server --check",
+                           name);
     return command_check(usage, name, end, why.text, *argc, argv);
 }

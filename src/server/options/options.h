@@ -40,6 +40,7 @@ struct optional_protections {
  * if its option is not set. */
 struct options {
     char config[OPTION_PATH_MAX]; /* The path of the configuration file that was read. */
+    bool check;                   /* True if the options are only checked, and no node starts. */
     char id[NODE_NAME_MAX + 1];
     /* Clients reach this node at `http_addr`, and the other nodes reach it at `raft_addr`. */
     char http_addr[ADDRESS_MAX + 1];

@@ -200,6 +200,8 @@ const struct flag options_table[] = {
       AT(data_dir), .fallback = "./data", .groups = OPTION_RESTORE | OPTION_RECOVER },
     { "config", "FILE", "read options from this file, as lines of name = value", read_path,
       AT(config), .groups = OPTION_RESTORE | OPTION_RECOVER },
+    { "check", NULL, "only check the options, keys and certificates; start no node", flag_true,
+      AT(check) },
     { "http-addr", "HOST:PORT", "address at which clients reach this node", read_own_address,
       AT(http_addr), .fallback = "localhost:8001", .groups = OPTION_RESTORE },
     { "raft-addr", "HOST:PORT",

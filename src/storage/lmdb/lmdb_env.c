@@ -135,7 +135,8 @@ static const char *advice(int code)
     case EPERM:
         return "; run as the user who owns it, or choose another --data-dir";
     case EROFS:
-        return "; choose a --data-dir on a disk that is not read-only";
+        return "; choose a --data-dir on a disk that is not read-only; under systemd, add it to "
+               "ReadWritePaths of the unit";
     case ENOTDIR:
         return "; a part of the path is a file, choose another --data-dir";
     case LMDB_TRUNCATED:

@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""`server --check`, a reload and a real start agree on which configurations are wrong."""
+
+import os
+import pathlib
+import shutil
+import unittest
+
+from support.cluster import main
+from support.commands import run
+from support.secure_cluster import SecureCluster
+
+TOKEN = "the-root-token-of-this-test"
+CONFIG = """\
+peer-cert = {0}/node.crt
+peer-key = {0}/node.key
+peer-ca = {0}/ca.crt
+root-token-file = {0}/root.token
+audit-log = {0}/logs/audit.log
+"""
+
+
+def add(lines):
+    return lambda folder: (folder / "conf").write_text((CONFIG + lines).format(folder))
+
+
+def overwrite(name, text):
+    return lambda folder: (folder / name).write_text(text)
+
+
+def use_certificate(name, *endings):
+    return lambda folder: [shutil.copy(folder / f"{name}.{end}", folder / f"node.{end}") for end in endings]
+
+
+# Each mistake, and a part of its message.
+MISTAKES = {
+    "a misspelt option": (add("qouta = 1GiB\n"), "did you mean quota"),
+    "check as a setting": (add("check = true\n"), "only a flag"),
+    "a new option names a missing file": (add("tls-cert = {0}/none.crt\ntls-key = {0}/node.key\n"), "none.crt"),
+    "tokens without TLS": (add("auth = true\nhttp-listen = 0.0.0.0:1\n"), "in plain text"),
+    "a certificate for another key": (use_certificate("other", "crt"), "node.key"),
+    "a certificate for another host": (use_certificate("other", "crt", "key"), "does not name 127.0.0.1"),
+    "a missing authority": (lambda folder: (folder / "ca.crt").unlink(), "ca.crt"),
+    "a short root token": (overwrite("root.token", "short\n"), "a token must have"),
+    "no root token": (overwrite("root.token", ""), "contains no token"),
+    "the audit log's folder is gone": (lambda folder: shutil.rmtree(folder / "logs"), "cannot write the audit log"),
+    "the audit log is a folder": (add("audit-log = {0}/logs\n"), "cannot write the audit log"),
+}
+
+
+class Configuration(unittest.TestCase):
+    def setUp(self):
+        self.cluster = SecureCluster(1, lambda node: [f"--config={self.folder}/conf"])
+        self.node, self.folder = self.cluster.nodes[0], pathlib.Path(self.cluster.path("etc"))
+        self.cluster.make("cert", "init", "good")
+        self.cluster.make("cert", "issue", "--dir=good", "node", "127.0.0.1")
+        self.cluster.make("cert", "issue", "--dir=good", "other", "10.0.0.9")
+        self.mend()
+        self.enterContext(self.cluster)
+        self.cluster.wait_ready()
+
+    def mend(self):
+        shutil.copytree(self.cluster.path("good"), self.folder, dirs_exist_ok=True)
+        (self.folder / "logs").mkdir(exist_ok=True)
+        (self.folder / "root.token").touch(0o600)
+        overwrite("root.token", TOKEN)(self.folder)
+        add("")(self.folder)
+
+    def check(self, *flags):
+        return run("server", *self.node.flags(), "--check", *flags)
+
+    def test_the_check_refuses_what_a_start_refuses(self):
+        self.node.stop()
+        for name, (make_mistake, message) in MISTAKES.items():
+            with self.subTest(name):
+                self.mend()
+                make_mistake(self.folder)
+                checked, started = self.check(), run("server", *self.node.flags())
+                self.assertEqual((checked.returncode, started.returncode), (2, 2))
+                self.assertIn(message, checked.stderr)
+                self.assertIn(checked.stderr, started.stderr)
+
+    def test_the_check_works_beside_a_node_and_creates_nothing(self):
+        self.assertEqual(self.check().returncode, 0)
+        elsewhere = self.folder / "logs" / "new"
+        self.assertEqual(self.check(f"--data-dir={elsewhere}", f"--audit-log={elsewhere}").returncode, 0)
+        self.assertFalse(elsewhere.exists())
+
+    def test_a_tool_does_not_take_the_check_for_an_order(self):
+        backup, elsewhere = self.cluster.path("a.backup"), self.cluster.path("restored")
+        self.assertEqual(run("backup", backup, f"--endpoints={self.node.url}").returncode, 0)
+        for words in ["restore", backup], ["recover", "--yes"], ["resume"]:
+            refused = run(*words, f"--data-dir={elsewhere}", "--check")
+            self.assertEqual(refused.returncode, 2)
+            self.assertIn("has no flag --check", refused.stderr)
+        self.assertFalse(os.path.exists(elsewhere))
+
+
+if __name__ == "__main__":
+    main()
