@@ -95,6 +95,11 @@ void api_reconfigure(struct api *api, const struct api_config *config)
     api->slow_ms = config->slow_ms;
 }
 
+void api_set_reload_refused(struct api *api, bool is_refused)
+{
+    api->is_reload_refused = is_refused;
+}
+
 uint16_t api_port(const struct api *api)
 {
     return http_server_port(api->workers[api->n_workers > 1 ? 1 : 0].http);

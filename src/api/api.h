@@ -28,10 +28,13 @@ struct tls;
 struct reloaded {
     char changed[1024], needs_restart[1024];
     char files[256]; /* The options whose certificate or key files were read again. */
-    /* A message that says which changed options were not applied, and why.  Empty if no option was
-     * refused. */
+    /* A message that says which files cannot be used, now or at the next start, and why.  Empty if
+     * nothing was refused. */
     char refused[1600];
 };
+/* Adds "WHAT: why" to reloaded->refused. */
+void reloaded_add_refusal(struct reloaded *reloaded, const char *what,
+                          const struct error_text *why);
 /* Reloads the configuration, on the node's thread.  If it fails, it changes nothing, writes the
  * reason to `why` and returns false. */
 typedef bool api_reload_fn(void *arg, struct reloaded *out, struct error_text *why);
@@ -108,6 +111,8 @@ void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t to
 /* Applies a changed configuration.  Only `default_timeout_ms`, `max_timeout_ms`,
  * `idempotency_window_ms`, `watch_progress_ms` and `slow_ms` can change while the server runs. */
 void api_reconfigure(struct api *api, const struct api_config *config);
+/* Raises or ends the alarm reload_refused. */
+void api_set_reload_refused(struct api *api, bool is_refused);
 /* Returns the client port's number, which the kernel chose if the configuration had port 0. */
 uint16_t api_port(const struct api *api);
 /* Begins the shutdown.  From now on, each new request is answered with the error 503

@@ -144,6 +144,7 @@ struct api {
     struct parameter_defaults defaults;
     atomic_uint slow_ms; /* Requests that take at least this long are logged.  0 turns that off. */
     atomic_uint watch_progress_ms;
+    atomic_bool is_reload_refused;
     /* Hashes passwords in the background.  NULL until the first password is hashed. */
     struct hasher *hasher;
     bool hasher_stopped;

@@ -70,6 +70,9 @@ struct process {
      * TLS. */
     struct tls *client_tls, *peer_tls;
     struct tls_watch tls_watch;
+    /* True if the last reload has found options that the node does not use, and with which it could
+     * not start.  New certificates alone do not end the alarm then. */
+    bool has_refused_options;
 
     /* True if the data directory exists, and was last used with the same --raft-addr. */
     bool has_same_raft_addr;

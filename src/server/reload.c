@@ -2,7 +2,10 @@
  *
  * The options are read from the same flags, environment and file as at the start, so only changes
  * in the file matter.  Options that are marked OPTION_LIVE take effect at once.  Other changed
- * options are reported as needing a restart. */
+ * options are reported as needing a restart.
+ *
+ * A node survives a wrong file only until its next start.  So each reload also asks whether a start
+ * would succeed, and raises the alarm reload_refused if not. */
 #include <server/reload.h>
 
 #include <base/blob.h>
@@ -11,6 +14,7 @@
 #include <base/log.h>
 #include <node/node.h>
 #include <server/bootstrap/first_start.h>
+#include <server/loop.h>
 #include <server/process.h>
 #include <server/tls_files.h>
 #include <tls/tls.h>
@@ -18,6 +22,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { TLS_CHECK_MS = 5000 };
 
 static bool is_same(const struct flag *flag, const struct options *a, const struct options *b)
 {
@@ -87,6 +93,17 @@ static void copy_live_options(struct process *process, const struct options *fre
     }
 }
 
+/* Checks what a running node does not need, but its next start does: for example the files of an
+ * option that needs a restart. */
+static void check_next_start(const struct options *options, struct reloaded *out)
+{
+    struct error_text why;
+    if (out->refused[0] != '\0' || server_check_files(options, &why))
+        return;
+    log_error("this node could not start again", "why=\"%s\"", why.text);
+    reloaded_add_refusal(out, "the next start would fail", &why);
+}
+
 bool server_reload(void *arg, struct reloaded *out, struct error_text *why)
 {
     struct process *process = arg;
@@ -106,11 +123,38 @@ bool server_reload(void *arg, struct reloaded *out, struct error_text *why)
     }
     server_reload_tls(process, true, out);
     struct error_text refused;
-    size_t used = strlen(out->refused);
     if (!admission_reload(process->admission, &refused))
-        snprintf(out->refused + used, sizeof out->refused - used, "%sroot-token-file: %s",
-                 used > 0 ? "; " : "", refused.text);
+        reloaded_add_refusal(out, "root-token-file", &refused);
+    if (good)
+        check_next_start(fresh, out);
+    bool has_refused_files = out->refused[0] != '\0';
+    process->has_refused_options = !good || (has_refused_files && out->needs_restart[0] != '\0');
+    api_set_reload_refused(process->api, !good || has_refused_files);
     free(argv);
     free(fresh);
     return good;
+}
+
+static void on_tls_timer(int fd, short what, void *arg)
+{
+    struct process *process = arg;
+    struct reloaded reloaded = { 0 };
+    (void)fd, (void)what;
+    server_reload_tls(process, false, &reloaded);
+    if (reloaded.files[0] != '\0' || reloaded.refused[0] != '\0') {
+        check_next_start(&process->options, &reloaded);
+        api_set_reload_refused(process->api,
+                               process->has_refused_options || reloaded.refused[0] != '\0');
+    }
+    server_warn_of_expiry(process);
+    loop_event_add_ms(process->tls_watch.timer, TLS_CHECK_MS);
+}
+
+void server_watch_tls(struct process *process)
+{
+    if (process->client_tls == NULL && process->peer_tls == NULL)
+        return;
+    process->tls_watch.timer =
+        loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_tls_timer, process);
+    loop_event_add_ms(process->tls_watch.timer, 0);
 }

@@ -9,6 +9,8 @@
 
 #include <stdbool.h>
 
+struct process;
+
 /* Reads the keys, certificates and root tokens that `options` name, as a start does, and checks
  * that the audit log can be written.  Opens no port and no data directory.  Returns false with a
  * message in `why` if a start would fail. */
@@ -19,6 +21,10 @@ bool server_check_files(const struct options *options, struct error_text *why);
  * options keep their old values, and the function returns false with a message in `why`.  `process`
  * points to the struct process; it is a void pointer so that the function is an api_reload_fn. */
 bool server_reload(void *process, struct reloaded *out, struct error_text *why);
+
+/* Starts a timer that reloads the certificate and key files when they change, and warns of
+ * certificates that expire soon. */
+void server_watch_tls(struct process *process);
 
 /* Copies the options that can change without a restart into the client API's `config`.  Called both
  * at start-up and on a reload. */

@@ -1,8 +1,5 @@
 /* tls_files.c - loads the node's certificates and keys, and keeps them up to date.
  *
- * A timer reloads certificates and keys that have changed on disk, so they can be renewed without a
- * restart.  The timer also warns of certificates that expire soon.
- *
  * The checks in this file stop a node from starting with settings that would expose the data or the
  * clients' tokens to the network. */
 #include <server/tls_files.h>
@@ -13,7 +10,6 @@
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <server/loop.h>
 #include <server/options/options.h>
 #include <server/process.h>
 #include <tls/tls.h>
@@ -21,7 +17,7 @@
 #include <stdio.h>
 #include <time.h>
 
-enum { CHECK_MS = 5000, WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };
+enum { WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };
 
 /* ---- at the start */
 
@@ -146,23 +142,19 @@ bool server_open_tls(const struct options *options, struct tls **client_tls, str
 /* ---- while the node runs */
 
 /* Reloads the files of `tls` if they have changed, or unconditionally if `force` is set.  Returns
- * true if they were reloaded.  Logs the outcome, and also records it in `out` unless `out` is NULL.
- * `option` is the command-line flag by which the log message and `out` refer to these files. */
+ * true if they were reloaded.  Logs the outcome, and records it in `out`.  `option` is the
+ * command-line flag by which the log message and `out` refer to these files. */
 static bool reload(struct tls *tls, const char *option, bool force, struct reloaded *out)
 {
-    char text[ERROR_TEXT_MAX + 64];
     struct error_text why;
     enum tls_reload end = tls != NULL ? tls_reload(tls, force, &why) : TLS_UNCHANGED;
     if (end == TLS_RELOADED) {
         log_info("reloaded certificates and keys", "for=%s", option);
-        if (out != NULL)
-            text_append(out->files, sizeof out->files, ",", option);
+        text_append(out->files, sizeof out->files, ",", option);
     } else if (end == TLS_RELOAD_FAILED) {
         log_error("the new certificates or keys cannot be used; the old ones stay in use",
                   "for=%s why=\"%s\"", option, why.text);
-        snprintf(text, sizeof text, "%s: %s", option, why.text);
-        if (out != NULL)
-            text_append(out->refused, sizeof out->refused, "; ", text);
+        reloaded_add_refusal(out, option, &why);
     }
     return end == TLS_RELOADED;
 }
@@ -194,28 +186,15 @@ static void warn_of_expiry(const struct tls *tls, const char *option, const char
     *is_logged = is_soon;
 }
 
-static void on_timer(int fd, short what, void *arg)
+void server_warn_of_expiry(struct process *process)
 {
-    struct process *process = arg;
-    (void)fd, (void)what;
-    server_reload_tls(process, false, NULL);
+    struct tls_watch *watch = &process->tls_watch;
     uint64_t now_ms = clock_monotonic_ms();
-    if (process->tls_watch.expiry_checked_ms == 0 ||
-        now_ms - process->tls_watch.expiry_checked_ms > WARN_AGAIN_MS) {
-        process->tls_watch.expiry_checked_ms = now_ms;
-        warn_of_expiry(process->client_tls, "tls-cert", process->options.tls_cert,
-                       &process->tls_watch.client_expiry_is_logged);
-        warn_of_expiry(process->peer_tls, "peer-cert", process->options.peer_cert,
-                       &process->tls_watch.peer_expiry_is_logged);
-    }
-    loop_event_add_ms(process->tls_watch.timer, CHECK_MS);
-}
-
-void server_watch_tls(struct process *process)
-{
-    if (process->client_tls == NULL && process->peer_tls == NULL)
+    if (watch->expiry_checked_ms != 0 && now_ms - watch->expiry_checked_ms <= WARN_AGAIN_MS)
         return;
-    process->tls_watch.timer =
-        loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_timer, process);
-    loop_event_add_ms(process->tls_watch.timer, 0);
+    watch->expiry_checked_ms = now_ms;
+    warn_of_expiry(process->client_tls, "tls-cert", process->options.tls_cert,
+                   &watch->client_expiry_is_logged);
+    warn_of_expiry(process->peer_tls, "peer-cert", process->options.peer_cert,
+                   &watch->peer_expiry_is_logged);
 }

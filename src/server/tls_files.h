@@ -32,13 +32,12 @@ struct tls_watch {
 bool server_open_tls(const struct options *options, struct tls **client_tls, struct tls **peer_tls,
                      struct error_text *why);
 
-/* Starts a timer that reloads the certificate and key files when they change, and warns of
- * certificates that expire soon. */
-void server_watch_tls(struct process *process);
-
 /* Reloads the certificates and keys whose files have changed, or all of them if `force` is set.
- * Adds the outcome to `out`, unless that is NULL. */
+ * Adds the outcome to `out`. */
 void server_reload_tls(struct process *process, bool force, struct reloaded *out);
+
+/* Logs the certificates that expire soon: once a day, and at the first call after a reload. */
+void server_warn_of_expiry(struct process *process);
 
 /* Copies the host part of `address` (HOST:PORT) to `host`, and returns `host`.  The result is ""
  * if the address is invalid. */

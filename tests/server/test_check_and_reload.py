@@ -6,9 +6,9 @@ import pathlib
 import shutil
 import unittest
 
-from support.cluster import main
+from support.cluster import main, wait_for
 from support.commands import run
-from support.secure_cluster import SecureCluster
+from support.secure_cluster import RELOADED, SecureCluster
 
 TOKEN = "the-root-token-of-this-test"
 CONFIG = """\
@@ -85,6 +85,39 @@ class Configuration(unittest.TestCase):
         elsewhere = self.folder / "logs" / "new"
         self.assertEqual(self.check(f"--data-dir={elsewhere}", f"--audit-log={elsewhere}").returncode, 0)
         self.assertFalse(elsewhere.exists())
+
+    def alarms(self):
+        return [alarm for alarm in self.node.status()["alarms"] if alarm != "disk_slow"]
+
+    def reload(self):
+        return run("reload", f"--endpoints={self.node.url}", "--timeout=60s")
+
+    def test_a_reload_raises_an_alarm_until_the_node_could_start_again(self):
+        for name, (make_mistake, message) in MISTAKES.items():
+            with self.subTest(name):
+                make_mistake(self.folder)
+                refused = self.reload()
+                self.assertEqual((refused.returncode, self.alarms()), (1, ["reload_refused"]))
+                self.assertIn(message, refused.stdout + refused.stderr)
+                self.assertEqual([self.node.request("GET", path).status for path in ("/readyz", "/health")], [200, 200])
+                self.assertEqual(self.node.put("key", b"value").status, 200)
+                self.assertRegex(run("doctor", f"--endpoints={self.node.url}").stdout, "problem .* reload_refused: its")
+            self.mend()
+            self.assertEqual((self.reload().returncode, self.alarms()), (0, []))
+
+    def test_a_certificate_that_changes_without_a_reload_raises_and_ends_the_alarm(self):
+        use_certificate("other", "crt")(self.folder)
+        wait_for("the alarm is raised", self.alarms)
+        self.mend()
+        wait_for("the alarm ends", lambda: not self.alarms())
+
+    def test_a_renewed_certificate_does_not_end_the_alarm_for_an_option(self):
+        MISTAKES["a new option names a missing file"][0](self.folder)
+        self.assertEqual(self.reload().returncode, 1)
+        before = self.node.log().count(RELOADED)
+        self.cluster.make("cert", "issue", "--dir=etc", "--renew", "node")
+        wait_for("the certificate is in use", lambda: self.node.log().count(RELOADED) > before)
+        self.assertEqual(self.alarms(), ["reload_refused"])
 
     def test_a_tool_does_not_take_the_check_for_an_order(self):
         backup, elsewhere = self.cluster.path("a.backup"), self.cluster.path("restored")

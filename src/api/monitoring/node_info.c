@@ -164,6 +164,7 @@ void alarms_of(const struct api *api, const struct node_status *status, struct a
         { "state_differs", status->divergence == DIVERGENCE_CONFIRMED },
         { "state_undecided", status->divergence == DIVERGENCE_UNDECIDED },
         { "certificate_expires", days_left(api, status->wall_ms) < CERTIFICATE_WARN_DAYS },
+        { "reload_refused", api->is_reload_refused },
         { "auth_open", status->has_identities && !requires_auth },
         { "importing", status->importing },
         { "split", status->split },

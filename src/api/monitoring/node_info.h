@@ -34,7 +34,7 @@ const char *info_member_label(const struct node_member *member);
 int64_t info_certificate_expiry(const struct api *api);
 /* An alarm is a condition of this node that needs an operator's attention.  holdfast-api(7)
  * explains each alarm. */
-enum { ALARMS = 14 };
+enum { ALARMS = 15 };
 struct alarm {
     const char *name;
     bool is_raised;

@@ -8,6 +8,7 @@
 #include <api/rest/admin/handlers.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
+#include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/slice.h>
@@ -19,6 +20,12 @@ struct reload {
     struct reloaded reloaded;
     struct error_text why;
 };
+
+void reloaded_add_refusal(struct reloaded *reloaded, const char *what, const struct error_text *why)
+{
+    text_append(reloaded->refused, sizeof reloaded->refused, "; ", what);
+    text_append(reloaded->refused, sizeof reloaded->refused, ": ", why->text);
+}
 
 static void write_names(struct json *out, const char *name, const char *names)
 {

@@ -50,6 +50,9 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
         { "clock_wrong", "its clock is wrong", "on its machine: timedatectl set-ntp true" },
         { "certificate_expires", "a certificate expires within 14 days, or has expired",
           "replace the file (holdfast cert issue), then: holdfast reload" },
+        { "reload_refused", "its options, keys or certificates are wrong: it could not start again",
+          "correct them before it restarts; to see the mistake, and to end this alarm afterwards: "
+          "holdfast reload" },
         { "no_space",
           "its storage or a majority's is full; writes are refused only if a majority's is",
           DISK_ADVICE "; if its /status has pinned_by, stop that process" },
