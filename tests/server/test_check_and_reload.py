@@ -119,6 +119,13 @@ class Configuration(unittest.TestCase):
         wait_for("the certificate is in use", lambda: self.node.log().count(RELOADED) > before)
         self.assertEqual(self.alarms(), ["reload_refused"])
 
+    def test_a_reload_ignores_an_endpoint_at_which_no_member_is_expected(self):
+        self.cluster.wait_announced()
+        words = ["reload", "--timeout=60s", f"--endpoints={self.node.url},127.0.0.1:{self.cluster.ports.take()}"]
+        reloaded = run(*words)
+        self.assertEqual((reloaded.returncode, reloaded.stderr), (0, ""))
+        self.assertEqual(run(*words, "--only-endpoints").returncode, 3)
+
     def test_a_tool_does_not_take_the_check_for_an_order(self):
         backup, elsewhere = self.cluster.path("a.backup"), self.cluster.path("restored")
         self.assertEqual(run("backup", backup, f"--endpoints={self.node.url}").returncode, 0)

@@ -35,6 +35,18 @@ static void print_response(const char *address, const cJSON *response)
     puts(*separator == '\0' && refused == NULL ? " nothing has changed" : "");
 }
 
+/* Returns false if `info` shows that no member has this client address.  The default endpoints, for
+ * example, name three ports, and a single node has only the first. */
+static bool may_be_member(const struct holdfast_result *info, const char *address)
+{
+    for (size_t i = 0; i < info->n_members; i++) {
+        const char *http_addr = info->members[i].http_addr;
+        if (http_addr[0] == '\0' || strcmp(http_addr, address) == 0)
+            return true;
+    }
+    return info->n_members == 0;
+}
+
 int client_reload(struct session *session, int argc, char **argv)
 {
     bool is_json = session->flags.json;
@@ -46,9 +58,8 @@ int client_reload(struct session *session, int argc, char **argv)
     (void)argc, (void)argv;
     /* Keep client_fail from printing JSON of its own.  Failures go into `nodes` instead. */
     session->flags.json = false;
-    /* Discard the result.  The call only makes the library learn all members, so that
-     * holdfast_nodes lists them. */
-    holdfast_result_free(holdfast_info(session->db, &call));
+    /* This call also makes the library learn all members, so that holdfast_nodes lists them. */
+    struct holdfast_result *info = holdfast_info(session->db, &call);
     size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++) {
         const char *address = strstr(urls[i], "://") + 3;
@@ -66,6 +77,12 @@ int client_reload(struct session *session, int argc, char **argv)
             holdfast_result_free(result);
             continue;
         }
+        bool is_unreachable = result->error == HOLDFAST_UNREACHABLE;
+        /* With --only-endpoints, a member may have no other address here than this one. */
+        if (is_unreachable && !session->connect.only_endpoints && !may_be_member(info, address)) {
+            holdfast_result_free(result);
+            continue;
+        }
         cJSON *failure = cJSON_CreateObject();
         cJSON_AddStringToObject(failure, "node", address);
         cJSON_AddStringToObject(failure, "error", result->message);
@@ -73,7 +90,6 @@ int client_reload(struct session *session, int argc, char **argv)
         fflush(stdout);
         fprintf(stderr, "%s: ", address);
         bool bad_file = result->error == HOLDFAST_BAD_REQUEST;
-        bool is_unreachable = result->error == HOLDFAST_UNREACHABLE;
         status = client_fail(session, result);
         if (bad_file)
             status = COMMAND_FAILED;
@@ -85,5 +101,6 @@ int client_reload(struct session *session, int argc, char **argv)
         printf("{\"nodes\":%s}\n", text);
     cJSON_free(text);
     cJSON_Delete(nodes);
+    holdfast_result_free(info);
     return status;
 }
