@@ -86,6 +86,12 @@ void systemd_watchdog(uint64_t now_ms)
     notify("WATCHDOG=1");
 }
 
+const char *systemd_unit(void)
+{
+    const char *unit = getenv("HOLDFAST_SYSTEMD_UNIT");
+    return unit != NULL && unit[0] != '\0' ? unit : NULL;
+}
+
 /* The waiting_* functions let SIGTERM and SIGINT end a blocking wait outside the event loop.  They
  * block the two signals, and fetch them with sigtimedwait.  We cannot rely on the signals' default
  * action to end the process, because the kernel does not apply it to process 1 of a container. */

@@ -24,6 +24,10 @@ void systemd_stopping(uint64_t within_ms);
  * several times a second, from any thread. */
 void systemd_watchdog(uint64_t now_ms);
 
+/* Returns the name of the systemd unit that runs this node, or NULL.  Our units state it in the
+ * variable HOLDFAST_SYSTEMD_UNIT. */
+const char *systemd_unit(void);
+
 /* Prepares for waiting with waiting_sleep_or_stop, at a time when the event loop is not running.
  * Blocks SIGTERM and SIGINT until waiting_end, so that they stay pending for waiting_sleep_or_stop
  * to detect.  Also makes the process ignore SIGHUP. */

@@ -16,7 +16,7 @@ import subprocess
 import unittest
 
 from support import advice, ram_disk
-from support.cluster import HANG_S, SEED, Cluster, ask, env_int, main, wait_for
+from support.cluster import HANG_S, PROGRAM, SEED, Cluster, ask, env_int, main, wait_for
 from support.commands import backup, doctor_problems, restore, run
 from support.disk_faults import CALL_READ, FAILED, FILE_LOG, FILE_STATE, Faults, flip
 from support.members import settle, wait_members
@@ -399,6 +399,20 @@ class Rejoining(unittest.TestCase):
             (command,) = wait_for("it advises how to join", lambda: advice.logged(node))
             own = [flag for flag in node.flags() if flag != "--peers="]
             self.assertEqual(shlex.split(command.partition("holdfast server")[2]), [*own, *kept, "--join=127.0.0.1:1"])
+
+    def test_the_advice_for_a_service_edits_its_configuration_and_restarts_its_unit(self):
+        with Cluster(1, environment={"HOLDFAST_SYSTEMD_UNIT": "holdfast@a.service"}) as cluster:
+            node, config = cluster.wait_ready(), pathlib.Path(cluster.directory, "Ann's.conf")
+            node.stop()
+            kept = "".join(f"{flag[2:]}\n" for flag in node.flags() if flag != "--peers=") + "# join = a comment\n"
+            config.write_text(f"{kept}\t peers = 127.0.0.1:1")  # the last line, and without a line feed
+            node.launch([PROGRAM, "server", f"--config={config}"])
+            (command,) = wait_for("it advises how to join", lambda: advice.logged(node))
+            node.stop()
+            pasted = advice.paste(f'systemctl() {{ echo "$@"; }}; {command}')
+            self.assertEqual(pasted.stdout, "restart holdfast@a.service\n", pasted.stderr)
+            self.assertEqual(config.read_text(), f"{kept}join = 127.0.0.1:1\n")
+            self.assertFalse(os.path.exists(node.data))
 
 
 if __name__ == "__main__":

@@ -3,7 +3,10 @@
  * A typical command moves the old data directory aside, and repeats the node's own flags with new
  * flags for joining:
  *
- *     mv -T data/n3 data/n3.old && holdfast server --id=n3 --join=db1:9001 --replace=n3 */
+ *     mv -T data/n3 data/n3.old && holdfast server --id=n3 --join=db1:9001 --replace=n3
+ *
+ * The node of a systemd service must come back as that service, with its user and its sandbox.  So
+ * its command edits the configuration file instead, and restarts the unit. */
 #include <server/bootstrap/rejoin_advice.h>
 
 #include <base/config/flags.h>
@@ -17,6 +20,7 @@
 #include <server/directory/directory_advice.h>
 #include <server/options/options.h>
 #include <server/process.h>
+#include <server/supervisor.h>
 #include <storage/directory_identity.h>
 
 #include <inttypes.h>
@@ -47,25 +51,19 @@ static void list_others(const struct process *process, char out[PEER_LIST_MAX])
         text_append(out, PEER_LIST_MAX, ",", given->at[i]);
 }
 
-/* Returns a shell command that starts this node, in the form
- *
- *   <before> && holdfast server <flags> --<entry>=<addresses>
- *
- * The caller frees the result.  `before` is a command that prepares the data directory, or NULL.
- * This function frees `before`.  The flags are this node's own, except those for creating or
- * joining a cluster.  `entry` is "join" or "peers".  `replace`, unless NULL, is the value for
- * --replace. */
-static char *start_command(const struct process *process, char *before, const char *entry,
-                           const char *addresses, const char *replace)
+/* How a node is to enter a cluster. */
+struct cluster_entry {
+    const char *option; /* "join" or "peers" */
+    const char *addresses;
+    const char *replace; /* The value for the option replace, or NULL. */
+};
+
+/* Prints `holdfast server` with this node's own flags, except those for creating or joining a
+ * cluster, and then the flags of `entry`. */
+static void print_server_command(FILE *out, const struct process *process,
+                                 struct cluster_entry entry)
 {
-    char *text;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
-    if (before != NULL)
-        fprintf(out, "%s && ", before);
     fputs("holdfast server", out);
-    free(before);
     for (int i = 1; i < process->argc; i++) {
         const char *value;
         const struct flag *flag = flags_find(options_table, 0, process->argv[i], &value);
@@ -83,9 +81,45 @@ static char *start_command(const struct process *process, char *before, const ch
         if (has_separate_value)
             i++;
     }
-    fprintf(out, " --%s=%s", entry, addresses);
-    if (replace != NULL)
-        fprintf(out, " --replace=%s", replace);
+    fprintf(out, " --%s=%s", entry.option, entry.addresses);
+    if (entry.replace != NULL)
+        fprintf(out, " --replace=%s", entry.replace);
+}
+
+/* Prints commands that put the options of `entry` into the file `config`, in place of those that
+ * contradict them, and restart `unit`. */
+static void print_service_command(FILE *out, const char *unit, const char *config,
+                                  struct cluster_entry entry)
+{
+    /* The lines are appended first, because sed skips all further commands for a deleted line. */
+    fprintf(out, "sed -i -E -e '$a %s = %s'", entry.option, entry.addresses);
+    if (entry.replace != NULL)
+        fprintf(out, " -e '$a replace = %s'", entry.replace);
+    fputs(" -e '/^[[:blank:]]*(peers|join|replace|discover|expect|dns-server|bootstrap-marker)"
+          "[[:blank:]]*=/d'",
+          out);
+    server_print_word(out, config);
+    fputs(" && systemctl restart", out);
+    server_print_word(out, unit);
+}
+
+/* Returns a shell command that runs `before`, and then starts this node with the options of
+ * `entry`.  The caller frees the result.  `before` is a command that prepares the data directory,
+ * or NULL.  This function frees `before`. */
+static char *start_command(const struct process *process, char *before, struct cluster_entry entry)
+{
+    const char *unit = systemd_unit(), *config = process->options.config;
+    char *text;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    require_memory(out != NULL);
+    if (before != NULL)
+        fprintf(out, "%s && ", before);
+    free(before);
+    if (unit != NULL && config[0] != '\0')
+        print_service_command(out, unit, config, entry);
+    else
+        print_server_command(out, process, entry);
     fclose(out);
     return text;
 }
@@ -97,7 +131,8 @@ char *server_rejoin_command(const struct process *process, const char *join, con
         list_others(process, others);
         join = others[0] != '\0' ? others : "ADDRESS";
     }
-    return start_command(process, server_aside_command(process->path), "join", join, replace);
+    return start_command(process, server_aside_command(process->path),
+                         (struct cluster_entry){ "join", join, replace });
 }
 
 static void log_and_free_command(const char *sentence, char *command)
@@ -138,7 +173,8 @@ void server_advise_joining(const struct process *process)
     log_and_free_command(
         "if this node was a member, and the others have a leader, run this to fetch the "
         "data from them",
-        start_command(process, NULL, "join", others, process->options.id));
+        start_command(process, NULL,
+                      (struct cluster_entry){ "join", others, process->options.id }));
 }
 
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
@@ -155,7 +191,8 @@ void server_advise_on_first_start(const struct process *process, const char *fir
         preparation = is_first ? server_tool_command(recover, process->path)
                                : server_aside_command(process->path);
     /* The node with the address `first` starts a cluster alone, and every other node joins it. */
-    char *command = start_command(process, preparation, is_first ? "peers" : "join", first, NULL);
+    const struct cluster_entry entry = { is_first ? "peers" : "join", first, NULL };
+    char *command = start_command(process, preparation, entry);
     log_info("if the missing members have never run and cannot start now, stop the running nodes, "
              "and run on each the command that it logged last; only one may begin without --join",
              "command=\"%s\" later_members=\"--join=%s\"", command, first);
