@@ -184,6 +184,19 @@ class Revisions(unittest.TestCase):
             for node in cluster.nodes:
                 self.assertEqual(ask(node, "GET", f"/watch?from_revision={lost}&wait=1s").code(), "compacted")
 
+    def test_a_peer_that_the_old_cluster_lacked_is_pointed_out(self):
+        with Cluster(2) as cluster:
+            file, (node, other) = save(settle(cluster)[0], "a.backup"), cluster.nodes
+            wipe(cluster)
+            flags = [flag for flag in node.flags() if not flag.startswith("--peers")]
+            *_, line, _, move = output_of("restore", file, *flags, "--peers=127.0.0.1:1").splitlines()
+            peers = line.removeprefix("  peers = ")
+            self.assertCountEqual(peers.split(","), [node.raft_addr, other.raft_addr])
+            subprocess.run(move, shell=True, check=True)
+            self.assertNotIn("Note:", output_of("restore", file, *flags, f"--peers={peers}"))
+            copy = ["--id=copy", "--raft-addr=127.0.0.1:2", "--peers=127.0.0.1:1"]
+            self.assertNotIn("Note:", output_of("restore", file, *flags, *copy))
+
     def test_a_wrong_clock_is_refused_unless_a_revision_is_given(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()

@@ -30,6 +30,7 @@
 #include <server/server.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_restore.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
@@ -38,6 +39,7 @@
 #include <tools/recovery/restore_running.h>
 #include <tools/tools.h>
 #include <wire/checksum.h>
+#include <wire/configuration.h>
 #include <wire/node_identity.h>
 
 #include <inttypes.h>
@@ -58,6 +60,8 @@ struct restore {
     /* The state machine that then prepares the state for the new cluster, or NULL. */
     struct statemachine *sm;
     bool is_beside_node; /* True with --running. */
+    /* The members of the cluster that the data comes from. */
+    struct configuration old_members;
 };
 
 /* ---- Choosing the new cluster's id */
@@ -71,12 +75,14 @@ static uint64_t checksum_of(uint64_t seed, uint64_t a, uint64_t b, uint64_t c)
     return checksum(seed, slice_of(bytes, sizeof bytes));
 }
 
-/* Fills in the restored cluster's identity.  `sm` holds the backup's state, after any log entries
- * have been replayed. */
+/* Fills in the restored cluster's identity, and `old_members`.  `sm` holds the backup's state,
+ * after any log entries have been replayed. */
 static void choose_identity(struct restore *restore, const struct statemachine *sm)
 {
     const struct backup_source *source = restore->source;
     struct identity *identity = &restore->config->identity;
+    raft_index unused;
+    statemachine_configuration(sm, &restore->old_members, &unused);
     identity->lineage = lineage_next((struct lineage){ .origin = source->file.origin },
                                      source->newest.time_ms, clock_wall_ms());
     /* `data_hash` goes into the new cluster's id, so that restores of different data get different
@@ -215,6 +221,37 @@ static void print_restored(const struct restore *restore, const char *path)
          "again.");
 }
 
+static bool is_old_member(const struct restore *restore, const char *raft_addr)
+{
+    for (uint32_t i = 0; i < restore->old_members.members.n; i++)
+        if (strcmp(restore->old_members.raft_addr[i], raft_addr) == 0)
+            return true;
+    return false;
+}
+
+/* A running node ignores its option peers, so nothing updates that line when a machine is replaced.
+ * Prints a note if a node of the old cluster is restored with a peer that was not a member. */
+static void warn_of_stale_peers(const struct restore *restore, const struct options *options,
+                                const char *path)
+{
+    char strangers[PEER_LIST_MAX] = "", members[PEER_LIST_MAX] = "";
+    for (uint32_t i = 0; i < options->peers.n; i++)
+        if (!is_old_member(restore, options->peers.at[i]))
+            text_append(strangers, sizeof strangers, ",", options->peers.at[i]);
+    if (strangers[0] == '\0' || !is_old_member(restore, options->raft_addr))
+        return;
+    for (uint32_t i = 0; i < restore->old_members.members.n; i++)
+        text_append(members, sizeof members, ",", restore->old_members.raft_addr[i]);
+    char *aside = server_aside_command(path);
+    printf("Note: the new cluster will wait for %s, which the backup's cluster did not have.\n"
+           "If that is a mistake, give every node the backup's members instead:\n"
+           "  peers = %s\n"
+           "Then move this data aside, and restore again:\n"
+           "  %s\n",
+           strangers, members, aside);
+    free(aside);
+}
+
 static int refuse_directory(enum err err, const char *message)
 {
     return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
@@ -239,6 +276,7 @@ static int create_directory(const char *path, const struct options *options,
                                           &adopt, &message);
     if (err == OK) {
         print_restored(restore, path);
+        warn_of_stale_peers(restore, options, path);
         if (!restore->is_beside_node && !server_check_protections(options, restore->sm, &why))
             printf("Note: %s.\n", why.text);
     }
@@ -258,7 +296,11 @@ static int check_options(const struct options *options)
     if (options->join.n > 0 || options->discover.kind != DISCOVER_NONE)
         return usage_error(
             "restore creates a new cluster: name its nodes with --peers; others --join "
-            "or --discover it later, without restore");
+            "or --discover it later, without restore%s",
+            options->config[0] == '\0'
+                ? ""
+                : "; in the configuration file, delete the lines join, replace and discover, and "
+                  "give every node the same line peers, with the raft addresses of all nodes");
     if (options->witness)
         return usage_error(
             "a witness has no data to restore: restore the other nodes, and start the witness "
