@@ -5,6 +5,7 @@ docs/operations/secure-running-cluster.md.  No write fails meanwhile."""
 import concurrent.futures
 import contextlib
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -70,9 +71,7 @@ class Rolling(unittest.TestCase):
 
     def paste(self, script, check=True):
         endpoints = ",".join(node.http_addr for node in self.cluster.data_nodes())
-        script = script.replace("10.0.0.1,10.0.0.2,10.0.0.3", endpoints).replace(
-            "10.0.0.1 10.0.0.2 10.0.0.3", "127.0.0.1"
-        )
+        script = re.sub(r"10\.0\.0\.\d", "127.0.0.1", script.replace("10.0.0.1,10.0.0.2,10.0.0.3", endpoints))
         ran = subprocess.run(
             ["bash", "-e"],
             input=script,
@@ -274,7 +273,7 @@ class Rolling(unittest.TestCase):
         self.paste(
             SECRETS
             + OFFER.replace(
-                "cluster-key-file = cluster.key", "peer-cert = node.crt\npeer-key = node.key\npeer-ca = ca.crt"
+                "cluster-key-file = cluster.key", "peer-cert = node1.crt\npeer-key = node1.key\npeer-ca = ca.crt"
             )
         )
         self.restart(*cluster.nodes)
@@ -307,8 +306,8 @@ class Rolling(unittest.TestCase):
         self.cluster = cluster = Cluster(1, "--max-connections=16", environment=STABLE_LEADER)
         self.paste(SECRETS)
         cluster.extra += (
-            f"--tls-cert={self.path('node.crt')}",
-            f"--tls-key={self.path('node.key')}",
+            f"--tls-cert={self.path('node1.crt')}",
+            f"--tls-key={self.path('node1.key')}",
             "--optional=client-tls",
         )
         with cluster, contextlib.ExitStack() as sockets:
@@ -325,7 +324,7 @@ class Rolling(unittest.TestCase):
         self.paste(SECRETS)
         key, tls = (
             f"--cluster-key-file={self.path('cluster.key')}",
-            [f"--tls-cert={self.path('node.crt')}", f"--tls-key={self.path('node.key')}"],
+            [f"--tls-cert={self.path('node1.crt')}", f"--tls-key={self.path('node1.key')}"],
         )
         for flags, message in (
             ([key, "--optional=peer-tls", "--raft-listen=0.0.0.0:1"], "add --insecure"),
