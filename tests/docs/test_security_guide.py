@@ -4,7 +4,6 @@ or typed may be found in what it saw.  Needs root."""
 
 import glob
 import os
-import re
 import shutil
 import signal
 import socket
@@ -74,11 +73,16 @@ class SecureCluster(Reader, unittest.TestCase):
         self.assertEqual(ran.returncode, expect, f"{script}\n{ran.stdout}")
         return ran.stdout
 
-    def start_node(self, command):
-        n = int(re.search(r"--id=node(\d)", command)[1])
+    def start_machine(self, n, **changes):
+        """Writes the guide's configuration, and runs the node without systemd, which tests/packages adds."""
+        here = {"sudo install": ": install", "sudo systemctl": ": systemctl", "/var/lib/holdfast": "data"}
+        here |= {"sudo tee": "tee", "holdfast.conf": f"node{n}.conf", "/etc/holdfast/": ""}
+        own = {"name=node1 address=10.0.0.1": f"name=node{n} address=10.0.0.{n}"}
+        self.follow(PRODUCTION, "Configure and start each node", replace=own | here | changes)
+        self.follow(TOKENS, "Accept client certificates", replace=here)  # now, which saves a restart of the node
         with open(f"{self.dir}/node{n}.log", "w", encoding="utf-8") as log:
             node = subprocess.Popen(
-                [*self.machines[n - 1], *command.split()],
+                [*self.machines[n - 1], "holdfast", "server", f"--config=node{n}.conf"],
                 cwd=self.dir,
                 stdout=log,
                 stderr=log,
@@ -124,9 +128,10 @@ class SecureCluster(Reader, unittest.TestCase):
 
     def test_the_guide_works_and_nothing_is_in_plain_text(self):
         end = self.listen()
-        self.follow(PRODUCTION, "Create the secrets", "Write the configuration")
-        self.follow(TOKENS, "Accept client certificates")  # now, which saves a restart of the nodes
-        self.follow(PRODUCTION, "Start the nodes", "Connect a client")
+        self.follow(PRODUCTION, "Create the secrets")
+        for n in 1, 2, 3:
+            self.start_machine(n)
+        self.follow(PRODUCTION, "Connect a client")
         self.follow(TOKENS, "Create a role and a token", "Check the token", "Create a client certificate")
         export = self.exports
         self.paste(export + "holdfast lock app/jobs --token-file=worker.token -- true")
@@ -150,7 +155,8 @@ class SecureCluster(Reader, unittest.TestCase):
         *findings, _ = self.paste(export + "holdfast doctor").splitlines()
         self.assertIn("3 of 3 voters are up", "".join(findings))
         self.assertEqual([line for line in findings if not line.startswith("ok ") and "disk is slow" not in line], [])
-        self.follow(PRODUCTION, "Add a machine later")
+        self.follow(PRODUCTION, "Add, replace or remove a machine")
+        self.start_machine(4, peers="join")
         wait_for(
             "the fourth node serves",
             lambda: (

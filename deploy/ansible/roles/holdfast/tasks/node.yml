@@ -1,0 +1,46 @@
+# Gives one node the package and its options, and restarts it.
+#
+# holdfast.conf.new exists from the first change until the node has restarted.  So the next run
+# knows that an interrupted one has left work, even if all other files are up to date.
+
+- ansible.builtin.import_tasks: spare.yml
+
+- name: Create the folder for the configuration
+  ansible.builtin.file: { path: /etc/holdfast, state: directory, mode: "755" }
+
+- name: Write the new configuration beside the old one
+  ansible.builtin.template: { src: holdfast.conf.j2, dest: /etc/holdfast/holdfast.conf.new, mode: "644" }
+
+- ansible.builtin.import_tasks: install.yml
+
+- name: Check the new configuration with the new program, as the service's user
+  ansible.builtin.command:
+    cmd: runuser -u holdfast -- holdfast server --config=/etc/holdfast/holdfast.conf.new --check
+    chdir: /
+  changed_when: false
+
+- ansible.builtin.import_tasks: spare.yml
+
+- name: Put the new configuration in place
+  ansible.builtin.copy:
+    remote_src: true
+    src: /etc/holdfast/holdfast.conf.new
+    dest: /etc/holdfast/holdfast.conf
+    mode: "644"
+
+- name: Restart the node
+  block:
+    - name: Restart the node, and wait until it serves
+      ansible.builtin.systemd: { name: holdfast, state: restarted, enabled: true, daemon_reload: true }
+      timeout: 600
+  rescue:
+    - name: Read the node's log
+      ansible.builtin.command: journalctl --unit=holdfast --lines=5 --output=cat
+      register: holdfast_log
+      changed_when: false
+
+    - name: Stop, because the node does not serve
+      ansible.builtin.fail: { msg: "{{ holdfast_log.stdout_lines }}" }
+
+- name: Note that the node is up to date
+  ansible.builtin.file: { path: /etc/holdfast/holdfast.conf.new, state: absent }

@@ -1,0 +1,105 @@
+# Finds out what the machines have, and changes nothing.  Secrets are compared by their checksums.
+
+- name: Check the inventory
+  ansible.builtin.fail: { msg: "{{ mistakes }}" }
+  when: mistakes
+  vars:
+    mistakes: "{{ rules | rejectattr('holds') | map(attribute='otherwise') | list }}"
+    rules:
+      - holds: "{{ groups.holdfast_nodes | length >= 3 }}"
+        otherwise: The group holdfast_nodes needs at least three machines, so that the cluster can spare one.
+      - holds: "{{ not groups.holdfast_nodes | difference(ansible_play_hosts_all) }}"
+        otherwise: The playbook must see all nodes.  Run it without --limit.
+      - holds: "{{ not groups.holdfast_nodes | intersect(groups.holdfast_backup | default([])) }}"
+        otherwise: A backup machine must not be a node, or one failure could destroy both.
+      - holds: "{{ not groups.holdfast_nodes | intersect(['ca', 'cluster']) }}"
+        otherwise: No node may be named ca or cluster, because its key would replace another secret.
+      - holds: "{{ holdfast_package is defined and holdfast_package_file is file }}"
+        otherwise: Name the file of the Debian package, with -e holdfast_package=FILE.
+      - holds: "{{ not holdfast_options | intersect(holdfast_reserved_options) }}"
+        otherwise: holdfast_options must not have any of {{ holdfast_reserved_options | join(', ') }}.
+      - holds: "{{ holdfast_folder | dirname not in ansible_inventory_sources | map('realpath') }}"
+        otherwise: Ansible would read the secrets as an inventory.  Set holdfast_secrets to a folder elsewhere.
+
+- name: Look at the package, the machines and the cluster
+  check_mode: false
+  block:
+    - name: Read the package
+      ansible.builtin.shell: |
+        set -e
+        command -v holdfast >/dev/null || { echo "Install the package on this machine too." >&2; exit 1; }
+        [ "$(dpkg-deb --field "$package" Package)" = holdfast ] || { echo "This is another package." >&2; exit 1; }
+        echo "installed $(dpkg-deb --field "$package" Version)"
+        dpkg-deb --fsys-tarfile "$package" | tar -x -O ./usr/bin/holdfast | sha256sum
+      environment: { package: "{{ holdfast_package_file }}" }
+      register: holdfast_wanted_package
+      changed_when: false
+      run_once: true
+      delegate_to: localhost
+      vars: { ansible_become: false }
+
+    - name: List the secrets
+      ansible.builtin.shell: cd {{ holdfast_folder | quote }} && sha256sum -- *
+      register: holdfast_local_sums
+      changed_when: false
+      failed_when: false
+      run_once: true
+      delegate_to: localhost
+      vars: { ansible_become: false }
+
+    - name: Read the installed package
+      ansible.builtin.shell: dpkg-query -W -f '${db:Status-Status} ${Version}\n' holdfast && sha256sum </usr/bin/holdfast
+      register: holdfast_installed_package
+      changed_when: false
+      failed_when: false
+
+    - name: List the configuration
+      ansible.builtin.shell: cd /etc/holdfast && sha256sum -- *
+      register: holdfast_remote_sums
+      changed_when: false
+      failed_when: false
+
+    - name: Look for the node's data
+      ansible.builtin.stat: { path: "/var/lib/holdfast/{{ inventory_hostname }}/log" }
+      register: holdfast_data
+
+    - name: Read the state of the service
+      ansible.builtin.systemd: { name: holdfast }
+      register: holdfast_unit
+
+    - name: Note the node's address
+      ansible.builtin.set_fact:
+        holdfast_host: "{{ '[' ~ holdfast_address ~ ']' if ':' in holdfast_address else holdfast_address }}"
+
+    - name: Ask each node for its status and its members
+      ansible.builtin.shell: |
+        export HOLDFAST_ENDPOINTS=https://{{ holdfast_host | quote }}:8001
+        holdfast status --only-endpoints --output=json && holdfast member list --only-endpoints --output=json
+      environment: "{{ holdfast_client }}"
+      register: holdfast_answer
+      changed_when: false
+      failed_when: false
+      when: holdfast_is_node
+
+- name: Note what this machine has
+  ansible.builtin.set_fact:
+    holdfast_local: "{{ dict(holdfast_local_sums.stdout | regex_findall(sums) | map('reverse') | map('list')) }}"
+    holdfast_remote: "{{ dict(holdfast_remote_sums.stdout | regex_findall(sums) | map('reverse') | map('list')) }}"
+    holdfast_status: "{{ (holdfast_answer.stdout_lines[0] | from_json).nodes[0] if has_answered else {} }}"
+    holdfast_members: "{{ (holdfast_answer.stdout_lines[1] | from_json).members if has_answered else [] }}"
+    holdfast_has_package: "{{ holdfast_installed_package.stdout == holdfast_wanted_package.stdout }}"
+  vars:
+    sums: '(?m)^([0-9a-f]{64})  (.*)$'
+    has_answered: "{{ holdfast_answer.rc | default(1) == 0 }}"
+
+# A cluster is new if it has no secrets yet, or if the run that made them has not seen it serve.
+# Only then may a node start without data.
+- name: Note what the cluster needs
+  ansible.builtin.set_fact:
+    holdfast_is_new: >-
+      {{ (not holdfast_local or 'new-cluster' in holdfast_local)
+         and statuses | select | rejectattr('waiting_for', 'defined') | list == [] }}
+    holdfast_leader: "{{ leaders | map(attribute='inventory_hostname') | first | default('') }}"
+  vars:
+    statuses: "{{ holdfast_node_vars | map(attribute='holdfast_status') | list }}"
+    leaders: "{{ holdfast_node_vars | selectattr('holdfast_status') | selectattr('holdfast_status.state', 'eq', 'leader') | list }}"
