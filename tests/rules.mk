@@ -17,7 +17,7 @@ FOUND_TESTS := $(FUZZ_TARGETS) $(LINT_TESTS) \
 tests_in = $(filter $1,$(FOUND_TESTS))
 
 # Each of these needs a flag of scripts/check.  A fuzz target that is linked with libFuzzer never ends.
-NOT_IN_MAKE_CHECK = tests/conformance/% tests/kubernetes/% tests/platforms/% $(VALGRIND_RUN) $(LONG_ONLY_TESTS) \
+NOT_IN_MAKE_CHECK = tests/conformance/% tests/kubernetes/% tests/packages/% tests/platforms/% $(VALGRIND_RUN) $(LONG_ONLY_TESTS) \
     $(if $(FUZZ_ENGINE),$(FUZZ_TARGETS))
 IN_MAKE_CHECK = $(filter-out $(NOT_IN_MAKE_CHECK),$(FOUND_TESTS))
 C_TESTS = $(filter %.c,$(IN_MAKE_CHECK))

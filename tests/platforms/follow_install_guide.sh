@@ -21,7 +21,7 @@ fail() {
 }
 
 # Takes the place of sudo in the page's commands.  Files go below $root.  apt only simulates, which still fails for an unknown
-# package or a missing file; test_packages.sh really installs the packages, in a fresh Debian.
+# package or a missing file; tests/packages really installs the packages, in a fresh Debian.
 sudo() {
     case $1 in
     apt) apt --simulate "${@:2}" ;;

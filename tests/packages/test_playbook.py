@@ -1,0 +1,263 @@
+#!/usr/bin/env python3
+"""The playbook of deploy/ansible, as holdfast-doc ships it, over ssh against three bare nodes and a backup machine."""
+
+import contextlib
+import re
+import subprocess
+
+from machines import CONFIG, MachineTest, main, package
+
+from support.cluster import HANG_S, wait_for
+from support.guides import blocks
+
+PRODUCTION = "docs/operations/production-cluster.md"
+PLAYBOOK_S = 10 * HANG_S
+SET_UP, USE = blocks(PRODUCTION, "Set up with the playbook")
+INVENTORY, PLAYBOOK = re.fullmatch(r"(?s)(.*\n)(ansible-playbook .*)\n", SET_UP).groups()
+# The guide works at the top of the sources, with the package above it.
+ENTER = "cd ~/sources\n"
+# Replaces the package by one with this version, and another program.
+REBUILD = """
+dpkg-deb --raw-extract ../holdfast_*.deb ../unpacked
+sed -i 's/^Version: .*/&{suffix}/' ../unpacked/DEBIAN/control
+echo >>../unpacked/usr/bin/holdfast
+rm ../holdfast_*.deb
+dpkg-deb --root-owner-group -Zgzip -z1 --build ../unpacked ..
+rm -r ../unpacked
+"""
+# Each write gets one attempt, in which the client may try several nodes.
+WRITER = (
+    "n=0; until [ -e stop ]; do holdfast put written/$((n += 1)) x --timeout=60s >/dev/null; sleep 0.05; done; echo $n"
+)
+FINGERPRINT = """
+find /etc/holdfast /usr/bin/holdfast -printf '%p %C@\\n' 2>&1 | sort || true
+systemctl show -p InvocationID -p ActiveState holdfast holdfast-follow
+"""
+
+
+class Playbook(MachineTest):
+    def setUp(self):
+        self.nodes, self.backup, self.operator = [self.boot(n) for n in (1, 2, 3)], self.boot(9), self.boot(8)
+        self.machines = [*self.nodes, self.backup]
+        self.operator.install("holdfast", "holdfast-doc")
+        self.operator.paste(
+            f"mkdir sources; cp {package('holdfast')} .; ln -s /usr/share/doc/holdfast-doc/deploy sources"
+        )
+        self.operator.exports = ENTER
+        self.operator.paste(INVENTORY)
+
+    def play(self, flags=""):
+        output = self.operator.paste(f"{PLAYBOOK} {flags}", seconds=PLAYBOOK_S)
+        self.assertNotIn("WARNING", output)
+        self.operator.exports = ENTER + USE.splitlines()[0] + "\n"
+        return output
+
+    def fingerprints(self, machines=None):
+        return [machine.paste(FINGERPRINT, user="root") for machine in machines or self.machines]
+
+    def expect_no_change(self):
+        before = self.fingerprints()
+        self.assertEqual(re.findall(r"changed=(\d+)", self.play()), ["0"] * 4)
+        self.assertEqual(self.fingerprints(), before)
+
+    def expect_refusal(self, message, flags=""):
+        before = self.fingerprints(), self.operator.run("ls -lR --full-time .").stdout
+        refused = self.operator.run(f"{PLAYBOOK} {flags}", seconds=PLAYBOOK_S)
+        self.assertNotEqual(refused.returncode, 0, refused.stdout)
+        self.assertIn(message, refused.stdout)
+        self.assertEqual((self.fingerprints(), self.operator.run("ls -lR --full-time .").stdout), before)
+
+    def interrupt_at(self, task):
+        """Kills the playbook when it has reached this task on any machine."""
+        script = f"echo $$; exec setsid --wait {PLAYBOOK}"
+        with subprocess.Popen(self.operator.command(script), stdout=subprocess.PIPE, text=True) as playbook:
+            pid = playbook.stdout.readline().strip()
+            output = ""
+            while task not in output:
+                line = playbook.stdout.readline()
+                self.assertTrue(line, f"the playbook has ended before {task}:\n{output}")
+                output += line
+            self.operator.paste(f"kill -KILL -- -{pid}")
+
+    @contextlib.contextmanager
+    def writer(self):
+        with subprocess.Popen(self.operator.command(WRITER), stdout=subprocess.PIPE, text=True) as writer:
+            try:
+                yield
+            finally:
+                self.operator.paste("touch stop")
+            written = writer.communicate(timeout=HANG_S)[0]
+        self.assertEqual(writer.returncode, 0, "a write has failed")
+        self.assertGreater(int(written), 0)
+        self.assertEqual(self.operator.paste("rm stop; holdfast list --count written/"), written)
+
+    def check_programs(self):
+        """Each service runs the program of the present package."""
+        wanted = self.operator.paste(
+            "dpkg-deb --fsys-tarfile ../holdfast_*.deb | tar -xO ./usr/bin/holdfast | sha256sum"
+        )
+        for machine in self.machines:
+            pid = machine.show("MainPID", "holdfast-follow" if machine is self.backup else "holdfast")
+            self.assertEqual(machine.paste(f"sha256sum </proc/{pid}/exe", user="root"), wanted)
+
+    def test_it_installs_and_upgrades_and_its_backup_restores(self):
+        output = self.play("-vvv --diff")
+        self.assertIn("3 of 3 voters are up", output)
+        self.assertIn("the continuous backup lags", output)
+        secrets = self.operator.paste("cat cluster-secrets/*.{key,token} | grep -v -e -----").split()
+        self.assertGreater(len(secrets), 10)
+        logs = output + "".join(machine.paste("sudo journalctl") for machine in self.machines)
+        self.assertEqual([secret for secret in secrets if secret in logs], [])
+        self.assertEqual(
+            self.backup.paste("ls /etc/holdfast").split(),
+            ["backup.env", "backup.token", "ca.crt", "holdfast.conf.example"],
+        )
+        self.assertEqual(
+            self.nodes[0].paste("ls /etc/holdfast/*.key").split(),
+            ["/etc/holdfast/cluster.key", "/etc/holdfast/node1.key"],
+        )
+        self.assertRegex(
+            self.operator.paste("holdfast whoami --token-file=cluster-secrets/backup.token"), r"may +admin:backup\n$"
+        )
+        self.operator.paste(USE)
+        self.expect_no_change()
+
+        self.operator.paste(REBUILD.format(suffix=""))
+        self.expect_refusal("Raise the version")
+        self.operator.paste(REBUILD.format(suffix="+1"))
+        before = self.fingerprints()
+        self.assertEqual(re.findall(r"changed=(\d+)", self.play("--check")), ["1"] * 4)
+        self.assertEqual(self.fingerprints(), before)
+        (change_option,) = blocks(PRODUCTION, "Change an option or upgrade with the playbook")
+        with self.writer():
+            self.operator.paste(change_option, seconds=PLAYBOOK_S)
+        self.check_programs()
+        self.assertEqual([node["space"]["quota_bytes"] for node in self.operator.statuses().values()], [8 << 30] * 3)
+        self.assertEqual([node.journal().count("Started holdfast") for node in self.nodes], [2] * 3)
+        self.expect_no_change()
+        self.restore_the_backup()
+
+    def restore_the_backup(self):
+        everything = self.operator.paste("holdfast list")
+        count = "sudo holdfast doctor --backup=/var/lib/holdfast-follow"
+        wait_for(
+            "the backup has all keys",
+            lambda: f"has {len(everything.splitlines())} keys" in self.backup.run(count).stdout,
+        )
+        self.backup.paste(
+            "sudo holdfast backup monday.backup --from=/var/lib/holdfast-follow; sudo chown admin monday*"
+        )
+        for node in self.nodes:
+            node.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast")
+            self.backup.copy("monday.backup", node)
+        self.expect_refusal("replace-node.md")
+        for node in self.nodes:
+            own = {"node1": f"node{node.number}", "10.0.0.4": "10.0.0.3"}
+            node.follow("docs/operations/restore.md", "Restore the nodes of a service", replace=own)
+        self.operator.wait_whole()
+        self.play()
+        self.assertEqual(self.operator.paste("holdfast list"), everything)
+
+    def test_it_can_be_interrupted_and_never_stops_a_second_node(self):
+        # Names stand for a loopback address on their own machine.  The last address has a typing error at first.
+        self.operator.paste(r"sed -i -E 's/ansible_host: 10.0.0.([123])/&, holdfast_address: machine\1/' cluster.yml")
+        self.operator.paste("sed -i s/machine3/10.0.0.33/ cluster.yml")
+        self.interrupt_at("Install the package and its dependencies")
+        self.assertIn(
+            "10.0.0.33", self.operator.run(PLAYBOOK, seconds=PLAYBOOK_S).stdout.partition("does not serve")[2]
+        )
+        self.operator.paste("sed -i s/10.0.0.33/10.0.0.3/ cluster.yml")
+        self.interrupt_at("Save the token")
+        self.play()
+
+        with self.writer():
+            self.operator.paste(
+                REBUILD.format(suffix="+1")
+                + "echo 'all: { vars: { holdfast_options: { qouta: 1GiB } } }' >>cluster.yml"
+            )
+            pids = [node.show("MainPID") for node in self.nodes]
+            self.assertIn("did you mean quota", self.operator.run(PLAYBOOK, seconds=PLAYBOOK_S).stdout)
+            self.assertEqual([node.show("MainPID") for node in self.nodes], pids)
+            self.assertFalse(any(node.succeeds(f"grep qouta {CONFIG}") for node in self.nodes))
+
+            # Only the unit's sandbox shows this mistake, so one node stays down until it is corrected.
+            self.operator.paste("sed -i 's|qouta: 1GiB|audit-log: /run/lock/audit.log|' cluster.yml")
+            self.assertIn("ReadWritePaths", self.operator.run(PLAYBOOK, seconds=PLAYBOOK_S).stdout)
+            self.assertEqual(sorted(node.show("ActiveState") for node in self.nodes), ["active", "active", "failed"])
+            self.operator.paste("sed -i s,/run/lock,/var/log/holdfast, cluster.yml")
+            self.interrupt_at("Restart the node, and wait")
+            self.play()
+        self.check_programs()
+
+        # This node needs no change, and is running.  But the others cannot reach it.
+        self.nodes[2].paste(
+            "sudo ip rule add ipproto tcp sport 9001 blackhole; sudo ip rule add ipproto tcp dport 9001 blackhole"
+        )
+        wait_for("it is cut off", lambda: self.operator.statuses().get("node3", {}).get("not_ready"))
+        wait_for("another leads", lambda: self.operator.succeeds("holdfast put key value"))
+        self.nodes[0].add_options("# edited")
+        self.expect_refusal("Without node1, no majority would serve")
+
+    def test_it_refuses_what_needs_an_operator_and_works_after_the_guide(self):
+        self.play()
+        self.expect_refusal("without --limit", "--limit=node1")
+        self.expect_refusal("must not have any of", """-e '{"holdfast_options": {"data-dir": "/srv"}}'""")
+
+        self.operator.exports = ENTER
+        self.operator.paste("rm -r cluster-secrets")
+        self.expect_refusal("If the secrets are lost")
+        self.operator.follow(PRODUCTION, "If the secrets are lost")
+        before = self.fingerprints()
+        self.play()
+        self.assertEqual(self.fingerprints(), before)
+        self.operator.paste("cp cluster-secrets/cluster.key right.key; holdfast keygen >cluster-secrets/cluster.key")
+        self.expect_refusal("or has others: cluster.key")
+        self.operator.paste("mv right.key cluster-secrets/cluster.key")
+
+        third = self.nodes[2]
+        third.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast/node3")
+        self.expect_refusal("node3 has lost its data")
+        third.run("sudo systemctl start holdfast")
+        wait_for("the cluster refuses it", lambda: third.show("ExecMainStatus") == "77")
+        self.expect_refusal("node3 has lost its data")
+        third.follow("docs/operations/replace-node.md", "Bring back the node of a service")
+        self.operator.wait_whole()
+        self.play()
+
+        new = self.boot(4)
+        self.machines[2] = new
+        self.operator.paste("sed -i 's/node3: .*/node4: { ansible_host: 10.0.0.4 }/' cluster.yml")
+        self.expect_refusal("Add, replace or remove a machine")
+        third.destroy()
+        self.replace_the_authority()
+        self.operator.follow(
+            PRODUCTION,
+            "Add, replace or remove a machine",
+            replace={"holdfast cert": "cd cluster-secrets; holdfast cert"},
+        )
+        new.install()
+        new.configure(self.copy_secrets, {"peers            =": "join = 10.0.0.1:9001\nreplace = node3\n#"})
+        wait_for("node3 is replaced", lambda: "node3" not in self.operator.paste("holdfast member list"))
+        self.play()
+        self.assertIn("10.0.0.4", self.operator.paste("echo $HOLDFAST_ENDPOINTS"))
+        self.expect_no_change()
+
+    def copy_secrets(self, names, to):
+        self.operator.paste(f"cd cluster-secrets; scp -p {names} {to.address}:")
+
+    def replace_the_authority(self):
+        """Its key was lost with the folder."""
+        self.operator.paste(
+            "cd cluster-secrets; holdfast cert init new\n"
+            "for n in 1 2; do holdfast cert issue --dir=new node$n 10.0.0.$n; done; mv new/* .; rmdir new"
+        )
+        for machine in *self.nodes[:2], self.backup:
+            names = "ca.crt" if machine is self.backup else f"ca.crt node{machine.number}.crt node{machine.number}.key"
+            self.copy_secrets(names, machine)
+            machine.paste(f"sudo install -o holdfast -g holdfast -m 600 {names} /etc/holdfast")
+        for node in self.nodes[:2]:
+            node.paste("sudo systemctl reload holdfast")
+
+
+if __name__ == "__main__":
+    main()
