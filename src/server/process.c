@@ -864,6 +864,7 @@ int server_command(int argc, char **argv)
         log_setup((enum log_level)process->options.log_level,
                   (enum log_format)process->options.log_format, process->options.id);
         etcd_settings_warn_of_variables();
+        process->next_options = process->options;
         server_data_path(&process->options, process->path, sizeof process->path);
         server_prepare_restart(process);
         enum err err = OK;

@@ -39,6 +39,10 @@ struct process {
     int argc;
     char **argv;
     struct options options;
+    /* The options with which the node would start next, as of the last reload.  They are incomplete
+     * if `are_next_options_invalid`. */
+    struct options next_options;
+    bool are_next_options_invalid;
     /* The path of this node's own data directory, which may not exist yet. */
     char path[DATA_PATH_MAX];
     struct node_config config;
@@ -70,9 +74,6 @@ struct process {
      * TLS. */
     struct tls *client_tls, *peer_tls;
     struct tls_watch tls_watch;
-    /* True if the last reload has found options that the node does not use, and with which it could
-     * not start.  New certificates alone do not end the alarm then. */
-    bool has_refused_options;
 
     /* True if the data directory exists, and was last used with the same --raft-addr. */
     bool has_same_raft_addr;

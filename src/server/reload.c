@@ -93,28 +93,30 @@ static void copy_live_options(struct process *process, const struct options *fre
     }
 }
 
-/* Checks what a running node does not need, but its next start does: for example the files of an
- * option that needs a restart. */
-static void check_next_start(const struct options *options, struct reloaded *out)
+/* Raises or ends the alarm.  Adds the reason to `out`, unless that has a refusal already. */
+static void check_next_start(struct process *process, struct reloaded *out)
 {
     struct error_text why;
-    if (out->refused[0] != '\0' || server_check_files(options, &why))
-        return;
-    log_error("this node could not start again", "why=\"%s\"", why.text);
-    reloaded_add_refusal(out, "the next start would fail", &why);
+    bool has_bad_file =
+        !process->are_next_options_invalid && !server_check_files(&process->next_options, &why);
+    api_set_reload_refused(process->api, process->are_next_options_invalid || has_bad_file);
+    if (has_bad_file && out->refused[0] == '\0') {
+        log_error("this node could not start again", "why=\"%s\"", why.text);
+        reloaded_add_refusal(out, "the next start would fail", &why);
+    }
 }
 
 bool server_reload(void *arg, struct reloaded *out, struct error_text *why)
 {
     struct process *process = arg;
-    struct options *fresh = memory_new(sizeof *fresh);
     int argc = process->argc;
     char **argv = memory_new_array((size_t)argc + 1, sizeof *argv);
     memcpy(argv, process->argv, (size_t)argc * sizeof *argv);
     *out = (struct reloaded){ 0 };
-    bool good = options_load(&argc, argv, fresh, why) == FLAGS_READ;
+    bool good = options_load(&argc, argv, &process->next_options, why) == FLAGS_READ;
+    process->are_next_options_invalid = !good;
     if (good) {
-        copy_live_options(process, fresh, out);
+        copy_live_options(process, &process->next_options, out);
         apply(process);
         log_info("reloaded the options", "changed=%s needs_restart=%s", out->changed,
                  out->needs_restart);
@@ -125,13 +127,8 @@ bool server_reload(void *arg, struct reloaded *out, struct error_text *why)
     struct error_text refused;
     if (!admission_reload(process->admission, &refused))
         reloaded_add_refusal(out, "root-token-file", &refused);
-    if (good)
-        check_next_start(fresh, out);
-    bool has_refused_files = out->refused[0] != '\0';
-    process->has_refused_options = !good || (has_refused_files && out->needs_restart[0] != '\0');
-    api_set_reload_refused(process->api, !good || has_refused_files);
+    check_next_start(process, out);
     free(argv);
-    free(fresh);
     return good;
 }
 
@@ -141,11 +138,8 @@ static void on_tls_timer(int fd, short what, void *arg)
     struct reloaded reloaded = { 0 };
     (void)fd, (void)what;
     server_reload_tls(process, false, &reloaded);
-    if (reloaded.files[0] != '\0' || reloaded.refused[0] != '\0') {
-        check_next_start(&process->options, &reloaded);
-        api_set_reload_refused(process->api,
-                               process->has_refused_options || reloaded.refused[0] != '\0');
-    }
+    if (reloaded.files[0] != '\0' || reloaded.refused[0] != '\0')
+        check_next_start(process, &reloaded);
     server_warn_of_expiry(process);
     loop_event_add_ms(process->tls_watch.timer, TLS_CHECK_MS);
 }

@@ -119,6 +119,12 @@ class Configuration(unittest.TestCase):
         wait_for("the certificate is in use", lambda: self.node.log().count(RELOADED) > before)
         self.assertEqual(self.alarms(), ["reload_refused"])
 
+    def test_files_that_only_the_next_start_will_find_raise_no_alarm(self):
+        (self.folder / "node.crt").rename(self.folder / "moved.crt")
+        add("peer-cert = {0}/moved.crt\n")(self.folder)
+        self.assertIn("needs a restart: peer-cert", self.reload().stdout)
+        self.assertEqual(self.alarms(), [])
+
     def test_a_reload_ignores_an_endpoint_at_which_no_member_is_expected(self):
         self.cluster.wait_announced()
         words = ["reload", "--timeout=60s", f"--endpoints={self.node.url},127.0.0.1:{self.cluster.ports.take()}"]
