@@ -404,9 +404,11 @@ class Rejoining(unittest.TestCase):
         with Cluster(1, environment={"HOLDFAST_SYSTEMD_UNIT": "holdfast@a.service"}) as cluster:
             node, config = cluster.wait_ready(), pathlib.Path(cluster.directory, "Ann's.conf")
             node.stop()
-            kept = "".join(f"{flag[2:]}\n" for flag in node.flags() if flag != "--peers=") + "# join = a comment\n"
+            cluster.wrapper = ["env", "-C", cluster.directory]  # for the default of data-dir
+            own = [flag[2:] for flag in node.flags() if not flag.startswith(("--peers", "--data-dir"))]
+            kept = "\n".join([*own, "# join = a comment\n"])
             config.write_text(f"{kept}\t peers = 127.0.0.1:1")  # the last line, and without a line feed
-            node.launch([PROGRAM, "server", f"--config={config}"])
+            node.launch([os.path.abspath(PROGRAM), "server", f"--config={config}"])
             (command,) = wait_for("it advises how to join", lambda: advice.logged(node))
             node.stop()
             pasted = advice.paste(f'systemctl() {{ echo "$@"; }}; {command}')

@@ -10,7 +10,9 @@
 #include <base/blob.h>
 #include <base/cgroup.h>
 #include <base/config/settings.h>
+#include <base/encoding/text.h>
 #include <server/options/etcd_settings.h>
+#include <server/supervisor.h>
 #include <tls/tls.h>
 
 #include <ctype.h>
@@ -20,6 +22,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* Sets the option `name` to the value `text`.  On failure, returns false with a message in `why`.
  * The message begins with `where`, which names the environment variable or the line of the file. */
@@ -328,6 +331,18 @@ static uint64_t usable_processors(void)
     return MIN(quota, (uint64_t)allowed);
 }
 
+/* The operator's shell has another working directory than a service, so the paths in the node's
+ * advice must be absolute. */
+static void make_data_dir_absolute(struct options *out)
+{
+    char path[OPTION_PATH_MAX - NODE_NAME_MAX - 1];
+    if (out->data_dir[0] == '/' || getcwd(path, sizeof path) == NULL ||
+        strlen(path) + strlen(out->data_dir) + 1 >= sizeof path)
+        return;
+    text_append(path, sizeof path, "/", out->data_dir);
+    strcpy(out->data_dir, path);
+}
+
 enum flags_end options_load(int *argc, char **argv, struct options *out, struct error_text *why)
 {
     char config[OPTION_PATH_MAX];
@@ -351,6 +366,8 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, struct 
         unset_bootstrap(out);
     end = flags_read(options_table, 0, argc, argv, out, why);
     memcpy(out->config, config, sizeof config);
+    if (systemd_unit() != NULL)
+        make_data_dir_absolute(out);
     /* A witness stores no data and answers only monitoring requests, so it needs no HTTP
      * threads. */
     if (out->witness)
