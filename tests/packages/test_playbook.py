@@ -61,11 +61,11 @@ class Playbook(MachineTest):
         self.assertEqual(self.fingerprints(), before)
 
     def expect_refusal(self, message, flags=""):
-        before = self.fingerprints(), self.operator.run("ls -lR --full-time .").stdout
+        before = self.fingerprints(), self.operator.run("ls -lR --full-time ~/cluster*").stdout
         refused = self.operator.run(f"{PLAYBOOK} {flags}", seconds=PLAYBOOK_S)
         self.assertNotEqual(refused.returncode, 0, refused.stdout)
         self.assertIn(message, refused.stdout)
-        self.assertEqual((self.fingerprints(), self.operator.run("ls -lR --full-time .").stdout), before)
+        self.assertEqual((self.fingerprints(), self.operator.run("ls -lR --full-time ~/cluster*").stdout), before)
 
     def interrupt_at(self, task):
         """Kills the playbook when it has reached this task on any machine."""
@@ -100,11 +100,22 @@ class Playbook(MachineTest):
             pid = machine.show("MainPID", "holdfast-follow" if machine is self.backup else "holdfast")
             self.assertEqual(machine.paste(f"sha256sum </proc/{pid}/exe", user="root"), wanted)
 
+    def check_restarts_were_in_turn(self):
+        """Each node has restarted once, and served again before the next one stopped."""
+        events = []
+        for node in self.nodes:
+            journal = node.paste("sudo journalctl --sync; sudo journalctl -o short-unix -u holdfast")
+            events += re.findall(r"(?m)^(\S+) (\w+) .*: (Stopping|Started) holdfast", journal)[1:]
+        in_order = [(machine, event) for _, machine, event in sorted(events)]
+        turns = [machine for machine, _ in in_order[::2]]
+        self.assertEqual(len(turns), 3)
+        self.assertEqual(in_order, [(machine, event) for machine in turns for event in ("Stopping", "Started")])
+
     def test_it_installs_and_upgrades_and_its_backup_restores(self):
         output = self.play("-vvv --diff")
         self.assertIn("3 of 3 voters are up", output)
         self.assertIn("the continuous backup lags", output)
-        secrets = self.operator.paste("cat cluster-secrets/*.{key,token} | grep -v -e -----").split()
+        secrets = self.operator.paste("cat ~/cluster-secrets/*.{key,token} | grep -v -e -----").split()
         self.assertGreater(len(secrets), 10)
         logs = output + "".join(machine.paste("sudo journalctl") for machine in self.machines)
         self.assertEqual([secret for secret in secrets if secret in logs], [])
@@ -117,7 +128,7 @@ class Playbook(MachineTest):
             ["/etc/holdfast/cluster.key", "/etc/holdfast/node1.key"],
         )
         self.assertRegex(
-            self.operator.paste("holdfast whoami --token-file=cluster-secrets/backup.token"), r"may +admin:backup\n$"
+            self.operator.paste("holdfast whoami --token-file ~/cluster-secrets/backup.token"), r"may +admin:backup\n$"
         )
         self.operator.paste(USE)
         self.expect_no_change()
@@ -132,8 +143,9 @@ class Playbook(MachineTest):
         with self.writer():
             self.operator.paste(change_option, seconds=PLAYBOOK_S)
         self.check_programs()
+        self.check_restarts_were_in_turn()
         self.assertEqual([node["space"]["quota_bytes"] for node in self.operator.statuses().values()], [8 << 30] * 3)
-        self.assertEqual([node.journal().count("Started holdfast") for node in self.nodes], [2] * 3)
+        self.expect_refusal("holdfast_allow_downgrade", f"-e holdfast_package={package('holdfast')}")
         self.expect_no_change()
         self.restore_the_backup()
 
@@ -150,6 +162,7 @@ class Playbook(MachineTest):
         for node in self.nodes:
             node.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast")
             self.backup.copy("monday.backup", node)
+        self.operator.paste("touch ~/cluster-secrets/new-cluster")  # as if the first run had been finished by hand
         self.expect_refusal("replace-node.md")
         for node in self.nodes:
             own = {"node1": f"node{node.number}", "10.0.0.4": "10.0.0.3"}
@@ -160,20 +173,20 @@ class Playbook(MachineTest):
 
     def test_it_can_be_interrupted_and_never_stops_a_second_node(self):
         # Names stand for a loopback address on their own machine.  The last address has a typing error at first.
-        self.operator.paste(r"sed -i -E 's/ansible_host: 10.0.0.([123])/&, holdfast_address: machine\1/' cluster.yml")
-        self.operator.paste("sed -i s/machine3/10.0.0.33/ cluster.yml")
+        self.operator.paste(r"sed -i -E 's/ansible_host: 10.0.0.([123])/&, holdfast_address: machine\1/' ~/cluster.yml")
+        self.operator.paste("sed -i s/machine3/10.0.0.33/ ~/cluster.yml")
         self.interrupt_at("Install the package and its dependencies")
         self.assertIn(
             "10.0.0.33", self.operator.run(PLAYBOOK, seconds=PLAYBOOK_S).stdout.partition("does not serve")[2]
         )
-        self.operator.paste("sed -i s/10.0.0.33/10.0.0.3/ cluster.yml")
+        self.operator.paste("sed -i s/10.0.0.33/10.0.0.3/ ~/cluster.yml")
         self.interrupt_at("Save the token")
         self.play()
 
         with self.writer():
             self.operator.paste(
                 REBUILD.format(suffix="+1")
-                + "echo 'all: { vars: { holdfast_options: { qouta: 1GiB } } }' >>cluster.yml"
+                + "echo 'all: { vars: { holdfast_options: { qouta: 1GiB } } }' >> ~/cluster.yml"
             )
             pids = [node.show("MainPID") for node in self.nodes]
             self.assertIn("did you mean quota", self.operator.run(PLAYBOOK, seconds=PLAYBOOK_S).stdout)
@@ -181,10 +194,10 @@ class Playbook(MachineTest):
             self.assertFalse(any(node.succeeds(f"grep qouta {CONFIG}") for node in self.nodes))
 
             # Only the unit's sandbox shows this mistake, so one node stays down until it is corrected.
-            self.operator.paste("sed -i 's|qouta: 1GiB|audit-log: /run/lock/audit.log|' cluster.yml")
+            self.operator.paste("sed -i 's|qouta: 1GiB|audit-log: /run/lock/audit.log|' ~/cluster.yml")
             self.assertIn("ReadWritePaths", self.operator.run(PLAYBOOK, seconds=PLAYBOOK_S).stdout)
             self.assertEqual(sorted(node.show("ActiveState") for node in self.nodes), ["active", "active", "failed"])
-            self.operator.paste("sed -i s,/run/lock,/var/log/holdfast, cluster.yml")
+            self.operator.paste("sed -i s,/run/lock,/var/log/holdfast, ~/cluster.yml")
             self.interrupt_at("Restart the node, and wait")
             self.play()
         self.check_programs()
@@ -199,20 +212,28 @@ class Playbook(MachineTest):
         self.expect_refusal("Without node1, no majority would serve")
 
     def test_it_refuses_what_needs_an_operator_and_works_after_the_guide(self):
+        self.interrupt_at("Note that the node is up to date")
+        self.operator.paste("rm -r ~/cluster-secrets")
+        self.operator.follow(PRODUCTION, "If the secrets are lost", replace={" 10.0.0.2 10.0.0.3 10.0.0.9": ""})
+        self.expect_refusal("Start over")
+        self.nodes[0].follow(PRODUCTION, "Start over")
+        self.operator.paste("rm -r ~/cluster-secrets")
         self.play()
         self.expect_refusal("without --limit", "--limit=node1")
         self.expect_refusal("must not have any of", """-e '{"holdfast_options": {"data-dir": "/srv"}}'""")
 
         self.operator.exports = ENTER
-        self.operator.paste("rm -r cluster-secrets")
+        self.operator.paste("rm -r ~/cluster-secrets")
         self.expect_refusal("If the secrets are lost")
         self.operator.follow(PRODUCTION, "If the secrets are lost")
         before = self.fingerprints()
         self.play()
         self.assertEqual(self.fingerprints(), before)
-        self.operator.paste("cp cluster-secrets/cluster.key right.key; holdfast keygen >cluster-secrets/cluster.key")
-        self.expect_refusal("or has others: cluster.key")
-        self.operator.paste("mv right.key cluster-secrets/cluster.key")
+        self.operator.paste(
+            "cp ~/cluster-secrets/cluster.key right.key; holdfast keygen >~/cluster-secrets/cluster.key"
+        )
+        self.expect_refusal("or are missing: cluster.key")
+        self.operator.paste("mv right.key ~/cluster-secrets/cluster.key")
 
         third = self.nodes[2]
         third.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast/node3")
@@ -226,14 +247,14 @@ class Playbook(MachineTest):
 
         new = self.boot(4)
         self.machines[2] = new
-        self.operator.paste("sed -i 's/node3: .*/node4: { ansible_host: 10.0.0.4 }/' cluster.yml")
+        self.operator.paste("sed -i 's/node3: .*/node4: { ansible_host: 10.0.0.4 }/' ~/cluster.yml")
         self.expect_refusal("Add, replace or remove a machine")
         third.destroy()
         self.replace_the_authority()
         self.operator.follow(
             PRODUCTION,
             "Add, replace or remove a machine",
-            replace={"holdfast cert": "cd cluster-secrets; holdfast cert"},
+            replace={"holdfast cert": "cd ~/cluster-secrets; holdfast cert"},
         )
         new.install()
         new.configure(self.copy_secrets, {"peers            =": "join = 10.0.0.1:9001\nreplace = node3\n#"})
@@ -243,12 +264,12 @@ class Playbook(MachineTest):
         self.expect_no_change()
 
     def copy_secrets(self, names, to):
-        self.operator.paste(f"cd cluster-secrets; scp -p {names} {to.address}:")
+        self.operator.paste(f"cd ~/cluster-secrets; scp -p {names} {to.address}:")
 
     def replace_the_authority(self):
         """Its key was lost with the folder."""
         self.operator.paste(
-            "cd cluster-secrets; holdfast cert init new\n"
+            "cd ~/cluster-secrets; holdfast cert init new\n"
             "for n in 1 2; do holdfast cert issue --dir=new node$n 10.0.0.$n; done; mv new/* .; rmdir new"
         )
         for machine in *self.nodes[:2], self.backup:

@@ -6,5 +6,8 @@ holdfast_address: "{{ ansible_host | default(inventory_hostname) }}"
 # More options of holdfast.conf(5), such as { quota: 8GiB }.
 holdfast_options: {}
 
+# Whether the package may be older than the installed one.
+holdfast_allow_downgrade: false
+
 # The folder with the secrets on this machine.  For the inventory cluster.yml, it is cluster-secrets beside it.
 holdfast_secrets: "{{ hostvars[groups.holdfast_nodes[0]].inventory_file | splitext | first }}-secrets"

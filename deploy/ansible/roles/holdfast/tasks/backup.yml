@@ -40,6 +40,11 @@
 
 - name: Start the backup
   ansible.builtin.systemd: { name: holdfast-follow, state: started, enabled: true }
+  register: holdfast_started
+
+- name: Let the last report of the stopped backup grow old
+  ansible.builtin.wait_for: { timeout: 5 }
+  when: holdfast_started is changed
 
 - name: Wait until the cluster hears from the backup; if it does not, see journalctl -u holdfast-follow
   ansible.builtin.command: holdfast status --output=json
@@ -48,7 +53,7 @@
   register: holdfast_followed
   until: >-
     holdfast_followed.rc == 0 and (holdfast_followed.stdout | from_json).nodes
-    | map(attribute='backup_lag_ms', default=none) | select('number') | select('lt', 10000) | list != []
+    | map(attribute='backup_lag_ms', default=none) | select('number') | select('lt', 5000) | list != []
   retries: 150
   delay: 2
   changed_when: false

@@ -1,4 +1,4 @@
-# Follows when every node has been started.
+# Runs after every node has started.
 
 - name: Wait until the cluster serves; if it does not, see journalctl -u holdfast
   ansible.builtin.command: holdfast role list --timeout=60s

@@ -24,5 +24,5 @@
     owner: holdfast
     group: holdfast
     mode: "600"
-  loop: "{{ holdfast_own_secrets if holdfast_is_new else holdfast_own_secrets | difference(holdfast_remote) }}"
+  loop: "{{ holdfast_own_secrets if holdfast_is_new else holdfast_stale_secrets }}"
   diff: false

@@ -33,6 +33,19 @@
     - name: Restart the node, and wait until it serves
       ansible.builtin.systemd: { name: holdfast, state: restarted, enabled: true, daemon_reload: true }
       timeout: 600
+      when: not holdfast_is_new
+
+    # After an address was corrected, a node is not ready before the others have the same peers.
+    - name: Start the node of the new cluster, and wait until it answers
+      ansible.builtin.shell: |
+        systemctl stop holdfast && systemctl enable --now --no-block holdfast || exit
+        for attempt in $(seq 20); do
+            holdfast status --only-endpoints --endpoints=https://{{ holdfast_host | quote }}:8001 && exit
+            sleep 1
+        done
+        exit 1
+      environment: "{{ holdfast_client }}"
+      when: holdfast_is_new
   rescue:
     - name: Read the node's log
       ansible.builtin.command: journalctl --unit=holdfast --lines=5 --output=cat

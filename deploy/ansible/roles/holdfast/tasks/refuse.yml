@@ -3,14 +3,13 @@
 - name: Check that the secrets are those of the machines
   ansible.builtin.fail:
     msg: >-
-      Nothing was changed.  {{ holdfast_folder }} lacks the secrets of this machine, or has others:
+      Nothing was changed.  These secrets differ between this machine and {{ holdfast_folder }}, or are missing:
       {{ (different or ['cluster.key']) | join(', ') }}.
       See "If the secrets are lost" in {{ holdfast_guides }}/production-cluster.md.
   vars:
     # An unfinished first run renews the certificates, because an address may have been corrected.
-    compared: "{{ holdfast_own_secrets | difference([inventory_hostname ~ '.crt'] if holdfast_is_new else []) }}"
-    different: >-
-      {{ holdfast_remote.items() | reject('in', holdfast_local.items()) | map('first') | intersect(compared) }}
+    compared: "{{ holdfast_own_secrets | difference([inventory_hostname ~ '.crt'] if 'new-cluster' in holdfast_local else []) }}"
+    different: "{{ holdfast_stale_secrets | intersect(holdfast_remote) | intersect(compared) }}"
     was_set_up: "{{ holdfast_is_node and (holdfast_data.stat.exists or 'holdfast.conf' in holdfast_remote) }}"
   when: different or (was_set_up and 'cluster.key' not in holdfast_remote)
 
@@ -33,6 +32,7 @@
     msg: >-
       Nothing was changed.  {{ inventory_hostname }} has lost its data, or the cluster refuses that data.
       See {{ holdfast_guides }}/replace-node.md.  If most nodes have lost theirs, see {{ holdfast_guides }}/lost-majority.md.
+      If the cluster has never served, see "Start over" in {{ holdfast_guides }}/production-cluster.md.
   when:
     - holdfast_is_node and not holdfast_is_new
     - not holdfast_data.stat.exists or holdfast_unit.status.ExecMainStatus in ['65', '77']
@@ -53,12 +53,24 @@
   run_once: true
   when: not holdfast_is_new and not holdfast_leader
 
-- name: Check that another build has another version
+- name: Compare the versions of the packages
+  ansible.builtin.command: dpkg --compare-versions {{ installed }} {{ 'ne' if holdfast_allow_downgrade | bool else 'lt' }} {{ wanted }}
+  vars:
+    installed: "{{ holdfast_installed_package.stdout.split()[1] }}"
+    wanted: "{{ holdfast_wanted_package.stdout.split()[1] }}"
+  register: holdfast_comparison
+  check_mode: false
+  changed_when: false
+  failed_when: false
+  when: holdfast_installed_package.stdout is match('installed') and not holdfast_has_package
+
+# apt would not replace a program by another one with the same version.
+- name: Check that the package is newer
   ansible.builtin.fail:
     msg: >-
-      Nothing was changed.  This machine has another program with the package's version, so apt would not replace it.
-      Raise the version in debian/changelog, and build the package again.
-  when: not holdfast_has_package and holdfast_installed_package.stdout_lines[:1] == holdfast_wanted_package.stdout_lines[:1]
+      Nothing was changed.  The package has another program than this machine, but no higher version.
+      Raise the version in debian/changelog, and build it again.  To go back to an older release, add -e holdfast_allow_downgrade=true.
+  when: holdfast_comparison.rc | default(0) != 0
 
 - name: Find the machines that need a change
   ansible.builtin.set_fact:
@@ -68,7 +80,7 @@
     file: "{{ 'holdfast.conf' if holdfast_is_node else 'backup.env' }}"
     is_due: >-
       {{ holdfast_is_new or not holdfast_has_package
-         or holdfast_own_secrets | difference(holdfast_remote) != []
+         or holdfast_stale_secrets != []
          or holdfast_remote.get(file) != lookup('template', file ~ '.j2', convert_data=false) | hash('sha256')
          or 'holdfast.conf.new' in holdfast_remote
          or (holdfast_is_node and (holdfast_unit.status.ActiveState != 'active'

@@ -5,7 +5,7 @@
   delegate_to: localhost
   vars: { ansible_become: false }
   block:
-    # The folder appears at once, so an interrupted run leaves no half of it.
+    # The folder is renamed into place, so it is never incomplete.
     - name: Make the cluster key, the root token and the certificate authority
       ansible.builtin.shell: |
         set -e

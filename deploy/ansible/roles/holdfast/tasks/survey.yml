@@ -47,6 +47,16 @@
       delegate_to: localhost
       vars: { ansible_become: false }
 
+    # An interrupted run may still be installing.
+    - name: Wait until no installation is under way; after a crash, run dpkg --configure -a
+      ansible.builtin.shell: dpkg --audit holdfast; grep -sxh -e dpkg -e apt-get /proc/[0-9]*/comm
+      register: holdfast_unfinished
+      until: not holdfast_unfinished.stdout
+      retries: 60
+      delay: 2
+      changed_when: false
+      failed_when: holdfast_unfinished.stdout
+
     - name: Read the installed package
       ansible.builtin.shell: dpkg-query -W -f '${db:Status-Status} ${Version}\n' holdfast && sha256sum </usr/bin/holdfast
       register: holdfast_installed_package
@@ -92,14 +102,20 @@
     sums: '(?m)^([0-9a-f]{64})  (.*)$'
     has_answered: "{{ holdfast_answer.rc | default(1) == 0 }}"
 
-# A cluster is new if it has no secrets yet, or if the run that made them has not seen it serve.
-# Only then may a node start without data.
+# holdfast.conf.new is deleted only after a node has started (node.yml).
+- name: Note whether this node can have served
+  ansible.builtin.set_fact:
+    holdfast_is_unused: >-
+      {{ 'waiting_for' in holdfast_status if holdfast_data.stat.exists
+         else 'holdfast.conf' not in holdfast_remote or 'holdfast.conf.new' in holdfast_remote }}
+
+# Only in a new cluster may a node start without data.  The file new-cluster is made with the secrets, and deleted
+# once the cluster has served.  So it tells new machines from machines that have lost everything.
 - name: Note what the cluster needs
   ansible.builtin.set_fact:
     holdfast_is_new: >-
       {{ (not holdfast_local or 'new-cluster' in holdfast_local)
-         and statuses | select | rejectattr('waiting_for', 'defined') | list == [] }}
+         and holdfast_node_vars | map(attribute='holdfast_is_unused') is all }}
     holdfast_leader: "{{ leaders | map(attribute='inventory_hostname') | first | default('') }}"
   vars:
-    statuses: "{{ holdfast_node_vars | map(attribute='holdfast_status') | list }}"
     leaders: "{{ holdfast_node_vars | selectattr('holdfast_status') | selectattr('holdfast_status.state', 'eq', 'leader') | list }}"

@@ -20,6 +20,9 @@ holdfast_reserved_options:
 holdfast_own_secrets: >-
   {{ ['cluster.key', 'root.token', 'ca.crt', inventory_hostname ~ '.crt', inventory_hostname ~ '.key']
      if holdfast_is_node else ['ca.crt', 'backup.token'] }}
+# Those among them that this machine does not have as the folder has them.
+holdfast_stale_secrets: >-
+  {{ holdfast_own_secrets | difference(holdfast_local.items() | select('in', holdfast_remote.items()) | map('first')) }}
 
 # The commands that ask the cluster run on a node, because this machine may reach it only by ssh.
 holdfast_client:
