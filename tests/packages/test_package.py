@@ -107,6 +107,12 @@ class Package(MachineTest):
         self.machine.follow(SERVICE, "Let the node write elsewhere")
         self.machine.paste("sudo systemctl restart holdfast; holdfast put greeting again")
 
+    def test_a_node_accepts_no_directory_that_its_stop_would_delete(self):
+        for folder in "/tmp", "/var/tmp", "/dev/shm":
+            self.machine.paste(f"echo 'data-dir = {folder}/data' | sudo tee {CONFIG}")
+            self.assertFalse(self.machine.succeeds("sudo systemctl restart holdfast"), folder)
+            wait_for("it says why", lambda f=folder: re.search(f"{f}/data.*Read-only", self.machine.journal()))
+
     def test_the_timer_makes_a_backup(self):
         self.start_single_node()
         self.assertEqual(self.machine.show("UnitFileState", "holdfast-backup.timer"), "disabled")

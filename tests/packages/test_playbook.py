@@ -194,10 +194,10 @@ class Playbook(MachineTest):
             self.assertFalse(any(node.succeeds(f"grep qouta {CONFIG}") for node in self.nodes))
 
             # Only the unit's sandbox shows this mistake, so one node stays down until it is corrected.
-            self.operator.paste("sed -i 's|qouta: 1GiB|audit-log: /run/lock/audit.log|' ~/cluster.yml")
+            self.operator.paste("sed -i 's|qouta: 1GiB|audit-log: /var/tmp/audit.log|' ~/cluster.yml")
             self.assertIn("ReadWritePaths", self.operator.run(PLAYBOOK, seconds=PLAYBOOK_S).stdout)
             self.assertEqual(sorted(node.show("ActiveState") for node in self.nodes), ["active", "active", "failed"])
-            self.operator.paste("sed -i s,/run/lock,/var/log/holdfast, ~/cluster.yml")
+            self.operator.paste("sed -i s,/var/tmp,/var/log/holdfast, ~/cluster.yml")
             self.interrupt_at("Restart the node, and wait")
             self.play()
         self.check_programs()
