@@ -836,6 +836,8 @@ static int check_only(const struct options *options)
     if (!server_check_files(options, &why))
         return refuse_start(why.text);
     puts("the options, keys and certificates are valid");
+    if (geteuid() == 0)
+        puts("root can read every file; if the node runs as another user, check as that user");
     return EXIT_STATUS_OK;
 }
 

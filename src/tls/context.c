@@ -7,11 +7,15 @@
 #include <tls/context.h>
 
 #include <openssl/err.h>
+#include <string.h>
 #include <sys/param.h>
 
 bool tls_reject(struct error_text *why, const char *begin, const char *path)
 {
-    const char *reason = ERR_reason_error_string(ERR_peek_last_error());
+    /* For a file that cannot be opened, the last error only says "system lib". */
+    unsigned long first = ERR_peek_error();
+    const char *reason = ERR_SYSTEM_ERROR(first) ? strerror(ERR_GET_REASON(first))
+                                                 : ERR_reason_error_string(ERR_peek_last_error());
     error_text_set(why, "%s %.400s: %s", begin, path, reason != NULL ? reason : "unknown error");
     ERR_clear_error();
     return false;
