@@ -86,10 +86,9 @@ static void print_server_command(FILE *out, const struct process *process,
         fprintf(out, " --replace=%s", entry.replace);
 }
 
-/* Prints commands that put the options of `entry` into the file `config`, in place of those that
- * contradict them, and restart `unit`. */
-static void print_service_command(FILE *out, const char *unit, const char *config,
-                                  struct cluster_entry entry)
+/* Prints a command that puts the options of `entry` into the file `config`, in place of those that
+ * contradict them. */
+static void print_edit_command(FILE *out, const char *config, struct cluster_entry entry)
 {
     /* The lines are appended first, because sed skips all further commands for a deleted line. */
     fprintf(out, "sed -i -E -e '$a %s = %s'", entry.option, entry.addresses);
@@ -99,8 +98,6 @@ static void print_service_command(FILE *out, const char *unit, const char *confi
           "[[:blank:]]*=/d'",
           out);
     server_print_word(out, config);
-    fputs(" && systemctl restart", out);
-    server_print_word(out, unit);
 }
 
 /* Returns a shell command that runs `before`, and then starts this node with the options of
@@ -113,13 +110,22 @@ static char *start_command(const struct process *process, char *before, struct c
     size_t size;
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
+    bool is_service = unit != NULL && config[0] != '\0';
+    /* The edit comes first, because it can be repeated.  So the whole command still works after an
+     * attempt in which sudo has covered only its first part. */
+    if (is_service) {
+        print_edit_command(out, config, entry);
+        fputs(" && ", out);
+    }
     if (before != NULL)
         fprintf(out, "%s && ", before);
     free(before);
-    if (unit != NULL && config[0] != '\0')
-        print_service_command(out, unit, config, entry);
-    else
+    if (is_service) {
+        fputs("systemctl restart", out);
+        server_print_word(out, unit);
+    } else {
         print_server_command(out, process, entry);
+    }
     fclose(out);
     return text;
 }
