@@ -533,6 +533,25 @@ TEST(a_backup_must_be_restored_on_every_node)
            "stop it, move its data directory away, and restore the same backup there too");
 }
 
+/* Such a node has a random id, and a new cluster does not know its members' HTTP addresses yet. */
+TEST(a_node_that_had_joined_the_old_cluster_must_be_restored_too)
+{
+    set_bootstrapping();
+    strcpy(cluster.id, "c");
+    cluster.nodes[0].lineage.founded_ms = cluster.nodes[1].lineage.founded_ms = 2;
+    struct observed_node *missed = &cluster.nodes[2];
+    missed->bootstrapping = false;
+    strcpy(missed->cluster, "old");
+    strcpy(missed->id, "random");
+    strcpy(missed->raft_addr, cluster.members[2].raft_addr);
+    cluster.members[2].http_addr[0] = '\0';
+    doctor_diagnose(&report, &cluster);
+    fflush(report.out);
+    ck_assert_msg(strstr(text, "restore the same backup there too") != NULL &&
+                      strstr(text, "to add it to this cluster") == NULL,
+                  "%s", text);
+}
+
 TEST(the_operator_chooses_between_two_restored_backups)
 {
     set_bootstrapping();

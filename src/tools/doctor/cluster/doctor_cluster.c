@@ -163,6 +163,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
     tree_copy_text(json, "id", out->id, sizeof out->id);
     tree_copy_text(json, "name", out->name, sizeof out->name);
+    tree_copy_text(json, "raft_addr", out->raft_addr, sizeof out->raft_addr);
     tree_copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
     char lineage[LINEAGE_TEXT_MAX] = "";
     tree_copy_text(json, "lineage", lineage, sizeof lineage);

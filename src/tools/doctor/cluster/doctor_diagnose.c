@@ -202,9 +202,10 @@ static bool is_in_place_of(const struct observed_cluster *cluster, const struct 
 {
     if (!node->responds || doctor_in_cluster(cluster, node) || is_reachable(cluster, member))
         return false;
-    /* The member's HTTP address may be unknown.  So also compare the ids, which are hashes of the
-     * Raft addresses. */
-    return is_its_address(node, member) || strcmp(node->id, member->id) == 0;
+    /* The member's HTTP address may be unknown.  So also compare the Raft addresses, and the ids,
+     * which for first members are hashes of those addresses. */
+    return is_its_address(node, member) || strcmp(node->raft_addr, member->raft_addr) == 0 ||
+           strcmp(node->id, member->id) == 0;
 }
 
 static const struct observed_node *find_replacement(const struct observed_cluster *cluster,

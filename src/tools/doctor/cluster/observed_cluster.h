@@ -92,7 +92,7 @@ struct observed_node {
     /* If a process answers without a running node, its phase (server/stand_in.h). */
     enum stand_in_phase phase;
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
-        version[32];
+        version[32], raft_addr[ADDRESS_MAX + 1];
     struct observed_names alarms;
 
     /* The Raft address of a node in a newer cluster, which `holdfast recover` or `holdfast restore`
