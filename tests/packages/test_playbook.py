@@ -11,6 +11,7 @@ from support.cluster import HANG_S, wait_for
 from support.guides import blocks
 
 PRODUCTION = "docs/operations/production-cluster.md"
+RESTORE = "docs/operations/restore.md"
 PLAYBOOK_S = 10 * HANG_S
 SET_UP, USE = blocks(PRODUCTION, "Set up with the playbook")
 INVENTORY, PLAYBOOK = re.fullmatch(r"(?s)(.*\n)(ansible-playbook .*)\n", SET_UP).groups()
@@ -156,17 +157,14 @@ class Playbook(MachineTest):
             "the backup has all keys",
             lambda: f"has {len(everything.splitlines())} keys" in self.backup.run(count).stdout,
         )
-        self.backup.paste(
-            "sudo holdfast backup monday.backup --from=/var/lib/holdfast-follow; sudo chown admin monday*"
-        )
+        self.backup.follow(RESTORE, "Fetch the backup of a service")
         for node in self.nodes:
             node.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast")
             self.backup.copy("monday.backup", node)
         self.operator.paste("touch ~/cluster-secrets/new-cluster")  # as if the first run had been finished by hand
         self.expect_refusal("replace-node.md")
         for node in self.nodes:
-            own = {"node1": f"node{node.number}", "10.0.0.4": "10.0.0.3"}
-            node.follow("docs/operations/restore.md", "Restore the nodes of a service", replace=own)
+            node.follow(RESTORE, "Restore the nodes of a service", replace={"10.0.0.4": "10.0.0.3"})
         self.operator.wait_whole()
         self.play()
         self.assertEqual(self.operator.paste("holdfast list"), everything)

@@ -28,15 +28,13 @@ class Cluster(MachineTest):
 
     def restore(self, nodes, peers):
         """From the continuous backup.  `peers` adapts the guide's addresses."""
-        self.operator.paste(
-            "sudo holdfast backup monday.backup --from=/var/lib/holdfast-follow; sudo chown admin monday*"
-        )
+        self.operator.follow(RESTORE, "Fetch the backup of a service")
         for node in nodes:
             self.operator.copy("monday.backup monday.backup.sha256", node)
             node.paste("sudo systemctl stop holdfast")
         for node in nodes:
             output = node.follow(
-                RESTORE, "Restore the nodes of a service", replace={"node1": f"node{node.number}"} | peers
+                RESTORE, "Restore the nodes of a service", replace=peers
             )
             self.assertNotIn("Note:", output)
         self.operator.wait_whole()
