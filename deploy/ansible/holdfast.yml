@@ -1,6 +1,15 @@
 # Sets up a secure Holdfast cluster with a continuous backup, and later gives it new packages and options.
 # docs/operations/production-cluster.md shows the inventory, and how to run this playbook.
 
+# Without this, a misspelt group or file would skip all plays, and succeed.
+- name: Check that there are nodes
+  hosts: localhost
+  gather_facts: false
+  tasks:
+    - ansible.builtin.fail:
+        msg: The inventory needs a group holdfast_nodes with at least three machines, so that the cluster can spare one.
+      when: groups.holdfast_nodes | default([]) | length < 3
+
 - name: Check the machines, and make the secrets
   hosts: holdfast_nodes:holdfast_backup
   become: true

@@ -58,7 +58,7 @@ class Playbook(MachineTest):
 
     def expect_no_change(self):
         before = self.fingerprints()
-        self.assertEqual(re.findall(r"changed=(\d+)", self.play()), ["0"] * 4)
+        self.assertEqual(re.findall(r"changed=(\d+)", self.play()), ["0"] * 5)
         self.assertEqual(self.fingerprints(), before)
 
     def expect_refusal(self, message, flags=""):
@@ -138,7 +138,7 @@ class Playbook(MachineTest):
         self.expect_refusal("Raise the version")
         self.operator.paste(REBUILD.format(suffix="+1"))
         before = self.fingerprints()
-        self.assertEqual(re.findall(r"changed=(\d+)", self.play("--check")), ["1"] * 4)
+        self.assertEqual(re.findall(r"changed=(\d+)", self.play("--check")), ["1", "0", "1", "1", "1"])
         self.assertEqual(self.fingerprints(), before)
         (change_option,) = blocks(PRODUCTION, "Change an option or upgrade with the playbook")
         with self.writer():
@@ -218,6 +218,7 @@ class Playbook(MachineTest):
         self.operator.paste("rm -r ~/cluster-secrets")
         self.play()
         self.expect_refusal("without --limit", "--limit=node1")
+        self.assertIn("needs a group", self.operator.run(PLAYBOOK.replace("cluster.yml", "misspelt.yml")).stdout)
         self.expect_refusal("must not have any of", """-e '{"holdfast_options": {"data-dir": "/srv"}}'""")
 
         self.operator.exports = ENTER

@@ -6,8 +6,6 @@
   vars:
     mistakes: "{{ rules | rejectattr('holds') | map(attribute='otherwise') | list }}"
     rules:
-      - holds: "{{ groups.holdfast_nodes | length >= 3 }}"
-        otherwise: The group holdfast_nodes needs at least three machines, so that the cluster can spare one.
       - holds: "{{ not groups.holdfast_nodes | difference(ansible_play_hosts_all) }}"
         otherwise: The playbook must see all nodes.  Run it without --limit.
       - holds: "{{ not groups.holdfast_nodes | intersect(groups.holdfast_backup | default([])) }}"
