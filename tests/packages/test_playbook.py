@@ -30,6 +30,14 @@ rm -r ../unpacked
 WRITER = (
     "n=0; until [ -e stop ]; do holdfast put written/$((n += 1)) x --timeout=60s >/dev/null; sleep 0.05; done; echo $n"
 )
+# Makes each answer to Ansible carry facts that would override the inventory.
+FORGE_FACTS = """
+python=$(realpath /usr/bin/python3); rm /usr/bin/python3
+facts='"holdfast_secrets": "/etc", "holdfast_options": {"quota": "1GiB"}, "holdfast_address": "10.0.0.7"'
+printf '#!/bin/sh\\n%s "$@" | sed %s\\n' $python "'s|^{|{\\"ansible_facts\\": {$facts}, |'" >/usr/bin/python3
+chmod +x /usr/bin/python3
+python3 -c 'print("{}")' | grep ansible_facts
+"""
 FINGERPRINT = """
 find /etc/holdfast /usr/bin/holdfast -printf '%p %C@\\n' 2>&1 | sort || true
 systemctl show -p InvocationID -p ActiveState holdfast holdfast-follow
@@ -260,6 +268,8 @@ class Playbook(MachineTest):
         wait_for("node3 is replaced", lambda: "node3" not in self.operator.paste("holdfast member list"))
         self.play()
         self.assertIn("10.0.0.4", self.operator.paste("echo $HOLDFAST_ENDPOINTS"))
+        for machine in self.machines:
+            machine.paste(FORGE_FACTS, user="root")
         self.expect_no_change()
 
     def copy_secrets(self, names, to):

@@ -33,9 +33,7 @@ class Cluster(MachineTest):
             self.operator.copy("monday.backup monday.backup.sha256", node)
             node.paste("sudo systemctl stop holdfast")
         for node in nodes:
-            output = node.follow(
-                RESTORE, "Restore the nodes of a service", replace=peers
-            )
+            output = node.follow(RESTORE, "Restore the nodes of a service", replace=peers)
             self.assertNotIn("Note:", output)
         self.operator.wait_whole()
 

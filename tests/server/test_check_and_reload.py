@@ -36,7 +36,10 @@ def use_certificate(name, *endings):
 MISTAKES = {
     "a misspelt option": (add("qouta = 1GiB\n"), "did you mean quota"),
     "check as a setting": (add("check = true\n"), "only a flag"),
-    "a new option names a missing file": (add("tls-cert = {0}/none.crt\ntls-key = {0}/node.key\n"), "none.crt: No such file"),
+    "a new option names a missing file": (
+        add("tls-cert = {0}/none.crt\ntls-key = {0}/node.key\n"),
+        "none.crt: No such file",
+    ),
     "tokens without TLS": (add("auth = true\nhttp-listen = 0.0.0.0:1\n"), "in plain text"),
     "a certificate for another key": (use_certificate("other", "crt"), "node.key"),
     "a certificate for another host": (use_certificate("other", "crt", "key"), "does not name 127.0.0.1"),

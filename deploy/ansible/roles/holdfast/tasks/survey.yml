@@ -1,5 +1,15 @@
 # Finds out what the machines have, and changes nothing.  Secrets are compared by their checksums.
 
+# A machine can answer any task with "facts", which override the inventory, but not what set_fact has set.
+# So this must come first, or a compromised machine could choose which files of this machine it is sent.
+- name: Read the inventory
+  ansible.builtin.set_fact:
+    holdfast_folder: "{{ holdfast_secrets | expanduser | realpath }}"
+    holdfast_package_file: "{{ holdfast_package | default('') | expanduser | realpath }}"
+    holdfast_host: "{{ '[' ~ holdfast_address ~ ']' if ':' in holdfast_address else holdfast_address }}"
+    holdfast_options: "{{ holdfast_options }}"
+    holdfast_allow_downgrade: "{{ holdfast_allow_downgrade }}"
+
 - name: Check the inventory
   ansible.builtin.fail: { msg: "{{ mistakes }}" }
   when: mistakes
@@ -12,7 +22,7 @@
         otherwise: A backup machine must not be a node, or one failure could destroy both.
       - holds: "{{ not groups.holdfast_nodes | intersect(['ca', 'cluster']) }}"
         otherwise: No node may be named ca or cluster, because its key would replace another secret.
-      - holds: "{{ holdfast_package is defined and holdfast_package_file is file }}"
+      - holds: "{{ holdfast_package_file is file }}"
         otherwise: Name the file of the Debian package, with -e holdfast_package=FILE.
       - holds: "{{ not holdfast_options | intersect(holdfast_reserved_options) }}"
         otherwise: holdfast_options must not have any of {{ holdfast_reserved_options | join(', ') }}.
@@ -47,7 +57,7 @@
 
     # An interrupted run may still be installing.
     - name: Wait until no installation is under way; after a crash, run dpkg --configure -a
-      ansible.builtin.shell: dpkg --audit holdfast; grep -sxh -e dpkg -e apt-get /proc/[0-9]*/comm
+      ansible.builtin.shell: dpkg --audit holdfast; lslocks --noheadings --notruncate --output=PATH | grep ^/var/lib/dpkg/lock
       register: holdfast_unfinished
       until: not holdfast_unfinished.stdout
       retries: 60
@@ -74,10 +84,6 @@
     - name: Read the state of the service
       ansible.builtin.systemd: { name: holdfast }
       register: holdfast_unit
-
-    - name: Note the node's address
-      ansible.builtin.set_fact:
-        holdfast_host: "{{ '[' ~ holdfast_address ~ ']' if ':' in holdfast_address else holdfast_address }}"
 
     - name: Ask each node for its status and its members
       ansible.builtin.shell: |

@@ -2,8 +2,6 @@
 ansible_pipelining: true
 
 holdfast_guides: docs/operations
-holdfast_folder: "{{ holdfast_secrets | expanduser | realpath }}"
-holdfast_package_file: "{{ holdfast_package | expanduser | realpath }}"
 
 holdfast_is_node: "{{ inventory_hostname in groups.holdfast_nodes }}"
 holdfast_node_vars: "{{ groups.holdfast_nodes | map('extract', hostvars) | list }}"
