@@ -210,7 +210,7 @@ class Playbook(MachineTest):
 
         # This node needs no change, and is running.  But the others cannot reach it.
         self.nodes[2].paste(
-            "sudo ip rule add ipproto tcp sport 9001 blackhole; sudo ip rule add ipproto tcp dport 9001 blackhole"
+            "sudo ip rule add ipproto 6 sport 9001 blackhole; sudo ip rule add ipproto 6 dport 9001 blackhole"
         )
         wait_for("it is cut off", lambda: self.operator.statuses().get("node3", {}).get("not_ready"))
         wait_for("another leads", lambda: self.operator.succeeds("holdfast put key value"))
