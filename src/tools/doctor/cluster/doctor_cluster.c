@@ -275,14 +275,13 @@ static void read_survivors(struct holdfast_bytes bytes, struct observed_node *no
 {
     cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
     const cJSON *list = tree_get(json, "survivors"), *item;
-    const char *own_addr = tree_text(json, "raft_addr");
     cJSON_ArrayForEach(item, list)
     {
         struct survivor survivor;
-        if (own_addr == NULL || !api_read_survivor(item, &survivor))
+        if (node->raft_addr[0] == '\0' || !api_read_survivor(item, &survivor))
             continue;
         node->knows_survivors = true;
-        node->is_survivor |= strcmp(survivor.raft_addr, own_addr) == 0;
+        node->is_survivor |= strcmp(survivor.raft_addr, node->raft_addr) == 0;
         uint32_t i = 0;
         while (i < cluster->n_survivors &&
                strcmp(cluster->survivors[i].raft_addr, survivor.raft_addr) != 0)
