@@ -168,7 +168,7 @@ static void on_installed(void *arg)
     fetch_installed(node);
     configs_installed(node);
     check_removed(node);
-    cluster_clock_on_snapshot(node);
+    cluster_clock_on_new_state(node);
     digest_start(node);
     apply_start(node);
     space_start(node);
@@ -976,7 +976,7 @@ static void free_memory(struct node *node)
 {
     free(node->applying);
     free(node->charge_limit);
-    free(node->cluster_clock);
+    cluster_clock_stop(node);
     free(node->compaction);
     free(node->core);
     free(node->defrag);

@@ -13,6 +13,7 @@
 #include <raft/raft.h>
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/changes.h>
+#include <statemachine/mvcc/clock_steps.h>
 #include <statemachine/mvcc/compaction.h>
 #include <statemachine/mvcc/counts.h>
 #include <statemachine/mvcc/history.h>
@@ -250,6 +251,11 @@ struct when_choices statemachine_time_choices(struct statemachine *sm, struct wh
     if (end_read(sm, mvcc_resolve(&sm->mvcc, when, now_ms, &found, &choices)) == ERR_BAD_REQUEST)
         return choices;
     return (struct when_choices){ .kind = TIME_UNKNOWN };
+}
+
+uint64_t statemachine_clock_steps_ms(const struct statemachine *sm)
+{
+    return clock_steps_sum_ms(&sm->mvcc.steps);
 }
 
 /* ---- compaction */

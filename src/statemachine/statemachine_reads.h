@@ -285,5 +285,7 @@ MUST_CHECK enum err statemachine_resolve(struct statemachine *sm, struct when wh
                                          struct moment *out);
 struct when_choices statemachine_time_choices(struct statemachine *sm, struct when when,
                                               uint64_t now_ms);
+/* Returns the sum of all steps of the clock that the state has applied, modulo 2^64. */
+uint64_t statemachine_clock_steps_ms(const struct statemachine *sm);
 
 #endif

@@ -476,7 +476,9 @@ static struct blob *a_report_reply(struct hostile *h, struct frame *frame)
 {
     struct blob *roster = h->lies ? hostile_roster(h) : noise(h, 100);
     frame->report_reply.wall_ms = about(h, 0);
-    frame->report_reply.cluster_ms = about(h, 0);
+    frame->report_reply.cluster.time_ms = about(h, 0);
+    frame->report_reply.cluster.steps_ms = about(h, 0);
+    frame->report_reply.cluster.term = about(h, 1);
     frame->report_reply.roster = blob_slice(roster);
     struct blob *blob = frame_encode(frame);
     blob_unref(roster);

@@ -315,7 +315,7 @@ static inline void samples_init(struct samples *samples)
     frames[19].report.measured = (struct measurements){ 640, 1, 2, 2, { 7, 8 }, { 150, 90000 } };
     frames[20] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
     frames[20].report_reply.wall_ms = 1795488714009;
-    frames[20].report_reply.cluster_ms = 1795488714011;
+    frames[20].report_reply.cluster = (struct clock_reading){ 1795488714011, 60000, 7 };
     frames[21] = (struct frame){ .type = FRAME_FORWARD, .request = 6 };
     frames[21].forward.command = slice_text("command");
     frames[21].forward.trace = slice_text("a trace id of 16span id8");

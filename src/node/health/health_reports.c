@@ -119,7 +119,7 @@ void reports_on_report(struct node *node, raft_id from, const struct frame *fram
         return;
     struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
     reply.report_reply.wall_ms = node->host.wall_ms(node->host.arg);
-    reply.report_reply.cluster_ms = cluster_clock_is_known(node) ? cluster_clock_now(node) : 0;
+    reply.report_reply.cluster = cluster_clock_read(node);
     struct blob *roster = roster_for(node, &frame->report);
     if (roster != NULL)
         reply.report_reply.roster = blob_slice(roster);
@@ -221,7 +221,7 @@ void reports_notify_chosen_leader(struct node *node, raft_id successor)
 
 void reports_accompany_votes(struct node *node, const struct raft_update *update)
 {
-    if (node->leader != 0 || cluster_clock_is_known(node))
+    if (node->leader != 0 || !cluster_clock_wants_reading(node))
         return;
     for (uint32_t i = 0; i < update->n_msgs; i++)
         if (update->msgs[i].type == RAFT_VOTE)
@@ -341,9 +341,9 @@ static void report_space(struct node *node)
         return;
     }
     /* The leader needs each follower's free space before it accepts writes, so a follower sends its
-     * report to the leader (`false`: without measuring the round trip).  On the leader itself,
-     * send_report does nothing. */
-    send_report(node, node->leader, false);
+     * report to the leader.  The reply of a new leader also brings its reading of the clock.  On
+     * the leader itself, send_report does nothing. */
+    send_report(node, node->leader, cluster_clock_wants_reading(node));
 }
 
 void reports_run(struct node *node)

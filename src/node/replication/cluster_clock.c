@@ -1,4 +1,15 @@
-/* cluster_clock.c - measures the clocks, and follows the majority and the steps in the log. */
+/* cluster_clock.c - measures the clocks, and follows the majority and the steps in the log.
+ *
+ * A follower hears of a step twice, in either order: from the entry, and from the leader's reading
+ * of the clock.  So every time comes with the sum of the steps that it includes, as do the log and
+ * the state.  A time is converted from one sum to another by adding their difference.  For example,
+ * after the first step, of -10 minutes:
+ *
+ *                                      sum of steps   the time now
+ *     the leader's reading, the log    -10 min        12:00
+ *     a state that lacks the step      0              12:10
+ *
+ * Sums are calculated modulo 2^64. */
 #include <node/replication/cluster_clock.h>
 
 #include <base/arithmetic.h>
@@ -11,6 +22,7 @@
 #include <node/shared/peers.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_reads.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,19 +36,21 @@ enum {
 
 struct cluster_clock {
     int64_t offset_ms;
-    /* An offset is unconfirmed if it comes from a follower, or may have missed a step.  Unless it
-     * is known, a majority replaces it without a step. */
-    enum { GUESSED, UNCONFIRMED, KNOWN } trust;
-    bool has_majority;
-    int64_t wanted_step_ms; /* The distance to the majority's clock if that is a step, or 0. */
+    uint64_t steps_ms; /* The sum of the steps that the offset includes. */
+    /* The offset comes from the leader of this term.  If 0, it comes only from wall clocks, which
+     * do not show which steps they include, and `steps_ms` has no meaning. */
+    raft_term term;
+    bool is_known;          /* If false, the offset is a guess, which each check repeats. */
+    int64_t wanted_step_ms; /* The leader's distance to the majority if that is a step, or 0. */
     int64_t own_ms;         /* The offset of this node's wall clock at the last check. */
     uint64_t last_stamp_ms; /* The time stamp of the last entry in the log. */
-    /* The last step that this process has appended, and the monotonic time at which it did. */
+    uint64_t stepped_us;    /* When the steps in the log last changed, on the monotonic clock. */
+    /* The last steps in the log, with at least all that are not applied. */
     struct logged_step {
         raft_index index;
-        int64_t size_ms;
-        uint64_t at_us;
-    } step;
+        uint64_t steps_ms; /* The sum up to and including this step. */
+    } *logged;
+    size_t n_logged;
 };
 
 static int64_t offset_of(uint64_t time_ms, uint64_t now_ms)
@@ -53,10 +67,27 @@ static uint64_t shifted(uint64_t time_ms, int64_t by_ms)
 
 static void move(struct node *node, int64_t by_ms)
 {
-    node->cluster_clock->offset_ms += by_ms;
+    struct cluster_clock *clock = node->cluster_clock;
+    uint64_t now_ms = node_now(node);
+    int64_t before_ms = clock->offset_ms;
+    clock->offset_ms = offset_of(shifted(shifted(now_ms, before_ms), by_ms), now_ms);
     /* A backup's lag is a duration, which a step must not change. */
-    if (node->backed_up_ms != 0 && llabs(by_ms) > CLOCK_STEP_MS)
+    if (node->backed_up_ms != 0 && llabs(clock->offset_ms - before_ms) > CLOCK_STEP_MS)
         node->backed_up_ms = shifted(node->backed_up_ms, by_ms);
+}
+
+/* Makes the offset include exactly the steps whose sum is `steps_ms`. */
+static void convert(struct node *node, uint64_t steps_ms)
+{
+    move(node, (int64_t)(steps_ms - node->cluster_clock->steps_ms));
+    node->cluster_clock->steps_ms = steps_ms;
+}
+
+static uint64_t log_steps_ms(const struct node *node)
+{
+    const struct cluster_clock *clock = node->cluster_clock;
+    return clock->n_logged > 0 ? clock->logged[clock->n_logged - 1].steps_ms
+                               : statemachine_clock_steps_ms(node->sm);
 }
 
 /* ---- measuring */
@@ -81,7 +112,7 @@ static struct clock_bounds measure_peer(uint64_t time_ms, uint64_t sent_ms, uint
 /* A probe that was sent before a step may show the old time, and would undo that step. */
 static bool has_current_probe(const struct node *node, const struct peer *peer)
 {
-    return peer->probe.answered_us >= node->cluster_clock->step.at_us &&
+    return peer->probe.answered_us >= node->cluster_clock->stepped_us &&
            node_now(node) < peer->probe.valid_until_ms;
 }
 
@@ -100,7 +131,22 @@ static void collect_clocks(struct node *node, const struct raft_members *members
     }
 }
 
-void cluster_clock_check(struct node *node)
+static void correct_by_majority(struct node *node, struct clock_bounds majority)
+{
+    struct cluster_clock *clock = node->cluster_clock;
+    int64_t offset_ms = clock_majority_correct(majority, clock->own_ms, clock->offset_ms);
+    /* Several small corrections backward add up, because the stamps stand still meanwhile. */
+    bool is_far_behind_log =
+        offset_ms + CLOCK_STEP_MS < offset_of(clock->last_stamp_ms, node_now(node));
+    if (is_far_behind_log || llabs(offset_ms - clock->offset_ms) > CLOCK_STEP_MS)
+        clock->wanted_step_ms = offset_ms - clock->offset_ms;
+    else
+        clock->offset_ms = offset_ms;
+}
+
+/* Only a leader corrects a clock that has a term.  A follower could mistake a step that it has not
+ * heard of for a series of small corrections. */
+static void check(struct node *node, bool is_leader)
 {
     struct cluster_clock *clock = node->cluster_clock;
     const struct raft_members *members = &configs_current(node)->members;
@@ -108,48 +154,70 @@ void cluster_clock_check(struct node *node)
     clock->own_ms = measure_own(node);
     collect_clocks(node, members, clocks);
     struct clock_bounds majority = clock_majority(members, clocks);
-    clock->has_majority = majority.is_known;
     clock->wanted_step_ms = 0;
-    if (majority.is_known && clock->trust == KNOWN) {
-        int64_t offset_ms = clock_majority_correct(majority, clock->own_ms, clock->offset_ms);
-        if (llabs(offset_ms - clock->offset_ms) > CLOCK_STEP_MS)
-            clock->wanted_step_ms = offset_ms - clock->offset_ms;
-        else
-            clock->offset_ms = offset_ms;
+    if (clock->term != 0) {
+        if (is_leader && majority.is_known)
+            correct_by_majority(node, majority);
     } else if (majority.is_known) {
         clock->offset_ms = clock_majority_pick(majority, clock->own_ms);
-        clock->trust = KNOWN;
-    } else if (clock->trust == GUESSED) {
+        clock->is_known = true;
+    } else if (!clock->is_known) {
         int64_t log_ms = offset_of(clock->last_stamp_ms, node_now(node));
         clock->offset_ms = clock_majority_guess(clocks, members->n + 1, clock->own_ms, log_ms);
     }
 }
 
-/* Takes a peer's reading of the cluster's clock. */
-static void follow(struct node *node, struct clock_bounds theirs, bool is_leader)
+void cluster_clock_check(struct node *node)
+{
+    check(node, node->role == RAFT_LEADER);
+}
+
+/* ---- readings of other nodes */
+
+bool cluster_clock_wants_reading(const struct node *node)
+{
+    raft_term newest = node->leader != 0 ? node->term : raft_last_position(node->raft).term;
+    return node->cluster_clock->term < max_u64(newest, 1);
+}
+
+struct clock_reading cluster_clock_read(const struct node *node)
+{
+    const struct cluster_clock *clock = node->cluster_clock;
+    return (struct clock_reading){ cluster_clock_now(node), clock->steps_ms, clock->term };
+}
+
+static bool is_better(const struct node *node, raft_id from, const struct clock_reading *reading)
+{
+    if (reading->term == 0 || reading->term > node->term)
+        return false;
+    return reading->term > node->cluster_clock->term ||
+           (reading->term == node->cluster_clock->term && from == node->leader);
+}
+
+static void follow(struct node *node, const struct clock_reading *reading, uint64_t sent_ms)
 {
     struct cluster_clock *clock = node->cluster_clock;
-    if (clock->trust != KNOWN) {
+    struct clock_bounds theirs = measure_peer(reading->time_ms, sent_ms, node_now(node));
+    clock->own_ms = measure_own(node);
+    if (clock->term == 0) {
         clock->offset_ms = clock_majority_pick(theirs, clock->own_ms);
-        clock->trust = is_leader ? KNOWN : UNCONFIRMED;
-        return;
+        clock->steps_ms = reading->steps_ms;
     }
-    int64_t by_ms =
-        clock_majority_correct(theirs, clock->own_ms, clock->offset_ms) - clock->offset_ms;
-    if (is_leader && (!clock->has_majority || llabs(by_ms) > CLOCK_STEP_MS))
-        move(node, by_ms);
+    convert(node, reading->steps_ms);
+    move(node, clock_majority_correct(theirs, clock->own_ms, clock->offset_ms) - clock->offset_ms);
+    clock->term = reading->term;
+    clock->is_known = true;
 }
 
 void cluster_clock_on_reply(struct node *node, raft_id from, const struct frame *reply,
                             uint64_t sent_ms)
 {
-    uint64_t now_ms = node_now(node), cluster_ms = reply->report_reply.cluster_ms;
     struct peer *peer = peers_find(node, from);
-    peer->probe.clock = measure_peer(reply->report_reply.wall_ms, sent_ms, now_ms);
-    if (cluster_ms != 0 && has_current_probe(node, peer))
-        follow(node, measure_peer(cluster_ms, sent_ms, now_ms), from == node->leader);
+    peer->probe.clock = measure_peer(reply->report_reply.wall_ms, sent_ms, node_now(node));
+    if (has_current_probe(node, peer) && is_better(node, from, &reply->report_reply.cluster))
+        follow(node, &reply->report_reply.cluster, sent_ms);
     cluster_clock_check(node);
-    if (node->role == RAFT_LEADER && cluster_clock_wants_step(node))
+    if (cluster_clock_wants_step(node))
         node_wake(node);
 }
 
@@ -169,11 +237,27 @@ uint64_t cluster_clock_now(const struct node *node)
     return time_at(node->cluster_clock, now_ms, node->host.wall_ms(node->host.arg));
 }
 
+static bool is_applying_step(const struct node *node)
+{
+    const struct cluster_clock *clock = node->cluster_clock;
+    for (size_t i = 0; i < clock->n_logged && statemachine_is_applying(node->sm); i++)
+        if (clock->logged[i].index == statemachine_applied(node->sm) + 1)
+            return true;
+    return false;
+}
+
+/* After an outage, a new leader may start from the wall clocks, without a step.  So the offset of
+ * an earlier term may not fit its entries. */
+bool cluster_clock_fits_state(const struct node *node)
+{
+    return node->cluster_clock->term >= max_u64(statemachine_applied_term(node->sm), 1) &&
+           !is_applying_step(node);
+}
+
 uint64_t cluster_clock_applied(const struct node *node)
 {
-    const struct logged_step *step = &node->cluster_clock->step;
-    bool is_applied = step->index <= statemachine_applied(node->sm);
-    return shifted(cluster_clock_now(node), is_applied ? 0 : -step->size_ms);
+    uint64_t by_ms = statemachine_clock_steps_ms(node->sm) - node->cluster_clock->steps_ms;
+    return shifted(cluster_clock_now(node), (int64_t)by_ms);
 }
 
 int64_t cluster_clock_offset_ms(const struct node *node)
@@ -183,7 +267,7 @@ int64_t cluster_clock_offset_ms(const struct node *node)
 
 bool cluster_clock_is_known(const struct node *node)
 {
-    return node->cluster_clock->trust == KNOWN;
+    return node->cluster_clock->is_known;
 }
 
 bool cluster_clock_wants_step(const struct node *node)
@@ -193,15 +277,35 @@ bool cluster_clock_wants_step(const struct node *node)
 
 /* ---- the log */
 
-static void note_appended(struct node *node, const struct record *record)
+static void add_logged_step(struct node *node, const struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
-    clock->last_stamp_ms = min_u64(record->time_ms, TIME_MAX_MS);
-    if (!record_is_step(record))
-        return;
-    int64_t size_ms = offset_of(record->time_ms, min_u64(record->stepped_from_ms, TIME_MAX_MS));
-    clock->step = (struct logged_step){ record->index, size_ms, node_now_us(node) };
-    clock->wanted_step_ms = 0;
+    uint64_t steps_ms = log_steps_ms(node) + (uint64_t)record_step_ms(record);
+    if (clock->n_logged > 0 &&
+        clock->logged[clock->n_logged - 1].index <= statemachine_applied(node->sm))
+        clock->n_logged = 0;
+    clock->logged = memory_grow(clock->logged, clock->n_logged + 1, sizeof *clock->logged);
+    clock->logged[clock->n_logged++] = (struct logged_step){ record->index, steps_ms };
+}
+
+/* What was measured of the wall clocks may be from the other side of a step. */
+static void forget_wall_clocks(struct node *node)
+{
+    struct cluster_clock *clock = node->cluster_clock;
+    clock->stepped_us = node_now_us(node);
+    clock->is_known = clock->term != 0;
+}
+
+/* A new leader continues from its offset, or else from the wall clocks, even if it must guess. */
+static void begin_term(struct node *node, raft_term term)
+{
+    struct cluster_clock *clock = node->cluster_clock;
+    if (clock->term != 0)
+        convert(node, log_steps_ms(node));
+    check(node, true);
+    clock->steps_ms = log_steps_ms(node);
+    clock->term = term;
+    clock->is_known = true;
 }
 
 void cluster_clock_stamp(struct node *node, struct record *record)
@@ -209,80 +313,78 @@ void cluster_clock_stamp(struct node *node, struct record *record)
     struct cluster_clock *clock = node->cluster_clock;
     uint64_t now_ms = node_now(node), wall_ms = node->host.wall_ms(node->host.arg);
     bool was_own_set = llabs(offset_of(wall_ms, now_ms) - clock->own_ms) > ROUNDING_MS;
-    if (was_own_set || clock->trust != KNOWN || clock->wanted_step_ms != 0)
-        cluster_clock_check(node);
-    clock->trust = KNOWN; /* Even a guess is now the time of the log. */
+    if (clock->term != record->term)
+        begin_term(node, record->term);
+    else if (was_own_set || clock->wanted_step_ms != 0)
+        check(node, true);
     uint64_t before_ms = max_u64(time_at(clock, now_ms, wall_ms), clock->last_stamp_ms);
-    move(node, clock->wanted_step_ms);
+    if (clock->wanted_step_ms != 0)
+        move(node, clock->wanted_step_ms);
     clock->wanted_step_ms = 0;
     record->time_ms = time_at(clock, now_ms, wall_ms);
     if (llabs(offset_of(record->time_ms, before_ms)) > CLOCK_STEP_MS) {
         record->stepped_from_ms = before_ms;
         log_recurring(LOG_LEVEL_WARN, "the cluster's clock was set",
                       "by_ms=%" PRId64 " index=%" PRIu64, record_step_ms(record), record->index);
+        add_logged_step(node, record);
+        clock->steps_ms = log_steps_ms(node);
+        forget_wall_clocks(node);
     } else {
         record->time_ms = max_u64(record->time_ms, clock->last_stamp_ms);
     }
-    note_appended(node, record);
-}
-
-/* The clock runs on, until the reply to a new probe replaces its offset. */
-static void doubt_offset(struct cluster_clock *clock)
-{
-    if (clock->trust == KNOWN)
-        clock->trust = UNCONFIRMED;
+    clock->last_stamp_ms = min_u64(record->time_ms, TIME_MAX_MS);
 }
 
 void cluster_clock_on_received(struct node *node, const struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
-    if (record->index <= clock->step.index) { /* The new leader's log lacks that step. */
-        move(node, -clock->step.size_ms);
-        clock->step.index = 0;
-        clock->trust = UNCONFIRMED;
-    }
-    note_appended(node, record);
-    if (!record_is_step(record))
+    uint64_t before_ms = log_steps_ms(node);
+    clock->last_stamp_ms = min_u64(record->time_ms, TIME_MAX_MS);
+    while (clock->n_logged > 0 && clock->logged[clock->n_logged - 1].index >= record->index)
+        clock->n_logged--; /* The new leader's log lacks that step. */
+    if (record_is_step(record))
+        add_logged_step(node, record);
+    if (log_steps_ms(node) == before_ms)
         return;
-    uint64_t time_ms = cluster_clock_now(node);
-    int64_t from_old_ms = llabs(offset_of(record->stepped_from_ms, time_ms));
-    int64_t from_new_ms = llabs(offset_of(record->time_ms, time_ms));
-    if (from_old_ms > CLOCK_STEP_MS && from_new_ms > CLOCK_STEP_MS)
-        doubt_offset(clock); /* The step is old, and this node may already have followed it. */
-    bool shows_old_time = from_old_ms < from_new_ms && from_old_ms < llabs(clock->step.size_ms);
-    if (shows_old_time)
-        move(node, clock->step.size_ms);
+    forget_wall_clocks(node);
+    /* An offset that was ahead of the log stays there, while the node catches up. */
+    if (clock->term != 0 && clock->steps_ms == before_ms)
+        convert(node, log_steps_ms(node));
 }
 
-static bool take_stamp(void *arg, raft_index index, struct slice record)
+static bool note_entry(void *arg, raft_index index, struct slice bytes)
 {
-    *(uint64_t *)arg = record_parse(index, record).time_ms;
-    return false;
+    struct node *node = arg;
+    const struct record record = record_parse(index, bytes);
+    node->cluster_clock->last_stamp_ms = min_u64(record.time_ms, TIME_MAX_MS);
+    if (record_is_step(&record) && index > statemachine_applied(node->sm))
+        add_logged_step(node, &record);
+    return true;
 }
 
-static uint64_t read_last_stamp(struct node *node)
+void cluster_clock_on_new_state(struct node *node)
 {
-    raft_index last = raft_last_index(node->raft);
-    uint64_t stamp_ms =
+    struct cluster_clock *clock = node->cluster_clock;
+    uint64_t state_ms =
         max_u64(statemachine_applied_moment(node->sm).time_ms, statemachine_token_clock(node->sm));
-    if (!node_is_witness(node) && last >= raft_first_index(node->raft))
-        log_writer_read(node, last, take_stamp, &stamp_ms);
-    return min_u64(stamp_ms, TIME_MAX_MS);
+    raft_index first = max_u64(statemachine_applied(node->sm), raft_first_index(node->raft));
+    clock->last_stamp_ms = min_u64(state_ms, TIME_MAX_MS);
+    clock->n_logged = 0;
+    if (!node_is_witness(node) && first <= raft_last_index(node->raft))
+        log_writer_read(node, first, note_entry, node);
+    forget_wall_clocks(node);
+    cluster_clock_check(node);
 }
 
 void cluster_clock_start(struct node *node)
 {
     node->cluster_clock = memory_new(sizeof *node->cluster_clock);
-    node->cluster_clock->last_stamp_ms = read_last_stamp(node);
-    cluster_clock_check(node);
+    cluster_clock_on_new_state(node);
 }
 
-void cluster_clock_on_snapshot(struct node *node)
+void cluster_clock_stop(struct node *node)
 {
-    struct cluster_clock *clock = node->cluster_clock;
-    clock->last_stamp_ms = read_last_stamp(node);
-    /* The entries that the snapshot replaces may include a step. */
-    clock->step = (struct logged_step){ .at_us = node_now_us(node) };
-    doubt_offset(clock);
-    cluster_clock_check(node);
+    if (node->cluster_clock != NULL)
+        free(node->cluster_clock->logged);
+    free(node->cluster_clock);
 }

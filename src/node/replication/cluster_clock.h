@@ -1,8 +1,8 @@
 /* cluster_clock.h - keeps the *cluster's clock*, with which log entries are stamped.
  *
- * On each node it runs with the monotonic clock, and is corrected to the wall clock on which a
- * majority of the voters agrees (clock_majority.h).  Each node makes small corrections itself.
- * Only the leader makes a step, and records it in an entry.  So all nodes tell the time of the log.
+ * On each node it runs with the monotonic clock.  The leader corrects it to the wall clock on which
+ * a majority of the voters agrees (clock_majority.h), and records a step in an entry.  The other
+ * nodes follow the leader.
  * Times are milliseconds since 1970. */
 #ifndef NODE_REPLICATION_CLUSTER_CLOCK_H
 #define NODE_REPLICATION_CLUSTER_CLOCK_H
@@ -13,10 +13,16 @@
 #include <wire/log_record.h>
 
 void cluster_clock_start(struct node *node);
+void cluster_clock_stop(struct node *node);
 /* Call when a snapshot has replaced the state. */
-void cluster_clock_on_snapshot(struct node *node);
+void cluster_clock_on_new_state(struct node *node);
 /* Compares the cluster's clock with this node's wall clock and the latest probes. */
 void cluster_clock_check(struct node *node);
+
+/* Returns true if a peer may have a newer reading of the clock, so that a probe should not wait. */
+bool cluster_clock_wants_reading(const struct node *node);
+/* Returns this node's reading, for the reply to a probe. */
+struct clock_reading cluster_clock_read(const struct node *node);
 /* Takes the reply to a probe that was sent at the monotonic time `sent_ms`. */
 void cluster_clock_on_reply(struct node *node, raft_id from, const struct frame *reply,
                             uint64_t sent_ms);
@@ -27,11 +33,14 @@ void cluster_clock_stamp(struct node *node, struct record *record);
 void cluster_clock_on_received(struct node *node, const struct record *record);
 
 uint64_t cluster_clock_now(const struct node *node);
-/* Returns the time without a step that is not applied yet.  Compare the state's times with this. */
+/* Returns false while the clock cannot be compared with the state's times, as after a start. */
+bool cluster_clock_fits_state(const struct node *node);
+/* Returns the time with exactly the steps that the state has.  Compare the state's times with this,
+ * and only on the leader or if cluster_clock_fits_state. */
 uint64_t cluster_clock_applied(const struct node *node);
 /* Returns the cluster's clock minus the monotonic clock. */
 int64_t cluster_clock_offset_ms(const struct node *node);
-/* Returns false while this node's time is provisional, as after a start. */
+/* Returns false while this node's time is only a guess. */
 bool cluster_clock_is_known(const struct node *node);
 /* Returns true if the next entry that this node stamps would be a step. */
 bool cluster_clock_wants_step(const struct node *node);

@@ -16,6 +16,7 @@ enum { STEP_TEXT_MAX = 64 };
 void clock_steps_add(struct clock_steps *steps, struct clock_step step)
 {
     if (steps->n == CLOCK_STEPS_MAX) {
+        steps->forgotten_ms += steps->at[0].to_ms - steps->at[0].from_ms;
         steps->n--;
         memmove(steps->at, steps->at + 1, steps->n * sizeof *steps->at);
     }
@@ -26,16 +27,19 @@ void clock_steps_add(struct clock_steps *steps, struct clock_step step)
 void clock_steps_clear(struct clock_steps *steps)
 {
     steps->is_unsaved |= steps->n > 0;
+    steps->forgotten_ms = clock_steps_sum_ms(steps);
     steps->n = 0;
 }
 
 void clock_steps_save(struct clock_steps *steps, struct tables *tables)
 {
-    char text[CLOCK_STEPS_MAX * STEP_TEXT_MAX];
+    char text[(CLOCK_STEPS_MAX + 1) * STEP_TEXT_MAX];
     size_t size = 0;
     for (const struct clock_step *step = steps->at; step < steps->at + steps->n; step++)
         size += (size_t)snprintf(text + size, STEP_TEXT_MAX, "%" PRIu64 " %" PRIu64 " %" PRIu64 ";",
                                  step->revision, step->from_ms, step->to_ms);
+    if (steps->forgotten_ms != 0)
+        size += (size_t)snprintf(text + size, STEP_TEXT_MAX, "%" PRIu64 ".", steps->forgotten_ms);
     const struct slice row = size > 0 ? slice_of(text, size) : NO_ROW;
     tables_put_text(tables, STEPS_ROW, row);
     steps->checksum = size > 0 ? checksum(0, row) : 0;
@@ -59,14 +63,26 @@ enum err clock_steps_load(struct clock_steps *steps, struct tables *tables)
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
     steps->checksum = checksum(0, text);
-    for (uint64_t previous = 1; text.size > 0 && steps->n < CLOCK_STEPS_MAX;) {
+    for (uint64_t previous = 1; memchr(text.data, ';', text.size) != NULL;) {
+        if (steps->n == CLOCK_STEPS_MAX)
+            return ERR_CORRUPT;
         struct clock_step *step = &steps->at[steps->n++];
         if (!take_number(&text, ' ', &step->revision) || !take_number(&text, ' ', &step->from_ms) ||
             !take_number(&text, ';', &step->to_ms) || step->revision < previous)
             return ERR_CORRUPT;
         previous = step->revision;
     }
+    if (text.size > 0 && !take_number(&text, '.', &steps->forgotten_ms))
+        return ERR_CORRUPT;
     return text.size == 0 ? OK : ERR_CORRUPT;
+}
+
+uint64_t clock_steps_sum_ms(const struct clock_steps *steps)
+{
+    uint64_t sum_ms = steps->forgotten_ms;
+    for (uint32_t i = 0; i < steps->n; i++)
+        sum_ms += steps->at[i].to_ms - steps->at[i].from_ms;
+    return sum_ms;
 }
 
 uint32_t clock_steps_span_of(const struct clock_steps *steps, uint64_t revision)

@@ -17,8 +17,9 @@ struct clock_steps {
         uint64_t revision; /* The latest revision when the clock was set. */
         uint64_t from_ms, to_ms;
     } at[CLOCK_STEPS_MAX];
-    bool is_unsaved;   /* The entry that is being applied has changed the list. */
-    uint64_t checksum; /* Of the saved list, or 0 if that is empty. */
+    uint64_t forgotten_ms; /* The sum of the steps that have left the list, modulo 2^64. */
+    bool is_unsaved;       /* The entry that is being applied has changed the list. */
+    uint64_t checksum;     /* Of the saved list, or 0 if there is none. */
 };
 
 void clock_steps_add(struct clock_steps *steps, struct clock_step step);
@@ -27,6 +28,8 @@ void clock_steps_clear(struct clock_steps *steps);
 void clock_steps_save(struct clock_steps *steps, struct tables *tables);
 MUST_CHECK enum err clock_steps_load(struct clock_steps *steps, struct tables *tables);
 
+/* Returns how far all steps together have set the clock forward, modulo 2^64. */
+uint64_t clock_steps_sum_ms(const struct clock_steps *steps);
 /* Returns the span in which `revision` was made. */
 uint32_t clock_steps_span_of(const struct clock_steps *steps, uint64_t revision);
 /* Returns false if times may go back within `span`, because steps were forgotten. */

@@ -36,7 +36,7 @@ enum {
     ACKNOWLEDGED_SIZE = 16,
     REPORT_HEADER_SIZE = 80,
     REPORT_PEER_SIZE = 12,
-    REPORT_REPLY_HEADER_SIZE = 16,
+    REPORT_REPLY_HEADER_SIZE = 32,
 };
 
 /* ---- A membership change that is forwarded to the leader, and its reply */
@@ -477,7 +477,9 @@ static void write_body(struct writer *writer, const struct frame *frame)
         return;
     case FRAME_REPORT_REPLY:
         write_u64(writer, frame->report_reply.wall_ms);
-        write_u64(writer, frame->report_reply.cluster_ms);
+        write_u64(writer, frame->report_reply.cluster.time_ms);
+        write_u64(writer, frame->report_reply.cluster.steps_ms);
+        write_u64(writer, frame->report_reply.cluster.term);
         write_slice(writer, frame->report_reply.roster);
         return;
     }
@@ -638,7 +640,9 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
         return out->acknowledged.term > 0 && out->acknowledged.index > 0;
     case FRAME_REPORT_REPLY:
         out->report_reply.wall_ms = read_u64(reader);
-        out->report_reply.cluster_ms = read_u64(reader);
+        out->report_reply.cluster.time_ms = read_u64(reader);
+        out->report_reply.cluster.steps_ms = read_u64(reader);
+        out->report_reply.cluster.term = read_u64(reader);
         out->report_reply.roster = read_slice(reader, reader->left);
         return true;
     }

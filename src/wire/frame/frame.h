@@ -63,6 +63,13 @@ enum { FORWARD_TRACE_SIZE = 24 };
 
 /* One decoded message between nodes.  `type` says which member of the second union below is
  * valid. */
+/* A node's reading of the cluster's clock (cluster_clock.h). */
+struct clock_reading {
+    uint64_t time_ms;
+    uint64_t steps_ms; /* The sum of the steps that the time includes, modulo 2^64. */
+    raft_term term;    /* Of the leader from which the time comes, or 0 if it comes from none. */
+};
+
 struct frame {
     enum frame_type type;
     union {
@@ -189,7 +196,7 @@ struct frame {
         struct member_report report;
         struct {
             uint64_t wall_ms;
-            uint64_t cluster_ms; /* The cluster's clock, or 0 if the sender does not know it. */
+            struct clock_reading cluster;
             /* The list of members, as an encoded struct roster.  Empty unless the receiver is a
              * witness whose own list is out of date. */
             struct slice roster;

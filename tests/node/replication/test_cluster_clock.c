@@ -345,3 +345,24 @@ TEST(times_before_the_remembered_steps_are_refused)
     ck_assert_int_eq(statemachine_verify(state()), OK);
     cluster_free(cluster);
 }
+
+/* A node that loads its state must arrive at the same sum of steps as one that kept running. */
+TEST(forgotten_steps_still_count_after_a_restart)
+{
+    start((struct cluster_options){ .n = 3 });
+    int64_t ahead_ms = 0;
+    for (int i = 0; i < CLOCK_STEPS_MAX + 4; i++) {
+        ahead_ms += MINUTE_MS;
+        set_all(ahead_ms);
+        put(ahead_ms);
+    }
+    cluster_run(cluster, MINUTE_MS);
+    uint32_t follower = (leader() + 1) % 3;
+    restart(follower);
+    ck_assert(!cluster_clock_fits_state(cluster_node(cluster, follower)));
+    cluster_run(cluster, 500);
+    ck_assert(cluster_clock_fits_state(cluster_node(cluster, follower)));
+    ck_assert_uint_eq(cluster_clock_applied(cluster_node(cluster, follower)),
+                      true_ms() + (uint64_t)ahead_ms);
+    cluster_free(cluster);
+}

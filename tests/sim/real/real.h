@@ -78,9 +78,10 @@ struct real_node {
     uint64_t flood_us;
     uint32_t flood_frames;
     uint64_t timer_us, stalled_until_us, wall_skew_ms;
-    uint32_t slow_us;     /* added to each write of its log and its state */
-    bool writing[3];      /* log, state, snapshots: the oldest job is under way */
-    uint32_t held_queues; /* a bit for each of these: no job begins */
+    uint64_t lags_until_us; /* its bulk lane delivers nothing before this time */
+    uint32_t slow_us;       /* added to each write of its log and its state */
+    bool writing[3];        /* log, state, snapshots: the oldest job is under way */
+    uint32_t held_queues;   /* a bit for each of these: no job begins */
     struct real_outgoing out[SIM_NODES_MAX][LANES];
     struct real_packet
         forward; /* the last to arrive with a forwarded write; `boot_id` is this node's */
@@ -174,6 +175,8 @@ enum real_counter {
     REAL_SINGLE,
     REAL_SKEWED_CLOCKS,
     REAL_CLOCK_STEPS,
+    REAL_SMALL_STEPS,
+    REAL_AGES,
     REAL_NO_PRE_VOTE,
     REAL_NO_CHECK_QUORUM,
     REAL_MINORITY_DOWN,
@@ -403,7 +406,9 @@ bool real_may_wipe(const struct real_world *w, uint32_t i);
 /* The logs know it with the disk that it has lost. */
 bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i);
 bool real_is_up(const struct real_world *w, uint32_t i);
-int real_leader(const struct real_world *w);              /* of the highest term; -1: none */
+int real_leader(const struct real_world *w); /* of the highest term; -1: none */
+/* Whether the members stay as they are, and any one of them may fail. */
+bool real_is_whole(const struct real_world *w);
 bool real_has_preference(const struct real_world *w);     /* the priorities differ */
 bool real_exists(const struct real_world *w, raft_id id); /* a reserved id may have no node */
 uint32_t real_slot(const struct real_world *w, raft_id id);
@@ -502,8 +507,15 @@ uint64_t real_wall_ms(const struct real_node *m);
 void real_clocks_reset(void);
 void real_clocks_begin(struct real_world *w); /* before the nodes start */
 void real_clocks_set(struct real_world *w, uint32_t i);
+void real_clocks_excuse(void); /* from now on, more than one clock may be wrong */
 void real_clocks_turn(const struct real_node *m);
 void real_clocks_committed(struct real_world *w, const struct record *record);
+
+/* ---- real_clock_steps.c */
+void real_clock_steps_reset(void);
+void real_clock_steps_play(struct real_world *w);
+void real_clock_steps_turn(const struct real_node *m);
+void real_clock_steps_committed(const struct record *record);
 
 /* ---- real_auth.c */
 void real_auth_begin(struct real_world *w);

@@ -2,7 +2,7 @@
  *
  * In half of the runs only one node's clock is ever wrong.  In the others, one clock or all are
  * set. A clock is wrong by days, which the drift of the monotonic clocks cannot reach within a run.
- */
+ * real_clock_steps.c checks small steps. */
 #include "real.h"
 
 #include <node/replication/cluster_clock.h>
@@ -60,6 +60,11 @@ void real_clocks_begin(struct real_world *w)
     clocks.is_one_wrong = sim_below(&clocks.dice, 2) == 0;
     clocks.wrong_node = sim_below(&clocks.dice, w->options.n);
     real_clocks_set(w, clocks.wrong_node);
+}
+
+void real_clocks_excuse(void)
+{
+    clocks.is_excused = true;
 }
 
 void real_clocks_turn(const struct real_node *m)

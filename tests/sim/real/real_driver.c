@@ -515,6 +515,17 @@ int real_leader(const struct real_world *w)
     return leader;
 }
 
+bool real_is_whole(const struct real_world *w)
+{
+    if (w->options.n < 3 || w->options.churn > 0 || w->options.witnesses != 0 ||
+        w->options.small_disks || real_leader(w) < 0)
+        return false;
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (!real_is_up(w, i) || w->node[i].corrupted || w->node[i].replaced)
+            return false;
+    return true;
+}
+
 bool real_has_preference(const struct real_world *w)
 {
     for (uint32_t i = 1; i < w->options.n; i++)
@@ -563,6 +574,7 @@ void real_begin(struct real_world *w, uint64_t seed, uint64_t *coverage)
     real_split_begin();
     real_versions_reset();
     real_clocks_reset();
+    real_clock_steps_reset();
 }
 
 void real_nodes_start(struct real_world *w)

@@ -36,6 +36,7 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
             real_world()->configured = record.index;
         real_auth_committed(real_world(), &record);
         real_clocks_committed(real_world(), &record);
+        real_clock_steps_committed(&record);
         real_leases_committed(real_world(), &record);
         real_space_committed(real_world(), &record);
         real_store_committed(real_world(), &record);
@@ -85,6 +86,7 @@ static bool log_may_be_damaged(const struct real_world *w)
 void real_check_commit(struct real_world *w, struct real_node *m)
 {
     real_clocks_turn(m);
+    real_clock_steps_turn(m);
     struct node *node = m->node;
     MUST(node->commit >= m->commit, "I6: the commit index of n%u went back", m->self + 1);
     for (raft_index i = m->commit + 1; i <= node->commit; i++) {

@@ -48,18 +48,6 @@ static void submit(struct real_world *w, uint32_t i, uint64_t timeout_us)
     real_submit_op(w, i, &write->op);
 }
 
-/* Whether the members stay as they are, and any one of them may fail. */
-static bool is_whole(const struct real_world *w)
-{
-    if (w->options.n < 3 || w->options.churn > 0 || w->options.witnesses != 0 ||
-        w->options.small_disks || real_leader(w) < 0)
-        return false;
-    for (uint32_t i = 0; i < w->options.n; i++)
-        if (!real_is_up(w, i) || w->node[i].corrupted || w->node[i].replaced)
-            return false;
-    return true;
-}
-
 static bool has_open_write(const struct real_world *w)
 {
     for (uint32_t i = 0; i < w->options.n; i++)
@@ -71,7 +59,7 @@ static bool has_open_write(const struct real_world *w)
 void real_must_hide_leader_change(struct real_world *w, uint64_t patience_us)
 {
     memset(writes, 0, sizeof writes);
-    if (!is_whole(w))
+    if (!real_is_whole(w))
         return;
     uint32_t leader = (uint32_t)real_leader(w), way = sim_below(&w->random, WAYS);
     first_term = w->led;

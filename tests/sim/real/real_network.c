@@ -168,6 +168,8 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     }
     if (at < w->delayed_until[from][to])
         at = w->delayed_until[from][to];
+    if (lane == LANE_BULK)
+        at = max_u64(at, w->node[to].lags_until_us);
     if (w->keeps_order)
         at = w->last_arrival_us[from][to][lane] = max_u64(at, w->last_arrival_us[from][to][lane]);
     uint32_t packet = packet_new(w, from, to, lane, body);

@@ -826,6 +826,8 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         must_keep_leader(w);
         real_must_hide_leader_change(w, 3 * deadline_us(w));
         real_must_fail_over(w, deadline_us(w) + 3000000, must_write);
+        if (seed % 4 == 2)
+            real_clock_steps_play(w);
         if (w->options.small_disks)
             must_refill(w);
         must_converge(w, "in the end");

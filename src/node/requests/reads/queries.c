@@ -129,6 +129,12 @@ static enum err choose_overdue_time(struct node *node, struct read_point *read)
     return err;
 }
 
+bool query_waits_for_clock(const struct node *node, const struct op *op)
+{
+    bool resolves_age = op->read.at.kind == WHEN_AGE && op->read.view.revision == 0;
+    return (resolves_age || op->type == OP_ENTRIES) && !cluster_clock_fits_state(node);
+}
+
 bool query_must_begin_again(const struct op *op, enum err err)
 {
     if (err != ERR_COMPACTED)

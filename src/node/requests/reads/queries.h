@@ -14,6 +14,8 @@
  * needs further calls, with a budget of processor time in `*work`.  The function subtracts what it
  * spends. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
+/* Returns true if the read `op` compares the clock with the state's times, and cannot do so yet. */
+bool query_waits_for_clock(const struct node *node, const struct op *op);
 /* Returns true if `err` is no answer for the client.  Either the read has met an overdue key, or it
  * asked for the present, and has lost its view: a snapshot may bring a shorter history. */
 bool query_must_begin_again(const struct op *op, enum err err);

@@ -12,7 +12,7 @@
  *   asking     waits for the next round to begin
  *   rounds     waits for the read index
  *   applying   waits until the read index is applied, or until an overdue key is deleted
- *   behind     waits for a revision that the client has asked for, or for a compaction to finish
+ *   behind     waits for a revision that the client has asked for, a compaction or the clock
  *   cold       waits for pages from the disk
  *   large      is too large to serve at once, and is served in several steps */
 #include <node/requests/reads/reads.h>
@@ -72,9 +72,10 @@ struct reads {
     struct op_list asking;
     struct round rounds[ROUNDS_MAX];
     struct op_list applying; /* These reads have their read index, and wait until it is applied. */
-    /* These reads wait for one or both of the following:
+    /* These reads wait for one or more of the following:
      *   - This node reaches the revision op->read.min_revision.
-     *   - The removal of compacted history from disk reaches op->read.min_swept_revision. */
+     *   - The removal of compacted history from disk reaches op->read.min_swept_revision.
+     *   - The cluster's clock fits the state. */
     struct op_list behind;
     /* These reads wait for disk pages that are being fetched in the background.  They are listed in
      * the order in which their pages will arrive. */
@@ -167,7 +168,8 @@ static uint64_t staleness_of(struct node *node)
 static bool is_behind(const struct node *node, const struct op *op)
 {
     return op->read.min_revision > statemachine_revision(node->sm) ||
-           op->read.min_swept_revision > statemachine_durable_swept(node->sm);
+           op->read.min_swept_revision > statemachine_durable_swept(node->sm) ||
+           query_waits_for_clock(node, op);
 }
 
 static void stop_revision_wait(struct node *node, struct op *op)
