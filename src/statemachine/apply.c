@@ -92,8 +92,7 @@ static enum err run_program(struct statemachine *sm, const struct record *entry,
     sm->run->cost = entry->cost;
     sm->run->lease_clock_ms = sm->entry_clock_ms;
     bool is_any_key_due = statemachine_next_key_expiry(sm) <= sm->entry_clock_ms;
-    sm->run->key_overdue_ms = is_any_key_due ? sm->entry_clock_ms : 0;
-    sm->run->range_overdue_ms = entry->has_awaited_expiry ? 0 : sm->run->key_overdue_ms;
+    sm->run->overdue_ms = is_any_key_due && !entry->has_awaited_expiry ? sm->entry_clock_ms : 0;
     enum err err = program_continue(sm, sm->run, command, work, result);
     if (err != OK || is_running(sm))
         return err;

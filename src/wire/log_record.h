@@ -61,8 +61,8 @@ struct record {
     struct slice payload;
     enum write_cost cost;
     /* True if an earlier entry of this write has failed with ERR_OVERDUE, and all keys that were
-     * overdue then are deleted.  The write's ranges then accept overdue keys.  Otherwise a range in
-     * which keys expire all the time could never be read. */
+     * overdue then are deleted.  The write then accepts overdue keys.  Otherwise it might never
+     * succeed among keys that expire all the time. */
     bool has_awaited_expiry;
     /* How long after the previous entry the leader appended this entry to its log.  The time is
      * measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.  Every node

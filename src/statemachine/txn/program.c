@@ -45,7 +45,7 @@ void program_run_free(struct program_run *run)
 void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms, uint64_t overdue_ms)
 {
     run->lease_clock_ms = clock_ms;
-    run->key_overdue_ms = run->range_overdue_ms = overdue_ms;
+    run->overdue_ms = overdue_ms;
 }
 
 uint64_t program_run_revision(const struct program_run *run)

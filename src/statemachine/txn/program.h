@@ -33,9 +33,8 @@ struct program_run {
      * to report how long keys have left to live.  The caller sets it. */
     uint64_t lease_clock_ms;
     /* The transaction fails with ERR_OVERDUE if it meets a key that is overdue at this time on the
-     * lease clock.  The first time is for the keys that it names, and the second for the keys in
-     * its ranges.  0 accepts every key.  The caller sets both. */
-    uint64_t key_overdue_ms, range_overdue_ms;
+     * lease clock.  0 accepts every key.  The caller sets it. */
+    uint64_t overdue_ms;
     uint64_t overdue_lease; /* After ERR_OVERDUE, the lease of that key. */
     /* The latest revision when the transaction began, or 0 if no transaction is in progress. */
     uint64_t revision;

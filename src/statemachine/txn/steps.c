@@ -167,9 +167,8 @@ static enum err read_value(const struct step *step, struct slice key, struct ver
 static enum err refuse_overdue(const struct step *step, const struct version *version)
 {
     struct program_run *run = step->run;
-    uint64_t clock_ms = step->op->scope == SCOPE_KEY ? run->key_overdue_ms : run->range_overdue_ms;
     run->overdue_lease = version->row.lease;
-    return leases_refuse_overdue(step->sm, version->row.lease, clock_ms, step->work);
+    return leases_refuse_overdue(step->sm, version->row.lease, run->overdue_ms, step->work);
 }
 
 /* Lists the keys of `query` into run->page, passing each key through `filter`.  If the time budget

@@ -60,6 +60,7 @@ static void apply(enum raft_kind kind, struct blob *payload)
                                   run.time_ms,
                                   blob_slice(payload),
                                   run.cost,
+                                  .has_awaited_expiry = index % 7 == 0,
                                   .elapsed_ms = 100 * (index % 5) };
     unsigned char header[RECORD_HEADER_SIZE];
     record_encode_header(&entry, header); /* its checksum covers the payload */

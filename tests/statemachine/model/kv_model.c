@@ -244,7 +244,7 @@ struct run {
     struct kv_position before, now; /* views */
     uint64_t compacted;
     uint64_t charged, data_bytes; /* of the model before it */
-    bool refuses_overdue_keys, refuses_overdue_in_ranges;
+    bool refuses_overdue_keys;
     struct slice overdue_key; /* after ERR_OVERDUE */
     struct command command;
     struct command_result result;
@@ -328,11 +328,9 @@ static bool in_scope(const struct kv_op *op, struct slice key)
 }
 
 /* Returns true, and notes the key, if `item` makes the operation fail with ERR_OVERDUE. */
-static bool meets_overdue(struct run *run, const struct kv_op *op, const struct kv_item *item)
+static bool meets_overdue(struct run *run, const struct kv_item *item)
 {
-    bool refuses =
-        op->scope == SCOPE_KEY ? run->refuses_overdue_keys : run->refuses_overdue_in_ranges;
-    if (!refuses || end_of(run->model, item) >= run->model->clock_ms)
+    if (!run->refuses_overdue_keys || end_of(run->model, item) >= run->model->clock_ms)
         return false;
     run->overdue_key = item->key;
     return true;
@@ -507,7 +505,7 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct encoded_
         const struct kv_item item = *found;
         if (!is_unclaimed(run, op, item.key))
             continue;
-        if (meets_overdue(run, op, &item))
+        if (meets_overdue(run, &item))
             return ERR_OVERDUE;
         enum err err = op->to.size > 0 ? create(run, op, op->to, item.key, items) : OK;
         if (op->to.size == 0)
@@ -554,8 +552,7 @@ static void run_delete(struct run *run, const struct kv_op *op, struct kv_result
 }
 
 /* A list meets the first key of each of its entries, and of the entry that does not fit. */
-static bool list_meets_overdue(struct run *run, const struct kv_op *op,
-                               const struct list_query *query, uint64_t n_entries)
+static bool list_meets_overdue(struct run *run, const struct list_query *query, uint64_t n_entries)
 {
     struct slice last = { 0 };
     for (size_t i = 0; i < run->model->n_keys && n_entries > 0; i++) {
@@ -565,7 +562,7 @@ static bool list_meets_overdue(struct run *run, const struct kv_op *op,
         struct slice entry = entry_of(query, item->key, &(bool){ false });
         if (slice_equal(entry, last))
             continue;
-        if (meets_overdue(run, op, item))
+        if (meets_overdue(run, item))
             return true;
         last = entry;
         n_entries--;
@@ -596,7 +593,7 @@ static enum err run_get(struct run *run, const struct kv_op *op, const struct kv
     return_value(run, encoded_items_slice(&list.items), result);
     result->more = list.more;
     result->own_lease = op->scope == SCOPE_KEY && item != NULL ? item->lease : 0;
-    bool is_overdue = list_meets_overdue(run, op, &query, list.n + list.more);
+    bool is_overdue = list_meets_overdue(run, &query, list.n + list.more);
     list_result_clear(&list);
     return is_overdue ? ERR_OVERDUE : OK;
 }
@@ -644,7 +641,7 @@ static enum err run_guard(struct run *run, const struct kv_op *op, bool *holds)
         const struct kv_item *item = item_at(run->model, run->before, i);
         /* A count ends at the key that takes it above the operand. */
         bool is_met = op->aspect != ASPECT_COUNT || count == 0 || count <= (int64_t)op->number;
-        if (is_met && meets_overdue(run, op, item))
+        if (is_met && meets_overdue(run, item))
             return ERR_OVERDUE;
         count += item != NULL;
         if (item != NULL && op->aspect != ASPECT_COUNT)
@@ -720,7 +717,7 @@ static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result
     uint64_t revision = item != NULL ? item->revision : 0;
     bool reads_key = op->scope == SCOPE_KEY && op->as_of == 0 && op->type != KV_GUARD &&
                      op->type != KV_SKIP && op->type != KV_REVERT;
-    if (reads_key && meets_overdue(run, op, item))
+    if (reads_key && meets_overdue(run, item))
         return ERR_OVERDUE;
     if ((op->condition == CONDITION_REVISION && op->revision != revision) ||
         (op->condition == CONDITION_EXISTS && item == NULL)) {
@@ -996,7 +993,7 @@ static struct run *run_begin(struct model *model, struct slice command, uint64_t
     run.model = model;
     run.before = run.now = kv_view_at(revision);
     run.compacted = compacted;
-    run.refuses_overdue_keys = run.refuses_overdue_in_ranges = false;
+    run.refuses_overdue_keys = false;
     run.charged = model->charged;
     run.data_bytes = model->data_bytes;
     run.result = (struct command_result){ .results = run.results, .revision = revision };
@@ -1073,8 +1070,7 @@ struct blob *model_apply(struct model *model, const struct record *entry)
         ASSERT(result_decode(blob_slice(saved->result), run->results, &run->result) == OK);
         run->result.replayed = true;
     } else if (entry->kind == RAFT_DATA) {
-        run->refuses_overdue_keys = true;
-        run->refuses_overdue_in_ranges = !entry->has_awaited_expiry;
+        run->refuses_overdue_keys = !entry->has_awaited_expiry;
         run->result.err = run_command(run);
         if (run->result.err == ERR_OVERDUE)
             expire_key(run, run->overdue_key);
