@@ -53,7 +53,7 @@ struct counting {
 bool list_query_is_plain_count(const struct list_query *query)
 {
     return query->count_only && query->match.size == 0 && query->delimiter.size == 0 &&
-           query->reader == NULL && !query->changed_only && query->overdue_ms == 0;
+           query->reader == NULL && !query->changed_only;
 }
 
 /* Returns a query that counts the keys from `lower` up to `upper`. */

@@ -5,6 +5,7 @@
 
 #include <base/limits.h>
 #include <statemachine/statemachine.h>
+#include <statemachine/statemachine_reads.h>
 #include <wire/command/command_program.h>
 
 #include <stdio.h>
@@ -63,7 +64,7 @@ static void start(uint64_t seed)
     cluster_run(cluster, 2000);
 }
 
-enum request { GET, LIST, COUNT, READ_IN_BATCH, TOUCH, ADD, POP, GUARD, KEEPALIVE, REQUESTS };
+enum request { GET, LIST, READ_IN_BATCH, TOUCH, ADD, POP, GUARD, KEEPALIVE, REQUESTS };
 
 static struct op request_of(enum request request, uint64_t lease)
 {
@@ -78,9 +79,8 @@ static struct op request_of(enum request request, uint64_t lease)
     };
     if (request == GET)
         return (struct op){ .type = OP_GET, .get.key = key };
-    if (request == LIST || request == COUNT)
-        return (struct op){ .type = OP_LIST,
-                            .list.query = { .prefix = prefix, .count_only = request == COUNT } };
+    if (request == LIST)
+        return (struct op){ .type = OP_LIST, .list.query.prefix = prefix };
     if (request == KEEPALIVE)
         return (struct op){ .type = OP_KEEPALIVE, .keepalive.lease = lease };
     if (request == GUARD)
@@ -99,7 +99,7 @@ static bool has_seen_key(enum request request, struct op *op)
         return err == OK;
     }
     ck_assert_int_eq(err, OK);
-    if (request == LIST || request == COUNT)
+    if (request == LIST)
         return op->list.page.n > 0;
     if (request == GUARD)
         return !op->write.result->otherwise;
@@ -135,21 +135,36 @@ LOOP_TEST(no_request_sees_a_key_that_has_run_out_during_an_outage, 0, REQUESTS *
     cluster_free(cluster);
 }
 
-/* Several keys of the range expire in each millisecond, for longer than the request may take. */
-LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 4)
+enum { EXPIRING_KEYS = 40 * BATCH, SPREAD_MS = 2000, ALLOWED_MS = 200 };
+
+static struct slice expiring_key(uint64_t n)
 {
-    enum { BATCHES = 40, SPREAD_MS = 2000, ALLOWED_MS = 200 };
-    static const enum request requests[] = { LIST, COUNT, POP, GUARD };
+    static char keys[EXPIRING_KEYS][16];
+    snprintf(keys[n], sizeof keys[n], "code/%05u", (unsigned)n);
+    return slice_text(keys[n]);
+}
+
+/* Afterwards, several keys expire in each millisecond, for longer than a request may take. */
+static void start_expiring(void)
+{
     struct kv_op keys[BATCH];
     start(1);
     uint64_t first_due_ms = cluster_now(cluster) + TTL_MS;
-    for (uint64_t n = 0; n < BATCHES * BATCH;) {
-        for (int i = 0; i < BATCH; i++, n++)
-            keys[i] = append_to("code/", first_due_ms + n * SPREAD_MS / (BATCHES * BATCH) -
-                                             cluster_now(cluster));
+    for (uint64_t n = 0; n < EXPIRING_KEYS;) {
+        for (int i = 0; i < BATCH; i++, n++) {
+            uint64_t due_ms = first_due_ms + n * SPREAD_MS / EXPIRING_KEYS;
+            keys[i] = (struct kv_op){ KV_SET, .key = expiring_key(n), .lease = ++last_lease,
+                                      .ttl_ms = due_ms - cluster_now(cluster) };
+        }
         write_now(keys, BATCH);
     }
     cluster_run(cluster, first_due_ms + SPREAD_MS / 4 - cluster_now(cluster));
+}
+
+LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 3)
+{
+    static const enum request requests[] = { LIST, POP, GUARD };
+    start_expiring();
     for (uint32_t node = 0; node < NODES; node++) {
         uint64_t began_ms = cluster_now(cluster);
         struct op op = request_of(requests[_i], 0);
@@ -161,30 +176,73 @@ LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 4)
     cluster_free(cluster);
 }
 
+TEST(a_batch_can_refresh_keys_that_expire_all_the_time)
+{
+    static struct kv_op keys[EXPIRING_KEYS];
+    start_expiring();
+    for (uint64_t n = 0; n < EXPIRING_KEYS; n++)
+        keys[n] = (struct kv_op){ KV_SET, .key = expiring_key(n), .lease = ++last_lease,
+                                  .ttl_ms = LONG_MS };
+    uint64_t began_ms = cluster_now(cluster);
+    write_now(keys, EXPIRING_KEYS);
+    ck_assert_uint_le(cluster_now(cluster) - began_ms, ALLOWED_MS);
+    cluster_free(cluster);
+}
+
+enum { LASTING_KEYS = 100 * BATCH };
+
+static struct statemachine *start_with_lasting_keys(const char *prefix, bool has_instant_disks)
+{
+    struct kv_op keys[BATCH];
+    cluster = cluster_new(&(struct cluster_options){
+        .n = 1, .seed = 1, .has_instant_disks = has_instant_disks, .slow_turns = 8 });
+    for (int i = 0; i < BATCH; i++)
+        keys[i] = (struct kv_op){ KV_APPEND, SCOPE_PREFIX, .key = slice_text(prefix) };
+    for (int n = 0; n < LASTING_KEYS; n += BATCH)
+        write_now(keys, BATCH);
+    return node_statemachine(cluster_node(cluster, 0));
+}
+
+static uint64_t work_of_count(struct statemachine *sm)
+{
+    uint64_t before = statemachine_rows_work(sm);
+    struct op op = { .type = OP_LIST,
+                     .list.query = { .prefix = slice_text("data/"), .count_only = true } };
+    submit(0, &op);
+    ck_assert_int_eq(await(&op), OK);
+    ck_assert_uint_eq(op.list.page.n, LASTING_KEYS);
+    op_clear(&op);
+    return statemachine_rows_work(sm) - before;
+}
+
+TEST(an_overdue_key_elsewhere_does_not_make_a_count_expensive)
+{
+    struct statemachine *sm = start_with_lasting_keys("data/", false);
+    uint64_t first = work_of_count(sm);
+    write_now((struct kv_op[]){ append_to("session/", TTL_MS) }, 1);
+    cluster_hold_disk(cluster, 0, true);
+    cluster_run(cluster, 2 * TTL_MS);
+    ck_assert_uint_lt(work_of_count(sm), first / 5);
+    cluster_free(cluster);
+}
+
 /* The reads share the processor, so the key is deleted before they reach it.  No entry follows. */
 TEST(a_long_read_ends_although_its_overdue_key_is_deleted_meanwhile)
 {
-    enum { BATCHES = 200, READS = 32 };
-    struct kv_op keys[BATCH];
+    enum { READS = 32 };
     struct op reads[READS];
-    cluster = cluster_new(
-        &(struct cluster_options){ .n = 1, .seed = 1, .has_instant_disks = true, .slow_turns = 8 });
-    for (int i = 0; i < BATCH; i++)
-        keys[i] = (struct kv_op){ KV_APPEND, SCOPE_PREFIX, .key = slice_text("code/") };
-    for (int batch = 0; batch < BATCHES; batch++)
-        write_now(keys, BATCH);
-    keys[0] = append_to("code/", TTL_MS);
-    write_now(keys, 1);
+    start_with_lasting_keys("code/", true);
+    write_now((struct kv_op[]){ append_to("code/", TTL_MS) }, 1);
     cluster_skip_time(cluster, 2 * TTL_MS);
     for (int i = 0; i < READS; i++) {
-        reads[i] = request_of(COUNT, 0);
+        reads[i] = request_of(LIST, 0);
         submit(0, &reads[i]);
     }
     cluster_run(cluster, TTL_MS);
     for (int i = 0; i < READS; i++) {
         ck_assert_ptr_nonnull(reads[i].user);
         ck_assert_int_eq(reads[i].err, OK);
-        ck_assert_uint_eq(reads[i].list.page.n, BATCHES * BATCH);
+        ck_assert_uint_eq(reads[i].list.page.n, LASTING_KEYS);
         op_clear(&reads[i]);
     }
     cluster_free(cluster);

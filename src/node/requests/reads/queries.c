@@ -242,7 +242,8 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
 {
     struct list_query query = op->list.query;
     struct auth_identity identity = { 0 };
-    query.overdue_ms = op->read.overdue_ms;
+    /* A count may include overdue keys, or it would have to visit every key. */
+    query.overdue_ms = query.count_only ? 0 : op->read.overdue_ms;
     /* access.c allows a list with a delimiter even if the client may read only a part of the range.
      * So the list itself must skip the keys that the client may not read. */
     if (query.delimiter.size > 0 && token_of(op) != 0) {
