@@ -22,6 +22,8 @@
 #include <node/requests/writes/writes.h>
 #include <node/shared/peers.h>
 #include <peer/peer.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
 #include <wire/configuration.h>
@@ -93,7 +95,9 @@ static void on_write_done(struct op *op)
 
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame)
 {
-    if (is_late_or_repeated(node, from, frame->request, frame->forward.term))
+    /* A follower repeats a keepalive, in case the reply was lost. */
+    if (is_late_or_repeated(node, from, frame->request, frame->forward.term) &&
+        !command_has_type(frame->forward.command, COMMAND_KEEP_LEASE))
         return;
     struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, on_write_done);
     remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;

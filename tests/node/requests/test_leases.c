@@ -322,6 +322,28 @@ TEST(a_key_that_is_put_every_second_costs_one_entry_for_each_put)
 }
 
 /* Only an own lease is renewed by the entry itself, which may still commit. */
+/* The link fails for too short a time to cause an election, and neither node is notified. */
+LOOP_TEST(a_keepalive_is_answered_although_it_or_its_reply_is_lost, 0, 2)
+{
+    struct cluster *cluster = start_three(1);
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster), follower = (leader + 1) % 3;
+    uint32_t from = _i == 0 ? follower : leader, to = _i == 0 ? leader : follower;
+    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }));
+    struct op op = { .type = OP_KEEPALIVE,
+                     .deadline_ms = cluster_now(cluster) + 10 * TTL_MS,
+                     .keepalive.lease = LEASE,
+                     .done = note_done };
+    cluster_link(cluster, from, to, false);
+    node_submit(cluster_node(cluster, follower), &op);
+    cluster_run(cluster, 30);
+    cluster_link(cluster, from, to, true);
+    ck_assert_ptr_null(op.user);
+    cluster_run(cluster, TTL_MS / 4);
+    ck_assert(op.user != NULL && op.err == OK);
+    op_clear(&op);
+    cluster_free(cluster);
+}
+
 LOOP_TEST(a_keepalive_fails_if_its_entry_does_not_commit_in_time, 0, 2)
 {
     bool is_own = _i == 1;

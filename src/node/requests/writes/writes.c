@@ -57,6 +57,8 @@ enum {
     /* The estimated processor time to decide whether one waiting write can be admitted, in units of
      * work.  The decision may have to read from the state. */
     WORK_ADMISSION = 1024,
+    /* A forwarded keepalive is repeated after this time, and then whenever its age has doubled. */
+    KEEPALIVE_REPEAT_MS = 250,
 };
 
 /* The queues for writes that are neither proposed nor forwarded yet:
@@ -419,18 +421,27 @@ static void propose_expensive(struct node *node, enum write_cost cost)
         fair_queue_add(&node->writes->expensive[cost].queue, op, FAIR_NEXT);
 }
 
+static void send_forwarded(struct node *node, struct op *op)
+{
+    const struct forwarded *forwarded = &op->write.forwarded;
+    struct frame frame = { .type = FRAME_FORWARD, .request = forwarded->request };
+    uint64_t now_ms = node_now(node), age_ms = saturating_sub(now_ms, op->write.since_us / 1000);
+    op->write.repeat_ms =
+        is_keepalive(op) ? now_ms + max_u64(age_ms, KEEPALIVE_REPEAT_MS) : UINT64_MAX;
+    frame.forward.timeout_ms = op_time_left(op, now_ms);
+    frame.forward.term = forwarded->term;
+    frame.forward.trace = op->write.trace;
+    frame.forward.command = blob_slice(op->write.command);
+    peers_send(node, forwarded->leader, LANE_BULK, false, &frame);
+}
+
 static void forward(struct node *node, struct op *op)
 {
     ASSERT(op->write.only_term == 0);
     op->write.forwarded = (struct forwarded){ node->leader, node->term, ++node->next_request };
-    struct frame frame = { .type = FRAME_FORWARD, .request = op->write.forwarded.request };
-    frame.forward.timeout_ms = op_time_left(op, node_now(node));
-    frame.forward.term = node->term;
-    frame.forward.trace = op->write.trace;
-    frame.forward.command = blob_slice(op->write.command);
     TAILQ_INSERT_TAIL(&node->writes->forwarded, op, link);
     node->stats.forwarded_out++;
-    peers_send(node, node->leader, LANE_BULK, false, &frame);
+    send_forwarded(node, op);
 }
 
 void writes_logged(struct node *node)
@@ -931,6 +942,16 @@ static void abandon_earlier_terms(struct node *node, enum err err)
         done(node, op_list_pop(forwarded), err, OUTCOME_UNKNOWN);
 }
 
+/* A client that waits for a lost keepalive sends no other, and so would lose its lease.  This node
+ * cannot tell when a reply is lost, so it goes by time. */
+static void repeat_keepalives(struct node *node, uint64_t now_ms)
+{
+    struct op *op;
+    TAILQ_FOREACH (op, &node->writes->forwarded, link)
+        if (now_ms >= op->write.repeat_ms && peers_can_forward(node))
+            send_forwarded(node, op);
+}
+
 void writes_expire(struct node *node, uint64_t now_ms)
 {
     struct writes *w = node->writes;
@@ -946,6 +967,7 @@ void writes_expire(struct node *node, uint64_t now_ms)
     }
     expire(node, &w->proposed, now_ms, OUTCOME_UNKNOWN);
     expire(node, &w->forwarded, now_ms, OUTCOME_UNKNOWN);
+    repeat_keepalives(node, now_ms);
 }
 
 void writes_refuse_all(struct node *node, enum err err)
