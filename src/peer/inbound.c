@@ -66,6 +66,7 @@ struct stream {
      * the connection. */
     unsigned tls_generation;
     struct sender sender;
+    enum lane lane;
     bool pinged; /* True if a ping has arrived and has not been answered yet. */
     /* The bytes buffered for a batch of messages that is still incomplete. */
     size_t buffered_bytes;
@@ -346,14 +347,31 @@ static void limit_streams(struct endpoint *endpoint, raft_id from)
         close_stream(largest);
 }
 
+/* If a peer replaces a connection that still looks open here, then something between the nodes has
+ * cut it, such as a firewall that has lost its table.  The connections to that peer are probably
+ * cut too, and their pings would take seconds to show that. */
+static void test_links_if_replaced(struct endpoint *endpoint, struct peer_links *peer,
+                                   enum lane lane)
+{
+    const struct stream *old;
+    TAILQ_FOREACH (old, &endpoint->streams, link) {
+        if (old->sender.expected != peer->address.id || old->lane != lane)
+            continue;
+        for (int i = 0; i < LANES; i++)
+            link_test(&peer->links[i]);
+        return;
+    }
+}
+
 static struct stream *add_stream(struct endpoint *endpoint, const struct peer_table *peers,
-                                 const struct sender *sender)
+                                 const struct sender *sender, enum lane lane)
 {
     limit_streams(endpoint, sender->expected);
     struct stream *stream = memory_new(sizeof *stream);
     stream->endpoint = endpoint;
     stream->peers = peers;
     stream->sender = *sender;
+    stream->lane = lane;
     stream->answered_ms = clock_monotonic_ms();
     TAILQ_INSERT_TAIL(&endpoint->streams, stream, link);
     note_input(stream);
@@ -466,7 +484,7 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
 {
     struct endpoint *endpoint = call->link->endpoint;
     struct sender sender = { .expected = call->link->to->id, .process = process };
-    struct stream *stream = add_stream(endpoint, call->peers, &sender);
+    struct stream *stream = add_stream(endpoint, call->peers, &sender, call->link->lane);
     /* Use `response_timeout_ms` as the read timeout.  A live peer sends several pings in that time,
      * so the timeout fires only if the peer is gone. */
     uint32_t ms = endpoint->config.response_timeout_ms;
@@ -583,10 +601,16 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
            check_incumbent(endpoint, peer, request, sender, applicant);
 }
 
+static enum lane lane_of(const struct http_request *request)
+{
+    bool is_bulk = slice_equal(http_request_path(request), slice_text("/raft/bulk"));
+    return is_bulk ? LANE_BULK : LANE_CONTROL;
+}
+
 static void open_stream(struct endpoint *endpoint, const struct peer_table *peers,
                         struct http_request *request, const struct sender *sender)
 {
-    struct stream *stream = add_stream(endpoint, peers, sender);
+    struct stream *stream = add_stream(endpoint, peers, sender, lane_of(request));
     struct http_tunnel_events events = { on_input, on_close, stream, NULL };
     stream->tunnel = endpoint_upgrade(endpoint, sender->expected, request, &events);
     if (stream->tunnel == NULL) {
@@ -599,8 +623,7 @@ static void open_stream(struct endpoint *endpoint, const struct peer_table *peer
 static void accept_call(struct peer_links *peer, struct http_request *request,
                         const struct sender *sender, const char *text)
 {
-    bool is_bulk = slice_equal(http_request_path(request), slice_text("/raft/bulk"));
-    struct link *link = &peer->links[is_bulk ? LANE_BULK : LANE_CONTROL];
+    struct link *link = &peer->links[lane_of(request)];
     uint64_t nonce;
     if (link->nonce != 0 && text_read_id(slice_text(text), &nonce) && nonce == link->nonce)
         link_adopt(link, request, sender->process);
@@ -632,6 +655,7 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
     } else if (nonce != NULL) {
         accept_call(peer, request, sender, nonce);
     } else {
+        test_links_if_replaced(endpoint, peer, lane_of(request));
         open_stream(endpoint, peers, request, sender);
     }
 }

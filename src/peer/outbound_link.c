@@ -875,6 +875,14 @@ void link_end_backoff(struct link *link)
     endpoint_wake(link->endpoint);
 }
 
+void link_test(struct link *link)
+{
+    if (link->state != LINK_OPEN || link->pings == PINGS_MAX)
+        return;
+    link->pings = PINGS_MAX - 1;
+    ping(link);
+}
+
 void link_reset(struct link *link)
 {
     link->lost = link->lost || link->state == LINK_OPEN || link->state == LINK_RENEWING;

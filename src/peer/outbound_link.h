@@ -140,6 +140,9 @@ uint64_t link_backlog(const struct link *link);
 /* Lets the link reconnect without waiting for its backoff to end.  Call when the peer has shown
  * that it is up. */
 void link_end_backoff(struct link *link);
+/* Sends a ping, and fails the connection unless an answer arrives within one ping interval.  Call
+ * when the connection has probably been cut. */
+void link_test(struct link *link);
 /* Closes the connection and resets the backoff, for example because the peer's address has changed.
  * Queued frames are kept. */
 void link_reset(struct link *link);

@@ -318,6 +318,40 @@ TEST(a_peer_that_stops_answering_pings_times_out)
     close(listener);
 }
 
+/* The test keeps each socket of nodes[1] open, so nodes[0] does not see the old connection end.
+ * Only the number of pings that nodes[0] still allows is checked, because times vary. */
+LOOP_TEST(a_peer_that_replaces_an_open_connection_gets_only_one_more_ping, 0, 2)
+{
+    bool is_cut = _i == 0;
+    uint16_t port;
+    int listener = tool_listen(&port), fd = -1;
+    struct link *ours = &peer_table_find(&nodes[0].transport->peers, nodes[1].id)->links[LANE_BULK];
+    struct link *theirs = peer_table_find(&nodes[1].transport->peers, nodes[0].id)->links;
+    send_text(&nodes[1], &nodes[0], LANE_CONTROL, false, "first");
+    WAIT(nodes[0].frames, 1);
+    if (is_cut)
+        set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "heard");
+    if (is_cut)
+        respond_to_request(fd = accept_one(listener), "HTTP/1.1 101 Switching Protocols");
+    while (ours->state != LINK_OPEN)
+        tool_turn(base, 1);
+    int kept = dup(bufferevent_getfd(theirs->bev));
+    link_reset(theirs);
+    send_text(&nodes[1], &nodes[0], LANE_CONTROL, false, "second");
+    WAIT(nodes[0].frames, 2);
+    if (is_cut) {
+        ck_assert(ours->pings == PINGS_MAX || nodes[0].unreachable[LANE_BULK] == 1);
+        WAIT(nodes[0].unreachable[LANE_BULK], 1);
+        close(fd);
+    } else {
+        tool_turn(base, 1000);
+        ck_assert_uint_eq(nodes[0].unreachable[LANE_BULK], 0);
+    }
+    close(kept);
+    close(listener);
+}
+
 static struct link_status status_of(struct node *node, const struct node *peer)
 {
     struct network *network = transport_network(node->transport);
