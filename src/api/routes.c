@@ -13,6 +13,7 @@
 #include <api/respond.h>
 #include <api/rest/admin/handlers.h>
 #include <api/rest/handlers.h>
+#include <api/rest/json_reader.h>
 #include <api/rest/kv.h>
 #include <api/security/cross_origin.h>
 #include <api/security/request_checks.h>
@@ -34,29 +35,34 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
  * enum route_needs without the prefix NEEDS_.  Unlike a plain initializer, the macro does not
  * compile if a row omits the permission. */
 #define ROUTE(methods, path, prefix, label, class, parameters, handle, needs)                      \
-    { methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs }
+    { methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs, false }
+/* The same for a route whose handler reads the body, and refuses unknown members itself. */
+#define BODY_ROUTE(methods, path, prefix, label, class, parameters, handle, needs)                 \
+    { methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs, true }
 
 static const struct route table[] = {
     /* The routes for keys.  They come first because they are used most often, and find_route
      * searches the table in order. */
     ROUTE(READ_METHODS, "/kv/", true, "GET /kv/{key}", READ, PARAMS_READ | PARAM_RAW | PARAMS_PAST,
           kv_get, KEYS),
-    ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", WRITE,
-          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_TTL | PARAM_LEASE, kv_put, KEYS),
+    BODY_ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", WRITE,
+               PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_TTL | PARAM_LEASE, kv_put,
+               KEYS),
     ROUTE(HTTP_DELETE, "/kv/", true, "DELETE /kv/{key}", WRITE, PARAMS_WRITE | PARAM_IF_REVISION,
           kv_delete, KEYS),
     ROUTE(READ_METHODS, "/kv", false, "GET /kv", LIST,
           PARAMS_READ | PARAMS_LIST | PARAM_KEY | PARAM_RAW, list_get, KEYS),
-    ROUTE(HTTP_PUT, "/kv", false, "PUT /kv?key=", WRITE,
-          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_KEY | PARAM_TTL | PARAM_LEASE,
-          kv_put, KEYS),
+    BODY_ROUTE(HTTP_PUT, "/kv", false, "PUT /kv?key=", WRITE,
+               PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_KEY | PARAM_TTL | PARAM_LEASE,
+               kv_put, KEYS),
     ROUTE(HTTP_DELETE, "/kv", false, "DELETE /kv", WRITE,
           PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_PREFIX, kv_collection_delete, KEYS),
     ROUTE(HTTP_POST, "/touch", false, "POST /touch", WRITE,
           PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_TTL, kv_touch, KEYS),
-    ROUTE(HTTP_POST, "/batch", false, "POST /batch", BATCH, PARAMS_WRITE | PARAMS_WAIT, batch_post,
-          KEYS),
-    ROUTE(HTTP_POST, "/txn", false, "POST /txn", BATCH, PARAMS_WRITE | PARAMS_WAIT, txn_post, KEYS),
+    BODY_ROUTE(HTTP_POST, "/batch", false, "POST /batch", BATCH, PARAMS_WRITE | PARAMS_WAIT,
+               batch_post, KEYS),
+    BODY_ROUTE(HTTP_POST, "/txn", false, "POST /txn", BATCH, PARAMS_WRITE | PARAMS_WAIT, txn_post,
+               KEYS),
     ROUTE(HTTP_GET, "/watch", false, "GET /watch", OTHER, PARAMS_READ | PARAMS_WATCH, watch_get,
           KEYS),
     ROUTE(HTTP_POST, "/watch/cookie", false, "POST /watch/cookie", OTHER, PARAM_TIMEOUT,
@@ -67,12 +73,12 @@ static const struct route table[] = {
           past_history, KEYS),
     ROUTE(READ_METHODS, "/usage", false, "GET /usage", LIST,
           PARAMS_READ | PARAM_PREFIX | PARAM_START, usage_get, KEYS),
-    ROUTE(HTTP_POST, "/revert", false, "POST /revert", WRITE, PARAMS_WRITE, revert_post, KEYS),
-    ROUTE(HTTP_POST, "/compact", false, "POST /compact", OTHER, PARAMS_FORWARDED, past_compact,
-          OPERATE),
+    BODY_ROUTE(HTTP_POST, "/revert", false, "POST /revert", WRITE, PARAMS_WRITE, revert_post, KEYS),
+    BODY_ROUTE(HTTP_POST, "/compact", false, "POST /compact", OTHER, PARAMS_FORWARDED, past_compact,
+               OPERATE),
     ROUTE(READ_METHODS, "/leases", false, "GET /leases", OTHER,
           PARAMS_READ | PARAM_LIMIT | PARAM_CURSOR, lease_list, KEYS),
-    ROUTE(HTTP_POST, "/leases", false, "POST /leases", WRITE, PARAMS_WRITE, lease_grant, KEYS),
+    BODY_ROUTE(HTTP_POST, "/leases", false, "POST /leases", WRITE, PARAMS_WRITE, lease_grant, KEYS),
     ROUTE(READ_METHODS, "/leases/", true, "GET /leases/{lease}", OTHER,
           PARAMS_FORWARDED | PARAM_CURSOR, lease_get, KEYS),
     ROUTE(HTTP_POST, "/leases/", true, "POST /leases/{lease}/keepalive", WRITE, PARAMS_FORWARDED,
@@ -81,9 +87,9 @@ static const struct route table[] = {
           lease_delete, KEYS),
     ROUTE(READ_METHODS, "/locks/", true, "GET /locks/{lock}", OTHER, PARAMS_READ | PARAM_HOLDERS,
           lock_get, KEYS),
-    ROUTE(HTTP_POST, "/locks/", true, "POST /locks/{lock}", WRITE,
-          PARAM_TIMEOUT | PARAM_TTL | PARAMS_WAIT | PARAM_HOLDERS | PARAM_IDEMPOTENCY, lock_take,
-          KEYS),
+    BODY_ROUTE(HTTP_POST, "/locks/", true, "POST /locks/{lock}", WRITE,
+               PARAM_TIMEOUT | PARAM_TTL | PARAMS_WAIT | PARAM_HOLDERS | PARAM_IDEMPOTENCY,
+               lock_take, KEYS),
     ROUTE(HTTP_DELETE, "/locks/", true, "DELETE /locks/{lock}", WRITE,
           PARAM_TIMEOUT | PARAM_LEASE | PARAM_IDEMPOTENCY, lock_release, KEYS),
     /* The routes that administer the cluster, this node, and the roles and tokens. */
@@ -91,14 +97,15 @@ static const struct route table[] = {
           cluster_info, IDENTITY),
     ROUTE(READ_METHODS, "/cluster/members", false, "GET /cluster/members", OTHER, PARAM_TIMEOUT,
           cluster_members, IDENTITY),
-    ROUTE(HTTP_POST, "/cluster/members", false, "POST /cluster/members", OTHER, PARAMS_FORWARDED,
-          members_add, MEMBERS),
+    BODY_ROUTE(HTTP_POST, "/cluster/members", false, "POST /cluster/members", OTHER,
+               PARAMS_FORWARDED, members_add, MEMBERS),
     ROUTE(HTTP_DELETE, "/cluster/members/", true, "DELETE /cluster/members/{member}", OTHER,
           PARAMS_FORWARDED | PARAM_FORCE | PARAM_UNTIL_RESTART, members_delete, MEMBERS),
-    ROUTE(HTTP_POST, "/cluster/members/", true, "POST /cluster/members/{member}/promote|replace",
-          OTHER, PARAMS_FORWARDED | PARAM_FORCE, members_post, MEMBERS),
-    ROUTE(HTTP_POST, "/cluster/leader", false, "POST /cluster/leader", OTHER, PARAMS_FORWARDED,
-          members_leader, MEMBERS),
+    BODY_ROUTE(HTTP_POST, "/cluster/members/", true,
+               "POST /cluster/members/{member}/promote|replace", OTHER,
+               PARAMS_FORWARDED | PARAM_FORCE, members_post, MEMBERS),
+    BODY_ROUTE(HTTP_POST, "/cluster/leader", false, "POST /cluster/leader", OTHER, PARAMS_FORWARDED,
+               members_leader, MEMBERS),
     ROUTE(HTTP_POST, "/cluster/finalize", false, "POST /cluster/finalize", OTHER, PARAMS_FORWARDED,
           members_finalize, ROOT),
     ROUTE(HTTP_GET, "/snapshot", false, "GET /snapshot", OTHER, PARAMS_READ, backup_get, BACKUP),
@@ -108,21 +115,22 @@ static const struct route table[] = {
           PARAMS_FORWARDED, backup_verified_post, BACKUP),
     ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", OTHER, PARAM_TIMEOUT | PARAM_CONSISTENCY,
           defrag_post, OPERATE),
-    ROUTE(HTTP_POST, "/import", false, "POST /import", OTHER, PARAMS_WRITE, import_post, OPERATE),
+    BODY_ROUTE(HTTP_POST, "/import", false, "POST /import", OTHER, PARAMS_WRITE, import_post,
+               OPERATE),
     ROUTE(READ_METHODS, "/auth/whoami", false, "GET /auth/whoami", OTHER, PARAMS_READ,
           tokens_whoami, IDENTITY),
     ROUTE(READ_METHODS, "/auth/roles", false, "GET /auth/roles", OTHER, PARAMS_READ, roles_list,
           AUTH),
     ROUTE(READ_METHODS, "/auth/roles/", true, "GET /auth/roles/{role}", OTHER, PARAMS_READ,
           roles_get, AUTH),
-    ROUTE(HTTP_PUT, "/auth/roles/", true, "PUT /auth/roles/{role}", OTHER, PARAMS_WRITE, roles_put,
-          AUTH),
+    BODY_ROUTE(HTTP_PUT, "/auth/roles/", true, "PUT /auth/roles/{role}", OTHER, PARAMS_WRITE,
+               roles_put, AUTH),
     ROUTE(HTTP_DELETE, "/auth/roles/", true, "DELETE /auth/roles/{role}", OTHER, PARAMS_WRITE,
           roles_delete, AUTH),
     ROUTE(READ_METHODS, "/auth/tokens", false, "GET /auth/tokens", OTHER, PARAMS_READ, tokens_list,
           AUTH),
-    ROUTE(HTTP_POST, "/auth/tokens", false, "POST /auth/tokens", OTHER, PARAMS_WRITE, tokens_post,
-          AUTH),
+    BODY_ROUTE(HTTP_POST, "/auth/tokens", false, "POST /auth/tokens", OTHER, PARAMS_WRITE,
+               tokens_post, AUTH),
     ROUTE(HTTP_DELETE, "/auth/tokens/", true, "DELETE /auth/tokens/{token}", OTHER, PARAMS_WRITE,
           tokens_delete, AUTH),
     /* The routes for monitoring, the web console and other services of this node. */
@@ -348,6 +356,12 @@ static void dispatch_with_deadline(struct call *call)
     call_dispatch(call);
 }
 
+static bool check_body(const struct call *call, struct problem *problem)
+{
+    return call->rpc != NULL || call->route->reads_body ||
+           json_require_empty(http_request_body(call->http), problem);
+}
+
 static bool asks_for_websocket(const struct http_request *request)
 {
     const char *upgrade = http_request_header(request, "Upgrade");
@@ -392,7 +406,7 @@ void route_request(struct call *call)
         refuse_route(call, http_request_method(request), http_request_path(request));
     else if (!parameters_parse(request, call->route->parameters, &call->worker->api->defaults,
                                &call->parameters, &problem) ||
-             !idempotency_read(call, &problem))
+             !check_body(call, &problem) || !idempotency_read(call, &problem))
         call_fail(call, &problem);
     else if (!witness_port_refuses(call))
         dispatch_with_deadline(call);

@@ -155,7 +155,6 @@ FIELDS = {
     "cursor": ANY_KEY,
     "step": ANY_KEY,
     "addMember.name": ANY_NAME,
-    "http_addr": ANY_KEY,
     "raft_addr": address(),
     "id": choice(refused=["", "0" * 16, "f" * 17], others=["f" * 16]),
     "format_version": VERSION,
@@ -354,7 +353,7 @@ WITH_ALL_HEADERS = ("getKey", "putKey", "watch", "Put", "Watch")
 
 
 def routes():
-    return re.findall(r'^ +ROUTE\([^"]*"[^"]*",[^"]*"([^"]+)"', source("src/api/routes.c"), re.M)
+    return re.findall(r'^ +(?:BODY_)?ROUTE\([^"]*"[^"]*",[^"]*"([^"]+)"', source("src/api/routes.c"), re.M)
 
 
 def rest_operations(document):
@@ -412,6 +411,21 @@ def fields_of(schema, tree, location=()):
                 yield location + (name, i), schema["title"], name + "[]", items, element
 
 
+def members_of(schema):
+    return {name for one in alternatives(schema) for name in one.get("properties", ())}
+
+
+def foreign_members(operation):
+    """The members that the body of a REST request must not have.  A route that reads a body also gets those of all
+    other routes, because handlers may share their parsers."""
+    if "body" not in operation.schema["properties"]:
+        return ["dry_run"]
+    bodies = [entry["requestBody"]["content"] for entry in OPENAPI["operations"].values() if "requestBody" in entry]
+    names = set().union(*(members_of(one["application/json"]["schema"]) for one in bodies if "application/json" in one))
+    own = members_of(operation.schema["properties"]["body"])
+    return ["unknown", *sorted(name for name in names - own if not name.endswith("_b64"))]
+
+
 def variations(operation, bases):
     """For each valid request a list of (location, Value).  A field is varied wherever a request has it; if none has, it
     is added to the first object of its type."""
@@ -425,6 +439,8 @@ def variations(operation, bases):
             found.append((("method",), Value("HEAD", "HEAD")))
         if operation.message is None and "body" in base:
             found += [(("size",), one) for one in BODY_SIZE()]
+        if operation.message is None and base is bases[0]:
+            found += [(("body", name), Value("foreign", None, REFUSED)) for name in foreign_members(operation)]
         for location, title, name, schema, value in some:
             if value is MISSING and (title, name) in covered:
                 continue

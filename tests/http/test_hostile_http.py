@@ -298,9 +298,9 @@ SMUGGLING = {
     # valid, and parsed in the one correct way
     "a request in a body": (request(H, CL, body=INNER), [200]),
     "a request in a chunk": (request(H, TE, body=b"%x\r\n%s\r\n%s" % (len(INNER), INNER, NONE)), [200]),
-    "GET with a body": (request(H, CL, method=b"GET", target=b"/kv/canary", body=INNER), [200]),
+    "GET with a body": (request(H, CL, method=b"GET", target=b"/kv/canary", body=INNER), [400]),
     "HEAD with a body": (request(H, CL, method=b"HEAD", target=b"/kv/canary", body=INNER), [200]),
-    "DELETE with a body": (request(H, CL, method=b"DELETE", target=b"/kv/outer", body=INNER), [200, 404]),
+    "DELETE with a body": (request(H, CL, method=b"DELETE", target=b"/kv/outer", body=INNER), [400]),
     "TRACE with a body": (request(H, CL, method=b"TRACE", target=b"/kv/outer", body=INNER), [405]),
     "PATCH with a body": (request(H, CL, method=b"PATCH", body=INNER), [405]),
     "an unknown method with a body": (request(H, CL, method=b"BREW", body=INNER), [405, 501]),

@@ -171,6 +171,16 @@ bool json_read_text(const struct cJSON *element, const char *where, struct slice
     return true;
 }
 
+bool json_require_empty(struct slice body, struct problem *problem)
+{
+    struct json_scan s = json_scan_of(body);
+    if (json_scan_at_end(&s) ||
+        (json_scan_char(&s, '{') && json_scan_char(&s, '}') && json_scan_at_end(&s)))
+        return true;
+    return problem_set(problem, ERR_BAD_REQUEST, "omit the body, and put parameters in the query",
+                       "this request takes no body, but has %s", problem_quote(body).text);
+}
+
 bool json_looks_like_object(struct slice body)
 {
     struct json_scan s = json_scan_of(body);

@@ -310,28 +310,13 @@ static void delete_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* If the body of a DELETE looks like a JSON object with members, sends an error and returns true.
- * Other routes take options such as "dry_run" in the body.  Ignoring such an option here would
- * delete keys that the client meant to keep. */
-static bool reject_options_in_body(struct call *call)
-{
-    struct slice body = http_request_body(call->http);
-
-    if (!json_looks_like_object(body) || memchr(body.data, '"', body.size) == NULL)
-        return false;
-    call_reject(call, ERR_BAD_REQUEST,
-                "put parameters in the query; GET on the same URL shows what would be deleted",
-                "DELETE takes no options in its body");
-    return true;
-}
-
 void kv_delete(struct call *call)
 {
     struct kv_op op = { .type = KV_DELETE };
     struct problem problem;
 
     bool by_prefix = call->parameters.given & PARAM_PREFIX;
-    if (reject_options_in_body(call) || (!by_prefix && !read_key(call)))
+    if (!by_prefix && !read_key(call))
         return;
     op.scope = by_prefix ? SCOPE_PREFIX : SCOPE_KEY;
     op.key = by_prefix ? call->parameters.prefix : call->key;

@@ -60,7 +60,6 @@ static void write_request(struct json *json, const struct process *process, uint
         json_id(json, "incarnation", raft_incarnation_of(process->config.identity.incarnation));
     json_text(json, "name", options->id);
     json_text(json, "raft_addr", options->raft_addr);
-    json_text(json, "http_addr", options->http_addr);
     json_u64(json, "format_version", FRAME_VERSION_OLDEST);
     json_u64(json, "cluster_version", cluster_version_supported());
     if (options->learner)

@@ -147,56 +147,45 @@ static void on_changed(struct call *call)
 }
 
 enum {
-    BODY_ID,
-    BODY_INCARNATION,
-    BODY_NAME,
-    BODY_RAFT_ADDR,
-    BODY_HTTP_ADDR,
-    BODY_LEARNER,
-    BODY_REPLACE,
-    BODY_FORCE,
-    BODY_TO,
-    BODY_FORMAT_VERSION,
-    BODY_CLUSTER_VERSION,
-    BODY_CLUSTER_ID,
-    BODY_REJOIN,
-    BODY_WITNESS,
-    BODY_FIELD_COUNT
+    ADD_ID,
+    ADD_INCARNATION,
+    ADD_NAME,
+    ADD_RAFT_ADDR,
+    ADD_LEARNER,
+    ADD_REPLACE,
+    ADD_FORMAT_VERSION,
+    ADD_CLUSTER_VERSION,
+    ADD_CLUSTER_ID,
+    ADD_REJOIN,
+    ADD_WITNESS,
+    ADD_FIELDS
 };
-static const struct json_member_spec body_specs[BODY_FIELD_COUNT] = {
-    [BODY_ID] = { "id", JSON_STRING },
-    [BODY_INCARNATION] = { "incarnation", JSON_STRING },
-    [BODY_NAME] = { "name", JSON_STRING },
-    [BODY_RAFT_ADDR] = { "raft_addr", JSON_STRING },
-    [BODY_HTTP_ADDR] = { "http_addr", JSON_STRING },
-    [BODY_LEARNER] = { "learner", JSON_BOOL },
-    [BODY_REPLACE] = { "replace", JSON_STRING },
-    [BODY_FORCE] = { "force", JSON_BOOL },
-    [BODY_TO] = { "to", JSON_STRING },
-    [BODY_FORMAT_VERSION] = { "format_version", JSON_COUNT },
-    [BODY_CLUSTER_VERSION] = { "cluster_version", JSON_COUNT },
-    [BODY_CLUSTER_ID] = { "cluster_id", JSON_STRING },
-    [BODY_REJOIN] = { "rejoin", JSON_BOOL },
-    [BODY_WITNESS] = { "witness", JSON_BOOL },
+static const struct json_member_spec add_specs[ADD_FIELDS] = {
+    [ADD_ID] = { "id", JSON_STRING },
+    [ADD_INCARNATION] = { "incarnation", JSON_STRING },
+    [ADD_NAME] = { "name", JSON_STRING },
+    [ADD_RAFT_ADDR] = { "raft_addr", JSON_STRING },
+    [ADD_LEARNER] = { "learner", JSON_BOOL },
+    [ADD_REPLACE] = { "replace", JSON_STRING },
+    [ADD_FORMAT_VERSION] = { "format_version", JSON_COUNT },
+    [ADD_CLUSTER_VERSION] = { "cluster_version", JSON_COUNT },
+    [ADD_CLUSTER_ID] = { "cluster_id", JSON_STRING },
+    [ADD_REJOIN] = { "rejoin", JSON_BOOL },
+    [ADD_WITNESS] = { "witness", JSON_BOOL },
 };
 
 /* Parses the request's body into `values`, and treats an empty body as {}.  The caller frees *tree,
  * even after a failure. */
-static bool read_body(struct call *call, struct cJSON **tree, struct json_value *values,
-                      struct problem *problem)
+static bool read_body(struct call *call, const struct json_member_spec *specs, size_t n,
+                      struct cJSON **tree, struct json_value *values, struct problem *problem)
 {
     struct slice body = http_request_body(call->http);
-    *tree = NULL;
-    memset(values, 0, BODY_FIELD_COUNT * sizeof *values);
-    if (body.size == 0)
-        return true;
-    *tree = json_parse(body, problem);
+    *tree = json_parse(body.size > 0 ? body : slice_text("{}"), problem);
     /* A joining node may run a later release that sends additional JSON fields, so ignore unknown
      * fields. */
     if (*tree != NULL && call->from_node)
-        json_drop_unknown(*tree, body_specs, BODY_FIELD_COUNT);
-    return *tree != NULL &&
-           json_read_object(*tree, body_specs, BODY_FIELD_COUNT, "", values, problem);
+        json_drop_unknown(*tree, specs, n);
+    return *tree != NULL && json_read_object(*tree, specs, n, "", values, problem);
 }
 
 static bool read_address(const struct json_value *value, struct member_change *change,
@@ -275,8 +264,7 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
 static bool find_unnamed_self(const struct node_cluster *cluster, const struct json_value *values,
                               struct member_change *change)
 {
-    if (!values[BODY_NAME].present ||
-        !slice_equal(values[BODY_NAME].text, values[BODY_REPLACE].text))
+    if (!values[ADD_NAME].present || !slice_equal(values[ADD_NAME].text, values[ADD_REPLACE].text))
         return false;
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct node_member *member = &cluster->at[i];
@@ -318,35 +306,35 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                      struct member_change *change, struct problem *problem)
 {
     raft_id id = 0;
-    if (!read_address(&values[BODY_RAFT_ADDR], change, problem))
+    if (!read_address(&values[ADD_RAFT_ADDR], change, problem))
         return false;
-    if (values[BODY_INCARNATION].present &&
-        !parse_id(values[BODY_INCARNATION].text, &change->incarnation))
+    if (values[ADD_INCARNATION].present &&
+        !parse_id(values[ADD_INCARNATION].text, &change->incarnation))
         return problem_set(problem, ERR_BAD_REQUEST, "omit it: only a joining node has one",
                            "an incarnation must be 16 hexadecimal digits");
-    if (values[BODY_ID].present && !parse_id(values[BODY_ID].text, &id))
+    if (values[ADD_ID].present && !parse_id(values[ADD_ID].text, &id))
         return problem_set(problem, ERR_BAD_REQUEST, "omit it to get a random id",
                            "an id must be 16 hexadecimal digits");
-    if (values[BODY_REJOIN].count != 0 && !values[BODY_REPLACE].present)
-        change->id = find_former_self(cluster, &values[BODY_NAME], change->raft_addr, id);
-    change->type = values[BODY_REPLACE].present || change->id != 0 ? MEMBER_REPLACE : MEMBER_ADD;
-    change->witness = values[BODY_WITNESS].count != 0;
-    change->stay_learner = values[BODY_LEARNER].count != 0;
+    if (values[ADD_REJOIN].count != 0 && !values[ADD_REPLACE].present)
+        change->id = find_former_self(cluster, &values[ADD_NAME], change->raft_addr, id);
+    change->type = values[ADD_REPLACE].present || change->id != 0 ? MEMBER_REPLACE : MEMBER_ADD;
+    change->witness = values[ADD_WITNESS].count != 0;
+    change->stay_learner = values[ADD_LEARNER].count != 0;
     if (change->type == MEMBER_ADD)
         change->id = id;
     else
         change->new_id = id;
-    const struct member_query replaced = { .text = values[BODY_REPLACE].text,
+    const struct member_query replaced = { .text = values[ADD_REPLACE].text,
                                            .joiner_id = id,
                                            .joiner_addr = change->raft_addr };
-    if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
+    if (values[ADD_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
-            suggest_member_to_replace(cluster, values[BODY_NAME].text, change, problem);
+        if (values[ADD_NAME].present && problem->err == ERR_NO_MEMBER)
+            suggest_member_to_replace(cluster, values[ADD_NAME].text, change, problem);
         return false;
     }
-    return !values[BODY_NAME].present ||
-           name_is_free(cluster, values[BODY_NAME].text, change, problem);
+    return !values[ADD_NAME].present ||
+           name_is_free(cluster, values[ADD_NAME].text, change, problem);
 }
 
 /* Returns false, with the error in `problem`, if the new member's software version is incompatible
@@ -356,8 +344,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
 static bool is_compatible(const struct call *call, const struct json_value *values,
                           struct problem *problem)
 {
-    const struct json_value *format = &values[BODY_FORMAT_VERSION];
-    const struct json_value *supported = &values[BODY_CLUSTER_VERSION];
+    const struct json_value *format = &values[ADD_FORMAT_VERSION];
+    const struct json_value *supported = &values[ADD_CLUSTER_VERSION];
     if ((call->from_node || format->present) &&
         (format->count < FRAME_VERSION_OLDEST || format->count > FRAME_VERSION_NEWEST))
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
@@ -429,11 +417,11 @@ static void submit_or_fail(struct call *call, bool good, const struct problem *p
 
 static void add(struct call *call)
 {
-    struct json_value values[BODY_FIELD_COUNT];
+    struct json_value values[ADD_FIELDS];
     struct problem problem;
     struct cJSON *tree;
-    bool good = read_body(call, &tree, values, &problem) &&
-                is_for_this_cluster(call, &values[BODY_CLUSTER_ID], &problem) &&
+    bool good = read_body(call, add_specs, ADD_FIELDS, &tree, values, &problem) &&
+                is_for_this_cluster(call, &values[ADD_CLUSTER_ID], &problem) &&
                 is_compatible(call, values, &problem) &&
                 read_add(call->op.cluster, values, call_member_change(call), &problem) &&
                 certificate_matches(call, call_member_change(call), &problem);
@@ -461,26 +449,35 @@ void members_delete(struct call *call)
     call_read_members(call, OP_STATUS, remove_member);
 }
 
-static bool read_replace(const struct node_cluster *cluster, const struct json_value *values,
-                         struct member_change *change, struct problem *problem)
+enum { REPLACE_RAFT_ADDR, REPLACE_TO, REPLACE_FORCE, REPLACE_FIELDS };
+static const struct json_member_spec replace_specs[REPLACE_FIELDS] = {
+    [REPLACE_RAFT_ADDR] = { "raft_addr", JSON_STRING },
+    [REPLACE_TO] = { "to", JSON_STRING },
+    [REPLACE_FORCE] = { "force", JSON_BOOL },
+};
+
+static bool read_replace(struct call *call, struct cJSON **tree, struct problem *problem)
 {
+    struct member_change *change = call_member_change(call);
+    struct json_value values[REPLACE_FIELDS];
+    if (!read_body(call, replace_specs, REPLACE_FIELDS, tree, values, problem))
+        return false;
     change->type = MEMBER_REPLACE;
-    change->force = change->force || values[BODY_FORCE].count != 0;
-    if (values[BODY_RAFT_ADDR].present)
-        return read_address(&values[BODY_RAFT_ADDR], change, problem);
-    if (!values[BODY_TO].present)
+    change->force = change->force || values[REPLACE_FORCE].count != 0;
+    if (values[REPLACE_RAFT_ADDR].present == values[REPLACE_TO].present)
         return problem_set(problem, ERR_BAD_REQUEST,
                            "{\"to\": a member} or {\"raft_addr\": where a new one will start}",
-                           "the body does not specify a replacement");
-    const struct member_query successor = { .text = values[BODY_TO].text,
+                           "the body must specify exactly one replacement");
+    if (values[REPLACE_RAFT_ADDR].present)
+        return read_address(&values[REPLACE_RAFT_ADDR], change, problem);
+    const struct member_query successor = { .text = values[REPLACE_TO].text,
                                             .prefers_successor = true };
-    return member_lookup(cluster, &successor, &change->new_id, problem);
+    return member_lookup(call->op.cluster, &successor, &change->new_id, problem);
 }
 
 static void promote_or_replace(struct call *call)
 {
     struct member_change *change = call_member_change(call);
-    struct json_value values[BODY_FIELD_COUNT];
     struct problem problem;
     struct cJSON *tree = NULL;
     struct slice path = http_request_path(call->http);
@@ -489,8 +486,8 @@ static void promote_or_replace(struct call *call)
     change->type = MEMBER_PROMOTE;
     change->force = call->parameters.force;
     bool good = path_member(call, promotes ? "/promote" : "/replace", &problem) &&
-                (promotes || (read_body(call, &tree, values, &problem) &&
-                              read_replace(call->op.cluster, values, change, &problem)));
+                (promotes ? json_require_empty(http_request_body(call->http), &problem)
+                          : read_replace(call, &tree, &problem));
     cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
 }
@@ -504,13 +501,14 @@ void members_post(struct call *call)
 
 static void transfer_leader(struct call *call)
 {
-    struct json_value values[BODY_FIELD_COUNT];
+    static const struct json_member_spec spec = { "to", JSON_STRING };
+    struct json_value to;
     struct problem problem;
     struct cJSON *tree;
     call_member_change(call)->type = MEMBER_TRANSFER_LEADER;
-    bool good = read_body(call, &tree, values, &problem);
-    if (good && values[BODY_TO].present) {
-        const struct member_query target = { .text = values[BODY_TO].text };
+    bool good = read_body(call, &spec, 1, &tree, &to, &problem);
+    if (good && to.present) {
+        const struct member_query target = { .text = to.text };
         good = member_lookup(call->op.cluster, &target, &call_member_change(call)->id, &problem);
     }
     cJSON_Delete(tree);
