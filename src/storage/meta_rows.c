@@ -42,6 +42,18 @@ void meta_of_origin(struct lineage lineage, struct meta_put *row)
     put_id(row, META_LINEAGE, lineage.origin);
 }
 
+void meta_of_restore(uint64_t checksum, struct meta_put *row)
+{
+    put_id(row, META_RESTORED_FROM, checksum);
+}
+
+void meta_of_recovery(uint64_t old_cluster, raft_index last, struct meta_put rows[RECOVERY_ROWS])
+{
+    put_id(&rows[0], META_RECOVERED_FROM, old_cluster);
+    meta_put_text(&rows[1], META_RECOVERED_AT, "");
+    snprintf(rows[1].text, META_TEXT_MAX, "%" PRIu64, last);
+}
+
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS])
 {
     meta_put_text(&rows[0], "format", LOG_FORMAT);

@@ -8,15 +8,12 @@
 #include <storage/meta_table.h>
 #include <wire/node_identity.h>
 
-/* This row of the log's `meta` table exists only if the cluster was created by a restore or a
- * recovery, and says which of the two it was.
- *
- * At startup, a node normally computes the cluster id from its flags.  A restored or recovered
- * cluster has a different id, so a node that finds this row uses the stored id instead. */
-#define META_CREATED_BY "origin"
-/* After a recovery, the row `origin` reads "recovered at <index> from cluster <id>". */
-#define META_RECOVERED_AT "recovered at "
-#define META_RECOVERED_FROM " from cluster "
+/* At startup, a node normally computes the cluster id from its flags.  A restored or recovered
+ * cluster has a different id, so a node that finds one of these rows in the log's `meta` table uses
+ * the stored id instead. */
+#define META_RESTORED_FROM "restored_from"   /* The checksum of the backup. */
+#define META_RECOVERED_FROM "recovered_from" /* The id of the cluster before the recovery. */
+#define META_RECOVERED_AT "recovered_at"     /* The index of the recovery's last entry. */
 
 /* The log and the state each have a `meta` table.  After a restore or a recovery, both tables have
  * a row with this key.  It holds the id of the original cluster, from before any restore or
@@ -32,6 +29,7 @@ enum {
     IDENTITY_ROWS = 7,
     VOTE_ROWS = 2,
     BASE_ROWS = 2,
+    RECOVERY_ROWS = 2,
     INCARNATION_TEXT = 2 * INCARNATION_SIZE + 1
 };
 
@@ -46,6 +44,8 @@ void meta_of_cluster(uint64_t cluster, struct meta_put *row);
 /* Builds the row `lineage` of the state's `meta` table.  It holds `lineage.origin` as 16
  * hexadecimal digits. */
 void meta_of_origin(struct lineage lineage, struct meta_put *row);
+void meta_of_restore(uint64_t checksum, struct meta_put *row);
+void meta_of_recovery(uint64_t old_cluster, raft_index last, struct meta_put rows[RECOVERY_ROWS]);
 /* Builds the rows `term`, in decimal, and `vote`, as 16 hexadecimal digits.  A `vote` of 0 means
  * that the node has not voted in this term. */
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS]);

@@ -42,16 +42,20 @@
 #include <string.h>
 
 static const char REPAIRS_ROW[] = "repairs";
-static const char IN_PROGRESS[] = " and one in progress";
-static const char REPLACING[] = " and a replacement in progress";
 static const char AUTH_ROW[] = "auth";
 static const char ENABLED[] = "enabled";
 
-struct repair {
-    bool in_progress;
-    /* True if the old state was not damaged: the node threw it away only to make disk space for the
+/* The row REPAIRS_ROW has two fields: the number of completed repairs, and one of these codes. */
+enum stage {
+    DONE = 0,
+    REPAIRING = 1,
+    /* The old state was not damaged: the node threw it away only to make disk space for the
      * snapshot that replaces it. */
-    bool is_replacement;
+    REPLACING = 2,
+};
+
+struct repair {
+    enum stage stage;
     bool ending; /* True once the write that records the end of the repair has begun. */
     uint64_t completed, completed_at_start;
     /* A hash of the peer list that was last saved to disk: the sum of peer_hash over its peers.
@@ -156,18 +160,21 @@ void repair_tick(struct node *node)
 
 /* ---- the beginning and the end of a repair */
 
+static void read_progress(struct repair *repair, const char *text)
+{
+    char *rest;
+    repair->completed = strtoull(text, &rest, 10);
+    repair->stage = (enum stage)strtoul(rest, NULL, 10);
+}
+
 enum err repair_boot(struct node *node, struct error_text *why)
 {
     char text[META_TEXT_MAX];
     struct repair *repair = memory_new(sizeof *repair);
     node->repair = repair;
-    if (get_row(node, REPAIRS_ROW, text)) {
-        char *suffix;
-        repair->completed = strtoull(text, &suffix, 10);
-        repair->completed_at_start = repair->completed;
-        repair->in_progress = *suffix != '\0';
-        repair->is_replacement = strcmp(suffix, REPLACING) == 0;
-    }
+    if (get_row(node, REPAIRS_ROW, text))
+        read_progress(repair, text);
+    repair->completed_at_start = repair->completed;
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
     /* This node is alone if it has no saved addresses of other members, or if its current
      * configuration has no other member.  The second test is needed because after `holdfast
@@ -182,10 +189,10 @@ enum err repair_boot(struct node *node, struct error_text *why)
     return ERR_CORRUPT;
 }
 
-static void save_progress(struct node *node, uint64_t completed, const char *suffix)
+static void save_progress(struct node *node, uint64_t completed, enum stage stage)
 {
     char text[META_TEXT_MAX];
-    snprintf(text, sizeof text, "%" PRIu64 "%s", completed, suffix);
+    snprintf(text, sizeof text, "%" PRIu64 " %d", completed, (int)stage);
     log_writer_save_row(node, REPAIRS_ROW, text);
 }
 
@@ -195,21 +202,20 @@ void repair_start(struct node *node)
         return;
     node->modes.installing = true;
     node->auth_enabled = node->repair->saved_auth;
-    node->repair->in_progress = true;
-    node->repair->is_replacement = node->state->discarded;
+    node->repair->stage = node->state->discarded ? REPLACING : REPAIRING;
     /* Record on disk that a repair has begun.  Otherwise a node that restarts just after installing
      * the snapshot would find an intact state, and serve clients before it has caught up.
      *
      * There is no need to wait for this write.  It goes to the log writer, which works in order,
      * and installing the snapshot waits for a later job in the same queue. */
-    save_progress(node, node->repair->completed, node->state->discarded ? REPLACING : IN_PROGRESS);
+    save_progress(node, node->repair->completed, node->repair->stage);
     log_warn("repairing the state from another member; until then this node serves no clients",
              "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));
 }
 
 static bool has_caught_up(const struct node *node)
 {
-    return node->repair->in_progress && !node->repair->ending && !node_is_catching_up(node);
+    return repair_is_in_progress(node) && !node->repair->ending && !node_is_catching_up(node);
 }
 
 uint64_t repair_deadline(const struct node *node)
@@ -223,39 +229,37 @@ void repair_run(struct node *node)
         return;
     node->repair->ending = true;
     uint64_t completed = node->repair->completed;
-    if (!node->repair->is_replacement)
+    if (node->repair->stage == REPAIRING)
         completed++;
-    save_progress(node, completed, "");
+    save_progress(node, completed, DONE);
 }
 
 void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
-    /* The metadata row REPAIRS_ROW holds the number of completed repairs.  While a repair is in
-     * progress, the row has more text after that number.  So the repair has ended only if this job
-     * has saved a plain number. */
-    if (text == NULL || text[strspn(text, "0123456789")] != '\0')
+    enum stage before = node->repair->stage;
+    if (text == NULL)
         return;
-    node->repair->in_progress = false;
-    if (node->repair->is_replacement) {
+    read_progress(node->repair, text);
+    if (node->repair->stage != DONE)
+        return;
+    if (before == REPLACING)
         log_info("replaced the outdated state and serving again", "applied=%" PRIu64,
                  statemachine_applied(node->sm));
-        return;
-    }
-    node->repair->completed++;
-    log_warn("repaired the state and serving again; check this node's disk and memory",
-             "applied=%" PRIu64 " repairs=%" PRIu64, statemachine_applied(node->sm),
-             node->repair->completed);
+    else
+        log_warn("repaired the state and serving again; check this node's disk and memory",
+                 "applied=%" PRIu64 " repairs=%" PRIu64, statemachine_applied(node->sm),
+                 node->repair->completed);
 }
 
 bool repair_is_in_progress(const struct node *node)
 {
-    return node->repair->in_progress;
+    return node->repair->stage != DONE;
 }
 
 void repair_status(const struct node *node, struct node_status *out)
 {
-    out->repairing = node->repair->in_progress;
+    out->repairing = repair_is_in_progress(node);
     out->stateless = node->modes.stateless;
     out->repairs = node->repair->completed;
     out->repaired = node->repair->completed > node->repair->completed_at_start;

@@ -83,9 +83,8 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         put_rows(txn, meta, rows, 1);
     }
     if (creation->adopt != NULL) {
-        struct meta_put origin = { .key = META_CREATED_BY };
-        snprintf(origin.text, META_TEXT_MAX, "restored from %016" PRIx64, creation->info.checksum);
-        lmdb_txn_put_meta(txn, meta, &origin);
+        meta_of_restore(creation->info.checksum, &rows[0]);
+        put_rows(txn, meta, rows, 1);
     }
     if (creation->extend_log != NULL)
         creation->extend_log(creation->arg, txn, entries, meta);

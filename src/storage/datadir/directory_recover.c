@@ -442,8 +442,7 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
     struct plan *plan = arg;
     const struct recovery *found = plan->found;
     raft_term term = found->last_term + 1;
-    struct meta_put rows[VOTE_ROWS + 1];
-    char origin[META_TEXT_MAX];
+    struct meta_put rows[VOTE_ROWS + RECOVERY_ROWS];
     plan->txn = txn;
     plan->entries = entries;
     if (found->last > found->applied &&
@@ -451,11 +450,9 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
         lmdb_txn_fail(txn, EIO);
     append_new(plan, term, RAFT_DATA, encode_jump(plan->request->min_revision));
     append_new(plan, term, RAFT_MEMBERS, encode_configuration(plan));
-    snprintf(origin, sizeof origin, META_RECOVERED_AT "%" PRIu64 META_RECOVERED_FROM "%016" PRIx64,
-             next_index(plan) - 1, old_cluster(&found->identity));
     meta_of_vote(term, plan->identity.id, rows);
-    meta_put_text(&rows[VOTE_ROWS], META_CREATED_BY, origin);
-    for (unsigned i = 0; i < VOTE_ROWS + 1; i++)
+    meta_of_recovery(old_cluster(&found->identity), next_index(plan) - 1, &rows[VOTE_ROWS]);
+    for (unsigned i = 0; i < VOTE_ROWS + RECOVERY_ROWS; i++)
         lmdb_txn_put_meta(txn, meta, &rows[i]);
 }
 

@@ -20,7 +20,6 @@
 #include <wire/node_identity.h>
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -29,7 +28,7 @@
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION };
 /* The indexes of the optional rows.  meta_of_identity does not fill these; read_identity adds them
  * to the same array. */
-enum { CREATED_BY = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };
+enum { RESTORED_FROM = IDENTITY_ROWS, RECOVERED_FROM, RECOVERED_AT, WITNESS, LINEAGE, ALL_ROWS };
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
                         struct error_text *why)
@@ -66,7 +65,9 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS],
     meta_of_identity(&(struct identity){ 0 }, rows);
     for (unsigned i = 0; i < IDENTITY_ROWS; i++)
         rows[i].text[0] = '\0';
-    meta_put_text(&rows[CREATED_BY], META_CREATED_BY, "");
+    meta_put_text(&rows[RESTORED_FROM], META_RESTORED_FROM, "");
+    meta_put_text(&rows[RECOVERED_FROM], META_RECOVERED_FROM, "");
+    meta_put_text(&rows[RECOVERED_AT], META_RECOVERED_AT, "");
     meta_put_text(&rows[WITNESS], META_WITNESS, "");
     meta_put_text(&rows[LINEAGE], META_LINEAGE, "");
     enum err err = meta_read(path, "log", rows, ALL_ROWS, why);
@@ -83,6 +84,13 @@ static void copy_row(char *out, size_t size, const struct meta_put *row)
 static bool is_absent(const char *path, const char *name)
 {
     return !files_exist(path, name) && errno == ENOENT;
+}
+
+static bool read_recovery(const struct meta_put *rows, struct identity *out)
+{
+    return rows[RECOVERED_FROM].text[0] == '\0' ||
+           (text_read_id(slice_text(rows[RECOVERED_FROM].text), &out->recovered_from) &&
+            text_read_number(slice_text(rows[RECOVERED_AT].text), &out->recovered_at));
 }
 
 enum err data_directory_identity(const char *path, struct identity *out, struct error_text *why)
@@ -104,18 +112,13 @@ enum err data_directory_identity(const char *path, struct identity *out, struct 
     if (!text_read_id(slice_text(rows[CLUSTER].text), &out->cluster) ||
         !text_read_id(slice_text(rows[ID].text), &out->id) ||
         !meta_parse_incarnation(rows[INCARNATION].text, out->incarnation) ||
-        (rows[LINEAGE].text[0] != '\0' && !lineage_parse(rows[LINEAGE].text, &out->lineage)))
+        (rows[LINEAGE].text[0] != '\0' && !lineage_parse(rows[LINEAGE].text, &out->lineage)) ||
+        !read_recovery(rows, out))
         return storage_fail(why, ERR_CORRUPT, "the identity in %.300s/log is damaged", path);
     copy_row(out->name, sizeof out->name, &rows[NAME]);
     copy_row(out->raft_addr, sizeof out->raft_addr, &rows[RAFT_ADDR]);
     copy_row(out->members, sizeof out->members, &rows[MEMBERS]);
     out->witness = rows[WITNESS].text[0] != '\0';
-    const char *origin = rows[CREATED_BY].text, *from = strstr(origin, META_RECOVERED_FROM);
-    if (from != NULL &&
-        !text_read_id(slice_text(from + strlen(META_RECOVERED_FROM)), &out->recovered_from))
-        out->recovered_from = 0;
-    if (sscanf(origin, META_RECOVERED_AT "%" SCNu64, &out->recovered_at) != 1)
-        out->recovered_at = 0;
     return OK;
 }
 
@@ -124,9 +127,8 @@ enum err identity_check_log(const char *path, struct identity *identity, struct 
     struct meta_put ours[IDENTITY_ROWS], found[ALL_ROWS];
     meta_of_identity(identity, ours);
     enum err err = read_identity(path, found, why);
-    /* Normally the cluster id is computed from the node's flags.  A restored or recovered directory
-     * (one with the row META_CREATED_BY) has a different id, so use the id that is stored there. */
-    if (err == OK && found[CREATED_BY].text[0] != '\0' &&
+    bool has_own_id = found[RESTORED_FROM].text[0] != '\0' || found[RECOVERED_FROM].text[0] != '\0';
+    if (err == OK && has_own_id &&
         text_read_id(slice_text(found[CLUSTER].text), &identity->cluster))
         meta_put_text(&ours[CLUSTER], ours[CLUSTER].key, found[CLUSTER].text);
     if (err == OK)
