@@ -153,6 +153,10 @@ static inline bool modes_is_fit_to_lead(const struct node *node)
      * from the majority's, it might end a lease that is still valid. */
     if (statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
         return false;
+    /* Until the snapshot has replaced the state, the node does not know which steps of the clock
+     * its log begins with (cluster_clock.c).  It could not apply its entries anyway. */
+    if (node->modes.installing && node->role != RAFT_LEADER)
+        return false;
     /* A node whose disk has stalled is unfit to lead, with two exceptions.  The current leader can
      * still answer reads and lease keepalives, so it keeps leading until it has found a successor.
      * And a cluster's only voter must lead, because no other member can. */

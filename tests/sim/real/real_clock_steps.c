@@ -17,13 +17,14 @@ enum {
     ROUNDS = 3,
     WRITES_MAX = 1024,
 };
-enum fault { NONE, TAKE_OVER, LOSE_LEADER, RESTART_FOLLOWER, RESTART_ALL, FAULTS };
+enum fault { NONE, TAKE_OVER, LOSE_LEADER, SLOW_INSTALL, RESTART_FOLLOWER, RESTART_ALL, FAULTS };
 
 static struct {
     bool is_playing;
     /* After a restart of all nodes, the time goes on from the wall clocks. */
     bool is_outage;
     uint64_t unbroken_ms; /* No outage lies after this time. */
+    uint64_t tick_ms;     /* When the client next sends requests. */
     struct proposal {
         raft_term term;
         int64_t at_ms;
@@ -146,10 +147,10 @@ static void submit(struct real_world *w, uint32_t i, enum op_type type)
 
 static void run(struct real_world *w, uint64_t ms)
 {
-    for (uint64_t end_ms = now_ms() + ms, tick_ms = 0; now_ms() < end_ms; real_run_event(w)) {
-        if (now_ms() < tick_ms)
+    for (uint64_t end_ms = now_ms() + ms; now_ms() < end_ms; real_run_event(w)) {
+        if (now_ms() < steps.tick_ms)
             continue;
-        tick_ms = now_ms() + TICK_MS;
+        steps.tick_ms = now_ms() + TICK_MS;
         if (real_leader(w) >= 0 && sim_below(&w->random, 4) == 0)
             submit(w, (uint32_t)real_leader(w), OP_WRITE);
         for (uint32_t i = 0; i < w->options.n; i++)
@@ -164,6 +165,28 @@ static void set_clocks(struct real_world *w, uint64_t skew_ms)
         w->node[i].wall_skew_ms = skew_ms;
 }
 
+/* The follower is down.  If it then needs a snapshot, the leader is lost during the installation.
+ */
+static void lose_leader_during_install(struct real_world *w, uint32_t follower)
+{
+    struct real_node *m = &w->node[follower];
+    real_crash(w, follower, 0, 0);
+    run(w, saturating_sub(m->lags_until_us, w->now_us) / 1000 + TICK_MS);
+    real_restart(w, follower);
+    while (!m->node->modes.installing && w->now_us < m->lags_until_us + 2000000)
+        real_run_event(w);
+    int leader = real_leader(w);
+    if (!m->node->modes.installing || leader < 0)
+        return;
+    m->held_queues = 1 << 1;         /* the state */
+    steps.tick_ms = now_ms() + 1000; /* Without new writes, the follower has an equal chance. */
+    run(w, 800);
+    real_crash(w, (uint32_t)leader, 0, 0);
+    run(w, 2000);
+    m->held_queues = 0;
+    real_turn(w, follower);
+}
+
 static void inject(struct real_world *w, enum fault fault, uint32_t follower)
 {
     int leader = real_leader(w);
@@ -175,6 +198,8 @@ static void inject(struct real_world *w, enum fault fault, uint32_t follower)
     for (uint32_t i = 0; i < w->options.n; i++)
         if (fault == RESTART_ALL || (fault == RESTART_FOLLOWER && i == follower))
             real_crash(w, i, 0, 0);
+    if (fault == SLOW_INSTALL)
+        lose_leader_during_install(w, follower);
     if (fault == LOSE_LEADER)
         run(w, 1000);
     for (uint32_t i = 0; i < w->options.n; i++)
@@ -198,14 +223,17 @@ static uint64_t play_round(struct real_world *w, uint64_t old_skew_ms)
     uint32_t lag_ms = sim_between(r, size_ms / 2, 2 * size_ms);
     uint64_t skew_ms = sim_below(r, 2) == 0 ? old_skew_ms + size_ms : old_skew_ms - size_ms;
     enum fault fault = (enum fault)sim_below(r, FAULTS);
+    if (w->options.log_keep == 1 && sim_below(r, 2) == 0)
+        fault = SLOW_INSTALL;
     if ((int)follower == real_leader(w))
         follower = (follower + 1) % w->options.n;
     set_clocks(w, skew_ms);
     /* If one clock is left behind, then the loss of another node may leave no majority. */
-    if (fault != RESTART_ALL && sim_below(r, 2) == 0)
+    if (fault != RESTART_ALL && fault != SLOW_INSTALL && sim_below(r, 2) == 0)
         w->node[sim_below(r, w->options.n)].wall_skew_ms = old_skew_ms;
     w->node[follower].lags_until_us = w->now_us + 1000 * lag_ms;
-    run(w, sim_below(r, 2) == 0 ? sim_below(r, 1200) : lag_ms + sim_below(r, 300));
+    bool is_early = fault == SLOW_INSTALL || sim_below(r, 2) == 0;
+    run(w, is_early ? sim_below(r, 1200) : lag_ms + sim_below(r, 300));
     inject(w, fault, follower);
     while (w->now_us < w->node[follower].lags_until_us || !has_caught_up(w))
         run(w, TICK_MS);
