@@ -188,7 +188,9 @@ struct clock_reading cluster_clock_read(const struct node *node)
 
 static bool is_better(const struct node *node, raft_id from, const struct clock_reading *reading)
 {
-    if (reading->term == 0 || reading->term > node->term)
+    /* The term of a candidate has no leader yet, unless the candidate has lost. */
+    raft_term latest = node->role == RAFT_CANDIDATE ? node->term - 1 : node->term;
+    if (reading->term == 0 || reading->term > latest)
         return false;
     return reading->term > node->cluster_clock->term ||
            (reading->term == node->cluster_clock->term && from == node->leader);

@@ -61,8 +61,6 @@ enum digest_status {
  * bytes). */
 enum { FORWARD_TRACE_SIZE = 24 };
 
-/* One decoded message between nodes.  `type` says which member of the second union below is
- * valid. */
 /* A node's reading of the cluster's clock (cluster_clock.h). */
 struct clock_reading {
     uint64_t time_ms;
@@ -70,6 +68,8 @@ struct clock_reading {
     raft_term term;    /* Of the leader from which the time comes, or 0 if it comes from none. */
 };
 
+/* One decoded message between nodes.  `type` says which member of the second union below is
+ * valid. */
 struct frame {
     enum frame_type type;
     union {
