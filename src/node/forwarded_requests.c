@@ -12,6 +12,7 @@
 #include <auth/auth.h>
 #include <base/blob.h>
 #include <base/err.h>
+#include <base/rb_tree.h>
 #include <base/slice.h>
 #include <node/membership/change_requests.h>
 #include <node/node.h>
@@ -43,7 +44,23 @@ struct remote {
     unsigned char trace[FORWARD_TRACE_SIZE];
     /* The request's arrival time.  Set only for writes that carry a tracing context. */
     uint64_t arrived_us;
+    RB_ENTRY(remote) by_request;
 };
+
+static int compare_requests(const struct remote *a, const struct remote *b)
+{
+    if (a->from != b->from)
+        return a->from < b->from ? -1 : 1;
+    return (a->request > b->request) - (a->request < b->request);
+}
+
+RB_HEAD(open_keepalives, remote);
+RB_GENERATE_PRIVATE(open_keepalives, remote, by_request, compare_requests)
+
+void forwarded_start(struct node *node)
+{
+    node->open_keepalives = memory_new(sizeof *node->open_keepalives);
+}
 
 static struct remote *remote_new(struct node *node, raft_id from, uint64_t request,
                                  enum op_type type, void (*done)(struct op *op))
@@ -72,6 +89,11 @@ static void refuse(struct node *node, struct op *op)
     node_complete(node, op, ERR_NO_LEADER);
 }
 
+static bool is_keepalive(struct slice command)
+{
+    return command_has_type(command, COMMAND_KEEP_LEASE);
+}
+
 static void on_write_done(struct op *op)
 {
     struct remote *remote = op->user;
@@ -89,15 +111,25 @@ static void on_write_done(struct op *op)
     const struct node_host *host = &remote->node->host;
     if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
+    if (is_keepalive(blob_slice(op->write.command)))
+        RB_REMOVE(open_keepalives, remote->node->open_keepalives, remote);
     blob_unref(result);
     internal_op_done(op);
 }
 
+/* A follower repeats a keepalive, in case it or its reply was lost.  A copy of one that is still
+ * open would only add to the load that has delayed the reply. */
+static bool must_ignore_write(struct node *node, raft_id from, const struct frame *frame)
+{
+    if (!is_keepalive(frame->forward.command))
+        return is_late_or_repeated(node, from, frame->request, frame->forward.term);
+    struct remote wanted = { .from = from, .request = frame->request };
+    return RB_FIND(open_keepalives, node->open_keepalives, &wanted) != NULL;
+}
+
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame)
 {
-    /* A follower repeats a keepalive, in case the reply was lost. */
-    if (is_late_or_repeated(node, from, frame->request, frame->forward.term) &&
-        !command_has_type(frame->forward.command, COMMAND_KEEP_LEASE))
+    if (must_ignore_write(node, from, frame))
         return;
     struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, on_write_done);
     remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;
@@ -109,6 +141,8 @@ void forwarded_on_write(struct node *node, raft_id from, const struct frame *fra
         remote->op.write.trace = slice_of(remote->trace, sizeof remote->trace);
         remote->arrived_us = node_now_us(node);
     }
+    if (is_keepalive(frame->forward.command))
+        RB_INSERT(open_keepalives, node->open_keepalives, remote);
     node->stats.forwarded_in++;
     if (frame->forward.term != node->term || node->role != RAFT_LEADER)
         refuse(node, &remote->op);

@@ -6,13 +6,15 @@
  * The network can deliver a request twice.  A write or a membership change is dropped without a
  * reply if it may be a duplicate, for example if this node could have seen it before a restart.
  * Running the request could apply it twice, and a refusal could wrongly say that it was not
- * applied. */
+ * applied.  Only a keepalive may run twice. */
 #ifndef NODE_FORWARDED_REQUESTS_H
 #define NODE_FORWARDED_REQUESTS_H
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <wire/frame/frame.h>
+
+void forwarded_start(struct node *node);
 
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame);

@@ -13,6 +13,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <node/apply/apply_log.h>
+#include <node/forwarded_requests.h>
 #include <node/health/health_reports.h>
 #include <node/health/latency.h>
 #include <node/health/leadership.h>
@@ -927,6 +928,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     promise_start(node);
     start_raft(node, log);
     cluster_clock_start(node);
+    forwarded_start(node);
     compact_start(node, log->base);
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
         if (task->start != NULL)
@@ -987,6 +989,7 @@ static void free_memory(struct node *node)
     free(node->leadership);
     free(node->lease_clock);
     free(node->log_writer);
+    free(node->open_keepalives);
     free(node->outbox);
     free(node->probation);
     free(node->reports);

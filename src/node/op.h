@@ -162,8 +162,8 @@ struct write_op {
         raft_term term;
         uint64_t request;
     } forwarded;
-    uint64_t
-        repeat_ms; /* When a forwarded keepalive is sent again.  UINT64_MAX for other writes. */
+    /* When a forwarded keepalive is sent again.  UINT64_MAX for other writes. */
+    uint64_t repeat_ms;
     /* Before the leader answers a lease renewal, it asks a majority whether it still leads.  This
      * field is the term in which it asked, or 0 if it is not asking.  If the term has changed
      * meanwhile, the leader must ask again. */

@@ -226,6 +226,7 @@ struct node {
     struct fetch *fetch;
     struct defrag *defrag;
     struct writes *writes;
+    struct open_keepalives *open_keepalives;
     struct reads *reads;
     struct watches *watches;
     struct waiters *waiters;

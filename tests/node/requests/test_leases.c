@@ -344,6 +344,30 @@ LOOP_TEST(a_keepalive_is_answered_although_it_or_its_reply_is_lost, 0, 2)
     cluster_free(cluster);
 }
 
+TEST(the_copies_of_a_slow_keepalive_cost_the_leader_nothing)
+{
+    struct cluster *cluster = start_three(1);
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster);
+    commit(cluster, put_with_ttl(LONG_TTL_MS));
+    cluster_run(cluster, 100);
+    uint64_t before = cluster_node(cluster, leader)->stats.forwarded_in;
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_hold_disk(cluster, i, true);
+    struct op op = { .type = OP_KEEPALIVE,
+                     .deadline_ms = cluster_now(cluster) + 10 * TTL_MS,
+                     .keepalive.lease = LEASE,
+                     .done = note_done };
+    node_submit(cluster_node(cluster, (leader + 1) % 3), &op);
+    cluster_run(cluster, 700);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_hold_disk(cluster, i, false);
+    cluster_run(cluster, 100);
+    ck_assert(op.user != NULL && op.err == OK);
+    ck_assert_uint_eq(cluster_node(cluster, leader)->stats.forwarded_in, before + 1);
+    op_clear(&op);
+    cluster_free(cluster);
+}
+
 LOOP_TEST(a_keepalive_fails_if_its_entry_does_not_commit_in_time, 0, 2)
 {
     bool is_own = _i == 1;
