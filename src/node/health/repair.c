@@ -25,6 +25,7 @@
 
 #include <base/blob.h>
 #include <base/log.h>
+#include <base/panic.h>
 #include <base/slice.h>
 #include <node/log/log_writer.h>
 #include <node/shared/configs.h>
@@ -160,11 +161,13 @@ void repair_tick(struct node *node)
 
 /* ---- the beginning and the end of a repair */
 
-static void read_progress(struct repair *repair, const char *text)
+static bool read_progress(struct repair *repair, const char *text)
 {
-    char *rest;
-    repair->completed = strtoull(text, &rest, 10);
-    repair->stage = (enum stage)strtoul(rest, NULL, 10);
+    unsigned stage;
+    if (sscanf(text, "%" SCNu64 " %u", &repair->completed, &stage) != 2 || stage > REPLACING)
+        return false;
+    repair->stage = (enum stage)stage;
+    return true;
 }
 
 enum err repair_boot(struct node *node, struct error_text *why)
@@ -172,8 +175,10 @@ enum err repair_boot(struct node *node, struct error_text *why)
     char text[META_TEXT_MAX];
     struct repair *repair = memory_new(sizeof *repair);
     node->repair = repair;
-    if (get_row(node, REPAIRS_ROW, text))
-        read_progress(repair, text);
+    if (get_row(node, REPAIRS_ROW, text) && !read_progress(repair, text)) {
+        error_text_set(why, "the row `repairs` of the log is damaged; " DAMAGE_ADVICE);
+        return ERR_CORRUPT;
+    }
     repair->completed_at_start = repair->completed;
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
     /* This node is alone if it has no saved addresses of other members, or if its current
@@ -238,10 +243,7 @@ void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
     enum stage before = node->repair->stage;
-    if (text == NULL)
-        return;
-    read_progress(node->repair, text);
-    if (node->repair->stage != DONE)
+    if (text == NULL || !read_progress(node->repair, text) || node->repair->stage != DONE)
         return;
     if (before == REPLACING)
         log_info("replaced the outdated state and serving again", "applied=%" PRIu64,
