@@ -177,7 +177,8 @@ bool json_require_empty(struct slice body, struct problem *problem)
     if (json_scan_at_end(&s) ||
         (json_scan_char(&s, '{') && json_scan_char(&s, '}') && json_scan_at_end(&s)))
         return true;
-    return problem_set(problem, ERR_BAD_REQUEST, "omit the body, and put parameters in the query",
+    return problem_set(problem, ERR_BAD_REQUEST,
+                       "omit the body; holdfast-api(7) lists the parameters of each route",
                        "this request takes no body, but has %s", problem_quote(body).text);
 }
 
