@@ -425,6 +425,7 @@ static void status_done(struct call *call)
     info_write_cluster(&out, identity);
     if (identity->recovered_from != 0)
         json_id(&out, "recovered_from", identity->recovered_from);
+    info_write_id_or_null(&out, "timeline", status->timeline);
     json_text(&out, "state", info_state_name(status->role));
     json_u64(&out, "term", status->term);
     info_write_id_or_null(&out, "voted_for", status->vote);

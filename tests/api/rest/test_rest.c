@@ -622,6 +622,7 @@ TEST(status_describes_this_node)
     ck_assert_str_eq(rest_text(response, "leader_url"), secure_text("http://http.test:8000"));
     ck_assert_str_eq(rest_text(response, "version"), PACKAGE_VERSION);
     ck_assert_str_eq(rest_text(response, "storage"), "memory");
+    ck_assert_uint_eq(strlen(rest_text(response, "timeline")), 16);
     static const char *const numbers[] = {
         "term",      "commit_index", "applied_index", "log_first_index", "log_last_index",
         "uptime_ms", "revision",     "keys",          "durable_index"
@@ -638,6 +639,7 @@ TEST(cluster_info_lists_all_members)
     rest_expect(response, 200);
     ck_assert_str_eq(rest_text(response, "leader_name"), "node1");
     ck_assert_uint_eq(strlen(rest_text(response, "cluster_id")), 16);
+    ck_assert_uint_eq(strlen(rest_text(response, "timeline")), 16);
     const cJSON *members = rest_member(response, "members"),
                 *member = cJSON_GetArrayItem(members, 0);
     ck_assert_int_eq(cJSON_GetArraySize(members), 1);
