@@ -83,6 +83,12 @@ void info_write_cluster(struct json *out, const struct identity *identity)
         json_text(out, "lineage", lineage);
 }
 
+void info_write_timeline(struct json *out, const struct node_status *status)
+{
+    /* A witness may never have seen the first configuration, from which the timeline derives. */
+    info_write_id_or_null(out, "timeline", status->witness ? 0 : status->timeline);
+}
+
 void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster)
 {
@@ -425,7 +431,7 @@ static void status_done(struct call *call)
     info_write_cluster(&out, identity);
     if (identity->recovered_from != 0)
         json_id(&out, "recovered_from", identity->recovered_from);
-    info_write_id_or_null(&out, "timeline", status->timeline);
+    info_write_timeline(&out, status);
     json_text(&out, "state", info_state_name(status->role));
     json_u64(&out, "term", status->term);
     info_write_id_or_null(&out, "voted_for", status->vote);

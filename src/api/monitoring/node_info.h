@@ -23,6 +23,7 @@ void info_write_text_or_null(struct json *out, const char *name, const char *tex
 /* Writes the JSON member "cluster_id".  For a recovered or restored cluster, also writes "lineage",
  * which distinguishes the cluster from the one that it was made from. */
 void info_write_cluster(struct json *out, const struct identity *identity);
+void info_write_timeline(struct json *out, const struct node_status *status);
 void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster);
 /* Returns NULL if the cluster has no member with this id. */

@@ -110,6 +110,10 @@ class Healthy(SharedCluster):
             name, *words = command.split()
             output_of(name, self.endpoint, *words)
 
+    def test_it_reports_no_timeline(self):
+        for path in "/status", "/cluster/info":
+            self.assertIsNone(self.witness.request("GET", path).json()["timeline"])
+
     def test_lists_and_tools_show_it(self):
         for command in "member", "info", "status":
             self.assertRegex(output_of(command, self.endpoint), f"(?m)^{self.witness.name} .* witness ")

@@ -185,7 +185,7 @@ static void info_done(struct call *call)
 
     json_init_object(&out);
     json_id(&out, "cluster_id", call->worker->api->identity.cluster);
-    info_write_id_or_null(&out, "timeline", status->timeline);
+    info_write_timeline(&out, status);
     info_write_leader(&out, call, status, cluster);
     json_u64(&out, "term", status->term);
     json_u64(&out, "commit_index", info != NULL ? info->commit : status->commit);
