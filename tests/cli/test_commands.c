@@ -451,6 +451,15 @@ TEST(a_write_to_an_unresponsive_node_suggests_other_nodes)
     ck_assert_ptr_nonnull(strstr(err, "--endpoints"));
 }
 
+TEST(a_nodes_timeout_suggests_the_flag_whatever_its_hint_says)
+{
+    fake_add(fake, (struct fake_step){ .status = 504,
+                                       .body = ERROR("timeout", "true", "not_applied"),
+                                       .forever = true });
+    ck_assert_int_eq(run("get", "k", "--timeout=1s"), 3);
+    ck_assert_msg(strstr(err, "--max-timeout") != NULL, "%s", err);
+}
+
 TEST(an_unreachable_cluster_exits_with_status_3)
 {
     char dead[64];

@@ -53,7 +53,7 @@ class Errors(unittest.TestCase):
         empty = frame(HEADERS, END_HEADERS | END_STREAM, STATUS_200)
         not_protobuf = frame(HEADERS, END_HEADERS, STATUS_200) + frame(DATA, 0, b"\0\0\0\0\1\xff")
         for answer, reason in (
-            (b"HTTP/1.1 400 Bad Request\r\n\r\n", "the connection was closed"),
+            (b"HTTP/1.1 400 Bad Request\r\n\r\n", "the connection was closed; if it uses TLS"),
             (frame(SETTINGS) + empty, "it ended a call without a response"),
             (frame(SETTINGS) + not_protobuf, "it sent an invalid response"),
         ):

@@ -104,7 +104,7 @@ static const char *hint_for(const struct session *session, const struct holdfast
                "node (--endpoints) if this one does not respond";
     if (result->outcome == HOLDFAST_UNKNOWN)
         return "the write may have been applied: get the key before you write again";
-    if (strstr(result->hint, "?timeout=") != NULL)
+    if (strcmp(result->code, "timeout") == 0)
         return "try again, or allow more time with --timeout, up to the node's --max-timeout";
     if (result->hint[0] != '\0')
         return result->hint;

@@ -63,10 +63,21 @@ static bool fail(struct channel *channel, struct channel_error *error, const cha
     return false;
 }
 
+static enum channel_cause cause_of_failure(long verdict)
+{
+    unsigned long tls_error = ERR_peek_error();
+    if (verdict != X509_V_OK)
+        return CHANNEL_UNTRUSTED;
+    if (ERR_GET_LIB(tls_error) == ERR_LIB_SSL && ERR_GET_REASON(tls_error) >= SSL_AD_REASON_OFFSET)
+        return CHANNEL_TLS_ALERT;
+    return errno == 0 || errno == ECONNRESET ? CHANNEL_CLOSED : CHANNEL_OTHER;
+}
+
 static bool fail_io(struct channel *channel, struct channel_error *error)
 {
     const char *reason = ERR_reason_error_string(ERR_peek_error());
     long verdict = channel->ssl != NULL ? SSL_get_verify_result(channel->ssl) : X509_V_OK;
+    enum channel_cause cause = cause_of_failure(verdict);
     struct error_text text;
     if (verdict != X509_V_OK)
         error_text_set(&text, "its certificate is not accepted: %s",
@@ -80,7 +91,9 @@ static bool fail_io(struct channel *channel, struct channel_error *error)
     else
         error_text_set(&text, "%s", strerror(errno));
     ERR_clear_error();
-    return fail(channel, error, text.text);
+    fail(channel, error, text.text);
+    error->cause = cause;
+    return false;
 }
 
 static bool open_socket(struct channel *channel, struct channel_error *error)

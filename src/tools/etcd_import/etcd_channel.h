@@ -20,6 +20,13 @@ struct channel_config {
     int timeout_s;                   /* A call fails if the server is silent for this long. */
 };
 
+enum channel_cause {
+    CHANNEL_OTHER,
+    CHANNEL_UNTRUSTED, /* We do not accept the server's certificate. */
+    CHANNEL_TLS_ALERT, /* The server has refused the TLS connection. */
+    CHANNEL_CLOSED,    /* The server has closed or reset the connection. */
+};
+
 struct channel_error {
     int code; /* A gRPC status code.  A failed connection is reported as GRPC_UNAVAILABLE. */
     struct error_text why;
@@ -28,6 +35,7 @@ struct channel_error {
     size_t size;
     /* True if this client has detected the error, and false if the server sent it. */
     bool is_local;
+    enum channel_cause cause;
 };
 
 struct channel;

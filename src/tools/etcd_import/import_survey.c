@@ -7,6 +7,7 @@
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <tools/etcd_import/etcd_channel.h>
 #include <tools/etcd_import/import.h>
 #include <wire/checksum.h>
 #include <wire/command/command_import.h>
@@ -41,13 +42,13 @@ int import_fail_etcd(const struct etcd *etcd)
      * because the hints below name flags that apply only to a real etcd. */
     if (etcd->db != NULL)
         advice = "";
-    else if (strstr(text, "user name is empty") != NULL)
+    else if (etcd_failed_with(etcd, "user name is empty")) /* etcd has no code for it */
         advice = "; give --etcd-user and --etcd-password-file";
-    else if (strstr(text, "alert") != NULL && etcd->config.cert == NULL)
+    else if (etcd->error.cause == CHANNEL_TLS_ALERT && etcd->config.cert == NULL)
         advice = "; give --etcd-cert and --etcd-key";
-    else if (strstr(text, "is not accepted") != NULL && etcd->config.cacert == NULL)
+    else if (etcd->error.cause == CHANNEL_UNTRUSTED && etcd->config.cacert == NULL)
         advice = "; give --etcd-cacert";
-    else if (!etcd->config.tls && (strstr(text, "closed") != NULL || strstr(text, "reset") != NULL))
+    else if (etcd->error.cause == CHANNEL_CLOSED && !etcd->config.tls)
         advice = "; if it uses TLS, give an https URL";
     return command_fail(COMMAND_NO_CLUSTER, "%s at %s: %s%s", etcd_label(etcd), etcd->url, text,
                         advice);
