@@ -396,6 +396,86 @@ TEST(status_lists_the_members_and_no_former_ones)
     close(fd);
 }
 
+/* ---- what answers at a member's advertised address */
+
+#define NODE(id, cluster, timeline, version) \
+    "{\"id\":\"" id "\",\"cluster_id\":\"" cluster "\",\"timeline\":" timeline \
+    ",\"state\":\"follower\",\"revision\":1,\"count\":0,\"name\":\"n-" version \
+    "\",\"version\":\"" version "\"}"
+
+static const struct {
+    const char *status;
+    bool is_member;
+} advertised[] = {
+    { NODE("a2", "c1", "\"71\"", "far"), true },  { NODE("a2", "c1", "null", "far"), true },
+    { NODE("a3", "c1", "\"71\"", "far"), false }, { NODE("a2", "c2", "\"71\"", "far"), false },
+    { NODE("a2", "c1", "\"73\"", "far"), false },
+};
+
+/* The endpoint answers with `own`.  Returns the node at the address that the member a2 advertises,
+ * which answers with `other`. */
+static struct fake *advertise(const char *own, const char *other)
+{
+    char info[256];
+    struct fake *far = fake_start();
+    snprintf(info, sizeof info,
+             "{\"cluster_id\":\"c1\",\"timeline\":\"71\",\"members\":[{\"id\":\"a2\","
+             "\"name\":\"node2\",\"role\":\"voter\",\"http_addr\":\"%s\"}]}",
+             fake_url(far) + strlen("http://"));
+    fake_set_info(fake, info);
+    fake_set_info(far, info);
+    fake_add(fake, (struct fake_step){ .status = 200, .body = own, .forever = true });
+    fake_add(far, (struct fake_step){ .status = 200, .body = other, .forever = true });
+    return far;
+}
+
+static unsigned count_requests(struct fake *node, const char *start)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < fake_count(node); i++)
+        n += strncmp(fake_request(node, i).target, start, strlen(start)) == 0;
+    return n;
+}
+
+LOOP_TEST(commands_trust_only_a_member_at_an_advertised_address, 0, COUNT(advertised))
+{
+    bool is_member = advertised[_i].is_member;
+    struct fake *far = advertise(NODE("a1", "c1", "\"71\"", "near"), advertised[_i].status);
+    ck_assert_int_eq(run("status"), 0);
+    ck_assert_msg((strstr(out, "n-far") != NULL) == is_member, "%s", out);
+    ck_assert_int_eq(run("upgrade", "status"), 0);
+    ck_assert_msg((strstr(out, "far") != NULL) == is_member, "%s", out);
+    ck_assert_int_eq(run("reload"), is_member ? 0 : 3);
+    ck_assert_uint_eq(count_requests(far, "/admin/reload"), is_member);
+    ck_assert_int_eq(run("defrag"), is_member ? 0 : 3);
+    ck_assert_uint_eq(count_requests(far, "/defrag"), is_member);
+    run("bench", "--clients=2", "--requests=2", "--keys=2");
+    ck_assert_int_eq(count_requests(far, "/kv") > 0, is_member);
+    fake_free(far);
+}
+
+TEST(the_doctor_does_not_take_a_node_of_another_timeline_for_a_member)
+{
+    struct fake *far =
+        advertise(NODE("a1", "c1", "\"71\"", "near"), NODE("a2", "c1", "\"73\"", "far"));
+    run("doctor");
+    ck_assert_msg(strstr(out, "does not answer at") != NULL, "%s", out);
+    ck_assert_msg(strstr(out, "n-far") == NULL, "%s", out);
+    fake_free(far);
+}
+
+TEST(a_member_behind_a_forwarded_port_is_visited_there)
+{
+    struct fake *far =
+        advertise(NODE("a2", "c1", "\"71\"", "near"), NODE("a2", "c1", "\"73\"", "far"));
+    ck_assert_int_eq(run("defrag"), 0);
+    ck_assert_int_eq(run("reload"), 0);
+    ck_assert_uint_eq(count_requests(fake, "/defrag"), 1);
+    ck_assert_uint_eq(count_requests(fake, "/admin/reload"), 1);
+    ck_assert_uint_eq(count_requests(far, "/status"), fake_count(far));
+    fake_free(far);
+}
+
 TEST(info_is_a_table_of_members)
 {
     fake_set_info(fake,

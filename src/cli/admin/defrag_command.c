@@ -13,6 +13,7 @@
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <holdfast/client.h>
+#include <tools/visits.h>
 
 #include <cjson/cJSON.h>
 #include <stdatomic.h>
@@ -73,23 +74,18 @@ static bool is_hung(const struct holdfast_result *info, const char *id)
     return hung;
 }
 
-/* Adds the node at `url` to the nodes to defragment, unless it does not respond.  The function
- * tests that with a status request, which fails within the usual timeout.  A defrag request to an
- * unresponsive node would wait for an hour. */
-static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
+/* Adds the visited node to the nodes to defragment, unless it has not answered: a defrag request to
+ * an unresponsive node would wait for an hour. */
+static void add_target(struct run *run, const struct holdfast_result *info,
+                       const struct visit *visit)
 {
-    struct holdfast_call call = run->session->call;
-    call.node = url;
-    struct holdfast_result *result = holdfast_status(run->session->db, &call);
-    if (result->error == HOLDFAST_UNREACHABLE || result->error == HOLDFAST_TIMEOUT) {
+    const struct holdfast_result *result = visit->status;
+    const char *url = visit->url;
+    if (result->error != HOLDFAST_OK) {
         char why[HOLDFAST_MESSAGE_MAX + 32];
         snprintf(why, sizeof why, "it does not answer (%s)", result->message);
         skip(run, url, why);
-        holdfast_result_free(result);
-        return;
-    }
-    if (result->error != HOLDFAST_OK) {
-        fail(run, url, result);
+        run->status = (int)client_status_of(result);
         return;
     }
     bool is_new = true; /* Two URLs can lead to the same node, so compare the ids. */
@@ -103,7 +99,6 @@ static void add_target(struct run *run, const struct holdfast_result *info, cons
         snprintf(target->id, sizeof target->id, "%s", result->status->id);
         target->leads = strcmp(result->status->state, "leader") == 0;
     }
-    holdfast_result_free(result);
 }
 
 static void report(struct run *run, const char *url, const cJSON *response)
@@ -196,33 +191,37 @@ static void defragment_all(struct run *run)
         defragment_group(run, true);
 }
 
+static void add_member(struct run *run, const struct holdfast_result *info,
+                       const struct visits *visits, const struct holdfast_member *member)
+{
+    const struct visit *found = visits_find(visits, info, member);
+    const struct visit *advertised = visits_at(visits, member->http_addr);
+    if (found != NULL)
+        add_target(run, info, found);
+    else if (advertised == NULL) /* A new member announces its address only when it has joined. */
+        skip(run, member->raft_addr, "it has not joined the cluster yet");
+    else if (advertised->status->error == HOLDFAST_OK)
+        skip(run, advertised->url, VISIT_STRANGER);
+    else
+        add_target(run, info, advertised);
+}
+
 /* Chooses the nodes to defragment.  Normally these are the members that the cluster lists in
  * `info`, except witnesses.  The client's own list of endpoints would be a poor default, because it
  * may include addresses where no node runs.  --only-endpoints selects that list anyway. */
 static void find_targets(struct run *run, const struct holdfast_result *info)
 {
-    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
-    size_t n = 0;
+    struct visits visits;
+    client_visit_nodes(run->session, info, &visits);
     if (run->session->connect.only_endpoints) {
-        n = holdfast_nodes(run->session->db, urls, HOLDFAST_NODES_MAX);
+        for (size_t i = 0; i < visits.n; i++)
+            add_target(run, info, &visits.at[i]);
     } else {
-        int scheme_size = (int)strcspn(info->node, ":");
-        for (size_t i = 0; i < info->n_members && n < HOLDFAST_NODES_MAX; i++) {
-            const struct holdfast_member *member = &info->members[i];
-            if (strcmp(member->role, "witness") == 0)
-                continue;
-            /* A new member announces its client address only when it has started and joined. */
-            if (member->http_addr[0] == '\0') {
-                skip(run, member->raft_addr, "it has not joined the cluster yet");
-                continue;
-            }
-            snprintf(urls[n], sizeof urls[0], "%.*s://%s", scheme_size, info->node,
-                     member->http_addr);
-            n++;
-        }
+        for (size_t i = 0; i < info->n_members; i++)
+            if (strcmp(info->members[i].role, "witness") != 0)
+                add_member(run, info, &visits, &info->members[i]);
     }
-    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
-        add_target(run, info, urls[i]);
+    visits_fini(&visits);
 }
 
 int client_defrag(struct session *session, int argc, char **argv)

@@ -6,6 +6,7 @@
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <holdfast/client.h>
+#include <tools/visits.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -47,60 +48,91 @@ static bool may_be_member(const struct holdfast_result *info, const char *addres
     return info->n_members == 0;
 }
 
+static void record_failure(cJSON *nodes, const char *address, const char *why)
+{
+    cJSON *failure = cJSON_CreateObject();
+    cJSON_AddStringToObject(failure, "node", address);
+    cJSON_AddStringToObject(failure, "error", why);
+    cJSON_AddItemToArray(nodes, failure);
+    fflush(stdout);
+    fprintf(stderr, "%s: ", address);
+}
+
+/* Takes ownership of `result`, and returns the exit status. */
+static int fail(struct session *session, cJSON *nodes, const char *address,
+                struct holdfast_result *result)
+{
+    enum holdfast_error error = result->error;
+    record_failure(nodes, address, result->message);
+    int status = client_fail(session, result);
+    if (error == HOLDFAST_UNREACHABLE)
+        fprintf(stderr, "%s: if it runs behind NAT or a firewall, send it SIGHUP\n", address);
+    bool is_bad_file = error == HOLDFAST_BAD_REQUEST;
+    return is_bad_file ? COMMAND_FAILED : status;
+}
+
+/* Reports an advertised address at which no member has answered, and returns the exit status. */
+static int skip(struct session *session, cJSON *nodes, struct visit *visit)
+{
+    struct holdfast_result *status = visit->status;
+    if (status->error != HOLDFAST_OK) {
+        visit->status = NULL;
+        return fail(session, nodes, visit_address(visit), status);
+    }
+    record_failure(nodes, visit_address(visit), VISIT_STRANGER);
+    return command_fail(COMMAND_NO_CLUSTER, "skipped, because " VISIT_STRANGER);
+}
+
+/* Adds the node's response to `nodes`, and returns the exit status. */
+static int reload(struct session *session, const struct holdfast_result *info,
+                  const struct visit *visit, bool is_json, cJSON *nodes)
+{
+    const char *address = visit_address(visit);
+    struct holdfast_call call = session->call;
+    call.node = visit->url;
+    struct holdfast_result *result =
+        holdfast_request(session->db, "POST", "/admin/reload", holdfast_bytes(NULL, 0), &call);
+    /* With --only-endpoints, a member may have no other address here than this one. */
+    if (result->error == HOLDFAST_UNREACHABLE && !session->connect.only_endpoints &&
+        !may_be_member(info, address)) {
+        holdfast_result_free(result);
+        return COMMAND_OK;
+    }
+    if (result->error != HOLDFAST_OK)
+        return fail(session, nodes, address, result);
+    cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);
+    holdfast_result_free(result);
+    if (!is_json)
+        print_response(address, response);
+    cJSON_AddStringToObject(response, "node", address);
+    cJSON_AddItemToArray(nodes, response);
+    return tree_text(response, "refused") != NULL ? COMMAND_FAILED : COMMAND_OK;
+}
+
 int client_reload(struct session *session, int argc, char **argv)
 {
     bool is_json = session->flags.json;
-    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
-    struct holdfast_call call = session->call;
+    struct visits visits;
     /* Collects the nodes' responses, so that --output=json can print them as one document. */
     cJSON *nodes = cJSON_CreateArray();
     int status = COMMAND_OK;
     (void)argc, (void)argv;
     /* Keep client_fail from printing JSON of its own.  Failures go into `nodes` instead. */
     session->flags.json = false;
-    /* This call also makes the library learn all members, so that holdfast_nodes lists them. */
-    struct holdfast_result *info = holdfast_info(session->db, &call);
-    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
-    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++) {
-        const char *address = strstr(urls[i], "://") + 3;
-        call.node = urls[i];
-        struct holdfast_result *result =
-            holdfast_request(session->db, "POST", "/admin/reload", holdfast_bytes(NULL, 0), &call);
-        if (result->error == HOLDFAST_OK) {
-            cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);
-            if (tree_text(response, "refused") != NULL)
-                status = COMMAND_FAILED;
-            if (!is_json)
-                print_response(address, response);
-            cJSON_AddStringToObject(response, "node", address);
-            cJSON_AddItemToArray(nodes, response);
-            holdfast_result_free(result);
-            continue;
-        }
-        bool is_unreachable = result->error == HOLDFAST_UNREACHABLE;
-        /* With --only-endpoints, a member may have no other address here than this one. */
-        if (is_unreachable && !session->connect.only_endpoints && !may_be_member(info, address)) {
-            holdfast_result_free(result);
-            continue;
-        }
-        cJSON *failure = cJSON_CreateObject();
-        cJSON_AddStringToObject(failure, "node", address);
-        cJSON_AddStringToObject(failure, "error", result->message);
-        cJSON_AddItemToArray(nodes, failure);
-        fflush(stdout);
-        fprintf(stderr, "%s: ", address);
-        bool bad_file = result->error == HOLDFAST_BAD_REQUEST;
-        status = client_fail(session, result);
-        if (bad_file)
-            status = COMMAND_FAILED;
-        if (is_unreachable)
-            fprintf(stderr, "%s: if it runs behind NAT or a firewall, send it SIGHUP\n", address);
+    struct holdfast_result *info = holdfast_info(session->db, &session->call);
+    client_visit_nodes(session, info, &visits);
+    for (struct visit *visit = visits.at; visit < visits.at + visits.n; visit++) {
+        int own = visit_is_trusted(visit, info) ? reload(session, info, visit, is_json, nodes)
+                                                : skip(session, nodes, visit);
+        if (own != COMMAND_OK)
+            status = own;
     }
     char *text = is_json ? cJSON_PrintUnformatted(nodes) : NULL;
     if (text != NULL)
         printf("{\"nodes\":%s}\n", text);
     cJSON_free(text);
     cJSON_Delete(nodes);
+    visits_fini(&visits);
     holdfast_result_free(info);
     return status;
 }

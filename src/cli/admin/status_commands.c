@@ -12,6 +12,7 @@
 #include <cli/session/session.h>
 #include <holdfast/client.h>
 #include <tools/connect.h>
+#include <tools/visits.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -143,12 +144,11 @@ static void add_unreachable(struct status_table *status_table, const struct hold
     cJSON_Delete(row);
 }
 
-static void query_node(struct session *session, const char *url, struct status_table *status_table)
+static void add_visit(struct session *session, const struct visit *visit,
+                      const struct holdfast_result *info, struct status_table *status_table)
 {
-    struct holdfast_call call = session->call;
-    const char *address = strstr(url, "://") + 3;
-    call.node = url;
-    struct holdfast_result *result = holdfast_status(session->db, &call);
+    const char *address = visit_address(visit);
+    const struct holdfast_result *result = visit->status;
     if (result->error != HOLDFAST_OK) {
         status_table->witness_refused |= strcmp(result->code, "witness") == 0;
         /* If the member list is known, do nothing here: client_status later adds a row for each
@@ -156,7 +156,7 @@ static void query_node(struct session *session, const char *url, struct status_t
          * add a row for this unreachable endpoint now. */
         if (status_table->info == NULL)
             add_unreachable(status_table, NULL, address);
-    } else if (mark_listed(status_table, result->status->id)) {
+    } else if (visit_is_trusted(visit, info) && mark_listed(status_table, result->status->id)) {
         cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
         if (status_table->waiting_for == NULL)
             status_table->waiting_for = cJSON_DetachItemFromObject(json, "waiting_for");
@@ -169,7 +169,6 @@ static void query_node(struct session *session, const char *url, struct status_t
         else
             add_status(status_table, address, result);
     }
-    holdfast_result_free(result);
 }
 
 void client_progress_text(const cJSON *status, const cJSON *task, char out[PROGRESS_TEXT_MAX])
@@ -203,12 +202,11 @@ int client_status(struct session *session, int argc, char **argv)
                                          "term",  "commit_index", "applied_index", "revision",
                                          "keys",  "digest",       "uptime_ms",     "version",
                                          "alarms" };
-    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
+    struct visits visits;
     struct status_table status_table = { .json = flags->json };
     (void)argc, (void)argv;
     if (session->call.timeout_ms == 0 || session->call.timeout_ms > NODE_TIMEOUT_MS)
         session->call.timeout_ms = NODE_TIMEOUT_MS;
-    /* holdfast_info also makes the library learn of members that are not among the endpoints. */
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (connect_is_refusal(info) || connect_is_foreign(info))
         return client_fail(session, info);
@@ -217,9 +215,10 @@ int client_status(struct session *session, int argc, char **argv)
     if (info->error == HOLDFAST_OK && info->n_members > 0 && !session->connect.only_endpoints)
         status_table.info = info;
     status_table.rows = cJSON_CreateArray();
-    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
-    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
-        query_node(session, urls[i], &status_table);
+    client_visit_nodes(session, info, &visits);
+    for (size_t i = 0; i < visits.n; i++)
+        add_visit(session, &visits.at[i], info, &status_table);
+    visits_fini(&visits);
     for (size_t i = 0; status_table.info != NULL && i < info->n_members; i++) {
         if (mark_listed(&status_table, info->members[i].id))
             add_unreachable(&status_table, &info->members[i], info->members[i].http_addr);

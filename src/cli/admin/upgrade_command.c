@@ -11,6 +11,7 @@
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <holdfast/client.h>
+#include <tools/visits.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -18,22 +19,18 @@
 
 /* Adds a field "program" to each object in the JSON array `members`, with the Holdfast release that
  * the member runs.  Only a node itself knows its release, so each node is asked for its status. */
-static void add_programs(struct session *session, cJSON *members)
+static void add_programs(struct session *session, const struct holdfast_result *info,
+                         cJSON *members)
 {
-    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
-    cJSON *member;
-    struct holdfast_call call = session->call;
-    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
-    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++) {
-        call.node = urls[i];
-        struct holdfast_result *result = holdfast_status(session->db, &call);
-        cJSON_ArrayForEach(member, members)
-        {
-            if (result->error == HOLDFAST_OK && strcmp(CELL(member, "id"), result->status->id) == 0)
-                cJSON_AddStringToObject(member, "program", result->status->version);
-        }
-        holdfast_result_free(result);
+    struct visits visits;
+    client_visit_nodes(session, info, &visits);
+    for (size_t i = 0; i < info->n_members; i++) {
+        const struct visit *visit = visits_find(&visits, info, &info->members[i]);
+        if (visit != NULL)
+            cJSON_AddStringToObject(cJSON_GetArrayItem(members, (int)i), "program",
+                                    visit->status->status->version);
     }
+    visits_fini(&visits);
 }
 
 static void print_status(const cJSON *info)
@@ -91,9 +88,9 @@ static int finalize(struct session *session, const struct holdfast_result *previ
                               print_finalized);
 }
 
-static int show_status(struct session *session, cJSON *info)
+static int show_status(struct session *session, const struct holdfast_result *result, cJSON *info)
 {
-    add_programs(session, tree_get(info, "members"));
+    add_programs(session, result, tree_get(info, "members"));
     char *text = session->flags.json ? cJSON_PrintUnformatted(info) : NULL;
     if (text != NULL)
         puts(text);
@@ -112,7 +109,7 @@ int client_upgrade(struct session *session, int argc, char **argv)
     if (result->error != HOLDFAST_OK)
         return client_fail(session, result);
     cJSON *info = cJSON_ParseWithLength(result->json.data, result->json.size);
-    int status = finalizes ? finalize(session, result, info) : show_status(session, info);
+    int status = finalizes ? finalize(session, result, info) : show_status(session, result, info);
     cJSON_Delete(info);
     holdfast_result_free(result);
     return status;

@@ -3,8 +3,6 @@
  * A run has three phases: it creates the keys if the workload reads them, sends the load, and
  * deletes the keys that it wrote.  After an interrupt, the command still prints the result so far
  * and deletes the keys.  A second interrupt ends the process at once. */
-#include <cli/bench/bench.h>
-
 #include <base/blob.h>
 #include <base/clock.h>
 #include <base/config/command_line.h>
@@ -13,6 +11,7 @@
 #include <base/limits.h>
 #include <base/random.h>
 #include <base/slice.h>
+#include <cli/bench/bench.h>
 #include <cli/bench/bench_load.h>
 #include <cli/bench/bench_report.h>
 #include <cli/commands.h>
@@ -21,6 +20,7 @@
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <holdfast/client.h>
+#include <tools/visits.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -230,26 +230,38 @@ static int check_plan(struct bench *bench)
     return COMMAND_OK;
 }
 
+/* Lists the endpoints and the members, so that the load is spread over the whole cluster.  Returns
+ * the exit status. */
+static int find_nodes(struct bench *bench, struct session *session)
+{
+    struct visits visits;
+    struct holdfast_result *info = holdfast_info(session->db, &bench->call);
+    if (info->error != HOLDFAST_OK)
+        return client_fail(session, info);
+    client_visit_nodes(session, info, &visits);
+    for (size_t i = 0; i < visits.n && bench->n_urls < HOLDFAST_ENDPOINTS_MAX; i++)
+        if (visit_is_trusted(&visits.at[i], info))
+            memcpy(bench->urls[bench->n_urls++], visits.at[i].url, HOLDFAST_URL_MAX);
+    visits_fini(&visits);
+    holdfast_result_free(info);
+    return COMMAND_OK;
+}
+
 /* Refuses to run the benchmark if keys with its prefix already exist, unless --force was given.
- * Returns the exit status.
- *
- * As a side effect, the call to holdfast_info makes `session->db` learn the addresses of all
- * members.  The benchmark's clients later connect to those addresses. */
+ * Returns the exit status. */
 static int check_prefix(const struct bench *bench, struct session *session)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct holdfast_result *page = holdfast_info(session->db, &bench->call), *next;
     range.prefix = bench->prefix;
     range.keys_only = true;
     range.limit = 1;
-    bool more = page->error == HOLDFAST_OK;
+    struct holdfast_result *page = holdfast_list(session->db, &range, &bench->call), *next;
     /* A page may be empty although later pages have keys, so read on until a key or the end. */
-    while (more) {
-        range.cursor = page->more ? page->cursor : NULL;
+    while (page->error == HOLDFAST_OK && page->n_kvs == 0 && page->more) {
+        range.cursor = page->cursor;
         next = holdfast_list(session->db, &range, &bench->call);
         holdfast_result_free(page);
         page = next;
-        more = page->error == HOLDFAST_OK && page->n_kvs == 0 && page->more;
     }
     if (page->error != HOLDFAST_OK)
         return client_fail(session, page);
@@ -274,6 +286,8 @@ int client_bench(struct session *session, int argc, char **argv)
     if (!client_key(flags->prefix, flags->percent, &bench.prefix))
         return COMMAND_USAGE;
     int status = check_plan(&bench);
+    if (status == COMMAND_OK)
+        status = find_nodes(&bench, session);
     if (status == COMMAND_OK)
         status = check_prefix(&bench, session);
     if (status != COMMAND_OK)

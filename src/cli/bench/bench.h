@@ -26,6 +26,9 @@ struct bench {
      * deletes every key that may exist. */
     atomic_uchar *written;
     struct holdfast_call call;
+    /* The endpoints of the benchmark's clients. */
+    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
+    size_t n_urls;
     /* True if --force was given, so the prefix may also contain keys that are not ours. */
     bool forced;
     bool interrupted;

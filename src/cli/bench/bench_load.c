@@ -278,15 +278,13 @@ static void *run(void *arg)
 
 /* Opens a library handle for one client.  The list of nodes is rotated by `first_url`, so that each
  * client starts at a different node, and stale reads are spread over all nodes. */
-static bool open_handle(struct client *client, struct session *session, uint64_t first_url)
+static bool open_handle(struct client *client, const struct bench *bench, struct session *session,
+                        uint64_t first_url)
 {
-    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
     char endpoints[HOLDFAST_ENDPOINTS_MAX * (HOLDFAST_URL_MAX + 1)] = "";
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
-    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_ENDPOINTS_MAX);
-    n = n < HOLDFAST_ENDPOINTS_MAX ? n : HOLDFAST_ENDPOINTS_MAX;
-    for (size_t i = 0; i < n; i++)
-        text_append(endpoints, sizeof endpoints, ",", urls[(i + first_url) % n]);
+    for (size_t i = 0; i < bench->n_urls; i++)
+        text_append(endpoints, sizeof endpoints, ",", bench->urls[(i + first_url) % bench->n_urls]);
     struct connect connect = session->connect;
     connect.endpoints = endpoints;
     return connect_open(&connect, &options, &client->db) == COMMAND_OK;
@@ -301,7 +299,8 @@ static uint64_t start_clients(struct load *load, struct client *clients, struct 
     int code = 0;
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, &before);
-    while (n < load->bench->plan.clients && code == 0 && open_handle(&clients[n], session, n)) {
+    while (n < load->bench->plan.clients && code == 0 &&
+           open_handle(&clients[n], load->bench, session, n)) {
         clients[n].load = load;
         code = pthread_create(&clients[n].thread, NULL, run, &clients[n]);
         if (code == 0)

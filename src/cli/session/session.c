@@ -156,3 +156,12 @@ int client_command_run(struct session *session, const struct client_command *com
     holdfast_close(session->db);
     return status;
 }
+
+void client_visit_nodes(const struct session *session, const struct holdfast_result *info,
+                        struct visits *out)
+{
+    visits_init(out, session->db, &session->call);
+    visits_add_endpoints(out);
+    if (!session->connect.only_endpoints)
+        visits_add_members(out, info);
+}

@@ -5,6 +5,7 @@
 #include <cli/session/client_flags.h>
 #include <holdfast/client.h>
 #include <tools/connect.h>
+#include <tools/visits.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -59,5 +60,10 @@ const char *client_command_suggest(const char *word, const char *next);
  * (`session->in_shell`). */
 int client_command_run(struct session *session, const struct client_command *command, int argc,
                        char **argv);
+
+/* Visits the endpoints and, without --only-endpoints, the members in `info`.  The caller ends with
+ * visits_fini. */
+void client_visit_nodes(const struct session *session, const struct holdfast_result *info,
+                        struct visits *out);
 
 #endif

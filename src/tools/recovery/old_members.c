@@ -15,6 +15,7 @@
 #include <tools/doctor/cluster/doctor_cluster.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
+#include <tools/visits.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,7 +26,8 @@ enum { REQUEST_TIMEOUT_MS = 3000 };
 
 struct old_members {
     struct holdfast *db;
-    const char *scheme; /* "http" or "https", as the node to be recovered has answered. */
+    struct holdfast_result *info; /* The response from which `cluster` has its members. */
+    struct visits visits;
     char own_id[20];
     struct observed_cluster cluster;
     /* The voters that run, but do not accept this command's token or certificates. */
@@ -68,20 +70,21 @@ enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsig
 static void ask_status(struct old_members *members, const struct observed_member *member)
 {
     struct observed_cluster *cluster = &members->cluster;
-    if (member->http_addr[0] == '\0' || cluster->n_nodes == HOLDFAST_NODES_MAX)
+    const struct visit *visit =
+        visits_add_address(&members->visits, members->info, member->http_addr);
+    if (visit == NULL)
         return;
+    const struct holdfast_result *result = visit->status;
     struct observed_node *node = &cluster->nodes[cluster->n_nodes];
     *node = (struct observed_node){ .responds = false };
-    snprintf(node->url, sizeof node->url, "%s://%s", members->scheme, member->http_addr);
-    const struct holdfast_call call = { .size = sizeof call, .node = node->url };
-    struct holdfast_result *result = holdfast_status(members->db, &call);
-    if (result->error == HOLDFAST_OK && doctor_read_status(result->json, 0, 0, node))
+    memcpy(node->url, visit->url, sizeof node->url);
+    if (visit_is_trusted(visit, members->info) && doctor_read_status(result->json, 0, 0, node))
         cluster->n_nodes++;
     else
-        printf("%s gives no status at %s: %s\n", member->name, node->url, result->message);
+        printf("%s gives no status at %s: %s\n", member->name, node->url,
+               result->error == HOLDFAST_OK ? VISIT_STRANGER : result->message);
     if (connect_is_refusal(result) && doctor_is_voter(member))
         members->n_refusing++;
-    holdfast_result_free(result);
 }
 
 /* Fetches the list of members from a node at `endpoints`.  NULL means the user's usual endpoints.
@@ -97,14 +100,14 @@ static bool ask_list(struct old_members *members, const char *endpoints, const c
     members->db = NULL;
     if (connect_open(&connect, &options, &members->db) != COMMAND_OK)
         return false;
-    struct holdfast_result *result = holdfast_info(members->db, NULL);
+    visits_init(&members->visits, members->db, NULL);
+    holdfast_result_free(members->info);
+    const struct holdfast_result *result = members->info = holdfast_info(members->db, NULL);
     bool has_answer = result->error == HOLDFAST_OK;
     if (has_answer)
         doctor_read_info(result->json, &members->cluster);
-    members->scheme = strncmp(result->node, "https:", strlen("https:")) == 0 ? "https" : "http";
     snprintf(why, HOLDFAST_MESSAGE_MAX, "%s",
              has_answer ? "a node of another cluster answers" : result->message);
-    holdfast_result_free(result);
     return has_answer && strcmp(members->cluster.id, cluster_id) == 0;
 }
 
@@ -174,7 +177,10 @@ struct raft_position old_members_backup_end(const struct old_members *members)
 
 void old_members_free(struct old_members *members)
 {
-    if (members != NULL)
-        holdfast_close(members->db);
+    if (members == NULL)
+        return;
+    visits_fini(&members->visits);
+    holdfast_result_free(members->info);
+    holdfast_close(members->db);
     free(members);
 }

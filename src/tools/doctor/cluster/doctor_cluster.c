@@ -9,7 +9,6 @@
 #include <api/api.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
@@ -21,6 +20,7 @@
 #include <tools/doctor/cluster/doctor_bundle.h>
 #include <tools/doctor/cluster/doctor_diagnose.h>
 #include <tools/doctor/cluster/doctor_identity.h>
+#include <tools/visits.h>
 #include <wire/member_report.h>
 #include <wire/node_identity.h>
 
@@ -310,28 +310,32 @@ static void read_failure(const struct holdfast_result *result, struct observed_n
     cJSON_Delete(json);
 }
 
-static void query_node(struct holdfast *db, const char *url, struct observed_cluster *out)
+static void add_node(const struct visit *visit, const struct holdfast_result *info,
+                     struct observed_cluster *out)
 {
-    const struct holdfast_call call = { .size = sizeof call, .node = url };
+    const struct holdfast_result *result = visit->status;
     struct observed_node node = { .responds = false };
-    snprintf(node.url, sizeof node.url, "%.*s", HOLDFAST_URL_MAX - 1, url);
-    uint64_t before_ms = clock_wall_ms();
-    struct holdfast_result *result = holdfast_status(db, &call);
     if (result->error != HOLDFAST_OK)
         read_failure(result, &node);
-    else if (!doctor_read_status(result->json, before_ms, clock_wall_ms(), &node))
+    else if (!doctor_read_status(result->json, visit->asked_ms, visit->answered_ms, &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
-    else
+    node.is_unrelated = !visit->is_endpoint && visit_has_other_timeline(visit, info);
+    /* The diagnosis tells clusters apart by their ids, so it would take this node for a member. */
+    if (node.is_unrelated && strcmp(node.cluster, out->id) == 0)
+        node = (struct observed_node){ .why = VISIT_STRANGER };
+    if (node.responds)
         read_survivors(result->json, &node, out);
-    holdfast_result_free(result);
+    memcpy(node.url, visit->url, sizeof node.url);
     /* Two URLs may lead to the same node, such as localhost and 127.0.0.1.  List it only once. */
     if (!node.responds || !seen_already(out, node.id))
         out->nodes[out->n_nodes++] = node;
 }
 
 /* Fetches /cluster/info from the URL `node`, or from any node if `node` is NULL.  The response
- * includes each member's health and lag if the answering node can reach the leader. */
-static void query_members(struct holdfast *db, const char *node, struct observed_cluster *out)
+ * includes each member's health and lag if the answering node can reach the leader.  The caller
+ * frees the result. */
+static struct holdfast_result *query_members(struct holdfast *db, const char *node,
+                                             struct observed_cluster *out)
 {
     const struct holdfast_call call = { .size = sizeof call, .node = node };
     struct holdfast_result *result = holdfast_info(db, &call);
@@ -346,7 +350,16 @@ static void query_members(struct holdfast *db, const char *node, struct observed
         snprintf(out->refused, sizeof out->refused, "%s", result->message);
         snprintf(out->hint, sizeof out->hint, "%s", hint);
     }
-    holdfast_result_free(result);
+    return result;
+}
+
+/* Visits the members in `info`, and adds the nodes of all visits from `first` on to *out. */
+static void add_nodes(struct visits *visits, size_t first, const struct holdfast_result *info,
+                      struct observed_cluster *out)
+{
+    visits_add_members(visits, info);
+    for (size_t i = first; i < visits->n; i++)
+        add_node(&visits->at[i], info, out);
 }
 
 /* Chooses the cluster that doctor reports on, and leaves it in *out.  The endpoints may lead to
@@ -354,36 +367,41 @@ static void query_members(struct holdfast *db, const char *node, struct observed
  * *out describes the cluster of the first node that answered, which may be the wrong one.  So this
  * function also fetches the member lists of the other clusters, and keeps the best according to
  * doctor_is_better_cluster. */
-static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
+static void choose_cluster(struct visits *visits, struct observed_cluster *out)
 {
     struct observed_cluster *other = memory_new(sizeof *other);
     for (uint32_t i = 0; i < out->n_nodes; i++) {
         const struct observed_node *node = &out->nodes[i];
-        bool queried = !node->responds || doctor_in_cluster(out, node);
+        bool queried = !node->responds || node->is_unrelated || doctor_in_cluster(out, node);
         for (uint32_t j = 0; j < i; j++)
             queried = queried || strcmp(out->nodes[j].cluster, node->cluster) == 0;
         if (queried)
             continue;
         *other = *out;
-        query_members(db, node->url, other);
-        if (doctor_is_better_cluster(other, out))
+        struct holdfast_result *info = query_members(visits->db, node->url, other);
+        if (doctor_is_better_cluster(other, out)) {
             *out = *other;
+            add_nodes(visits, visits->n, info, out);
+        }
+        holdfast_result_free(info);
     }
     free(other);
 }
 
 static void sample(struct holdfast *db, struct observed_cluster *out)
 {
-    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
+    struct visits visits;
     memset(out, 0, sizeof *out);
-    query_members(db, NULL, out);
-    size_t n = holdfast_nodes(db, urls, HOLDFAST_NODES_MAX);
-    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
-        query_node(db, urls[i], out);
-    choose_cluster(db, out);
+    struct holdfast_result *info = query_members(db, NULL, out);
+    visits_init(&visits, db, NULL);
+    visits_add_endpoints(&visits);
+    add_nodes(&visits, 0, info, out);
+    holdfast_result_free(info);
+    choose_cluster(&visits, out);
+    visits_fini(&visits);
     for (uint32_t i = 0; i < out->n_nodes && !out->from_leader; i++)
         if (strcmp(out->nodes[i].state, "leader") == 0 && doctor_in_cluster(out, &out->nodes[i]))
-            query_members(db, out->nodes[i].url, out);
+            holdfast_result_free(query_members(db, out->nodes[i].url, out));
 }
 
 /* Returns true if there is one leader, all responding nodes follow that leader, and the leader
@@ -463,7 +481,7 @@ static void find_stuck(struct holdfast *db, struct observed_cluster *cluster)
 {
     struct observed_cluster *later = memory_new(sizeof *later);
     poll(NULL, 0, RESAMPLE_MS);
-    query_members(db, NULL, later);
+    holdfast_result_free(query_members(db, NULL, later));
     for (uint32_t i = 0; later->from_leader && i < cluster->n_members; i++) {
         struct observed_member *member = &cluster->members[i];
         bool was_behind = member->lag != UINT64_MAX && member->lag > 0;

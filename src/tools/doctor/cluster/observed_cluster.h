@@ -88,6 +88,9 @@ static inline bool observed_has(const struct observed_names *names, const char *
 struct observed_node {
     char url[HOLDFAST_URL_MAX];
     bool responds;
+    /* True if only a member's advertised address has led here, and the node has another timeline.
+     */
+    bool is_unrelated;
     char why[HOLDFAST_MESSAGE_MAX]; /* The error message, if the node does not respond. */
     /* If a process answers without a running node, its phase (server/stand_in.h). */
     enum stand_in_phase phase;

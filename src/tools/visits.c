@@ -1,0 +1,130 @@
+/* visits.c - asks the endpoints and the members for their status, and checks who has answered. */
+#include <tools/visits.h>
+
+#include <base/clock.h>
+#include <base/encoding/json_tree.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
+
+/* ---- Who has answered */
+
+/* Returns true if both responses have the text `name`, with different values. */
+static bool differs(const struct holdfast_result *a, const struct holdfast_result *b,
+                    const char *name)
+{
+    cJSON *json_a = cJSON_ParseWithLength(a->json.data, a->json.size);
+    cJSON *json_b = cJSON_ParseWithLength(b->json.data, b->json.size);
+    const char *text_a = tree_text(json_a, name), *text_b = tree_text(json_b, name);
+    bool is_different = text_a != NULL && text_b != NULL && strcmp(text_a, text_b) != 0;
+    cJSON_Delete(json_a);
+    cJSON_Delete(json_b);
+    return is_different;
+}
+
+bool visit_has_other_timeline(const struct visit *visit, const struct holdfast_result *info)
+{
+    return differs(visit->status, info, "timeline");
+}
+
+static bool has_found(const struct visit *visit, const struct holdfast_result *info,
+                      const struct holdfast_member *member)
+{
+    const struct holdfast_result *status = visit->status;
+    return status->error == HOLDFAST_OK && strcmp(status->status->id, member->id) == 0 &&
+           !differs(status, info, "cluster_id") && !visit_has_other_timeline(visit, info);
+}
+
+bool visit_is_trusted(const struct visit *visit, const struct holdfast_result *info)
+{
+    for (size_t i = 0; i < info->n_members; i++)
+        if (has_found(visit, info, &info->members[i]))
+            return true;
+    return visit->is_endpoint;
+}
+
+const char *visit_address(const struct visit *visit)
+{
+    return strstr(visit->url, "://") + strlen("://");
+}
+
+const struct visit *visits_at(const struct visits *visits, const char *address)
+{
+    for (size_t i = 0; i < visits->n; i++)
+        if (strcasecmp(visit_address(&visits->at[i]), address) == 0)
+            return &visits->at[i];
+    return NULL;
+}
+
+const struct visit *visits_find(const struct visits *visits, const struct holdfast_result *info,
+                                const struct holdfast_member *member)
+{
+    const struct visit *advertised = visits_at(visits, member->http_addr);
+    if (advertised != NULL && has_found(advertised, info, member))
+        return advertised;
+    for (size_t i = 0; i < visits->n; i++)
+        if (has_found(&visits->at[i], info, member))
+            return &visits->at[i];
+    return NULL;
+}
+
+/* ---- Asking */
+
+void visits_init(struct visits *visits, struct holdfast *db, const struct holdfast_call *call)
+{
+    visits->db = db;
+    visits->call = call != NULL ? *call : (struct holdfast_call)HOLDFAST_CALL_INIT;
+    visits->n = 0;
+}
+
+void visits_fini(struct visits *visits)
+{
+    while (visits->n > 0)
+        holdfast_result_free(visits->at[--visits->n].status);
+}
+
+static const struct visit *add(struct visits *visits, const char url[HOLDFAST_URL_MAX],
+                               bool is_endpoint)
+{
+    if (visits->n == HOLDFAST_NODES_MAX)
+        return NULL;
+    struct visit *visit = &visits->at[visits->n++];
+    struct holdfast_call call = visits->call;
+    call.node = url;
+    memcpy(visit->url, url, sizeof visit->url);
+    visit->is_endpoint = is_endpoint;
+    visit->asked_ms = clock_wall_ms();
+    visit->status = holdfast_status(visits->db, &call);
+    visit->answered_ms = clock_wall_ms();
+    return visit;
+}
+
+void visits_add_endpoints(struct visits *visits)
+{
+    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
+    size_t n = holdfast_nodes(visits->db, urls, HOLDFAST_ENDPOINTS_MAX);
+    for (size_t i = 0; i < n; i++)
+        add(visits, urls[i], true);
+}
+
+const struct visit *visits_add_address(struct visits *visits, const struct holdfast_result *info,
+                                       const char *http_addr)
+{
+    char url[HOLDFAST_URL_MAX];
+    snprintf(url, sizeof url, "%.*s://%s", (int)strcspn(info->node, ":"), info->node, http_addr);
+    return http_addr[0] != '\0' ? add(visits, url, false) : NULL;
+}
+
+void visits_add_members(struct visits *visits, const struct holdfast_result *info)
+{
+    for (size_t i = 0; i < info->n_members; i++) {
+        const struct holdfast_member *member = &info->members[i];
+        if (visits_at(visits, member->http_addr) != NULL)
+            continue;
+        const struct visit *visit = visits_add_address(visits, info, member->http_addr);
+        if (visit != NULL && !visit_is_trusted(visit, info) &&
+            visits_find(visits, info, member) != NULL)
+            holdfast_result_free(visits->at[--visits->n].status);
+    }
+}

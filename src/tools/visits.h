@@ -1,0 +1,55 @@
+/* visits.h - finds the members of a cluster, for the commands that talk to each of them.
+ *
+ * A *visit* asks one address for its /status.  The user has chosen the endpoints, but from here the
+ * address that a member advertises may lead to any node: behind a forwarded port, localhost:8001 is
+ * the user's own machine.  So a command trusts the node at such an address only if its member id,
+ * cluster id and timeline are those in the cluster's list.  The ids alone would not do, because
+ * they derive from addresses, so that all nodes with default flags share them.
+ *
+ * `info` is always a result of holdfast_info.  A failed one lists no members. */
+#ifndef TOOLS_VISITS_H
+#define TOOLS_VISITS_H
+
+#include <holdfast/client.h>
+
+#define VISIT_STRANGER "the node there is no member of this cluster"
+
+struct visit {
+    char url[HOLDFAST_URL_MAX];
+    bool is_endpoint;
+    struct holdfast_result *status;
+    uint64_t asked_ms, answered_ms; /* By our wall clock. */
+};
+
+struct visits {
+    struct holdfast *db;
+    struct holdfast_call call;
+    struct visit at[HOLDFAST_NODES_MAX];
+    size_t n;
+};
+
+/* Visits nothing yet.  `call` gives the timeout of each visit, and may be NULL. */
+void visits_init(struct visits *visits, struct holdfast *db, const struct holdfast_call *call);
+void visits_fini(struct visits *visits);
+void visits_add_endpoints(struct visits *visits);
+/* Visits the advertised addresses that have no visit yet.  A visit that finds no member is dropped
+ * if the expected member has answered at another address. */
+void visits_add_members(struct visits *visits, const struct holdfast_result *info);
+/* Visits one advertised address.  Returns NULL if `http_addr` is empty, or `visits` is full. */
+const struct visit *visits_add_address(struct visits *visits, const struct holdfast_result *info,
+                                       const char *http_addr);
+
+/* Returns the visit of "host:port", or NULL. */
+const struct visit *visits_at(const struct visits *visits, const char *address);
+/* Returns the visit at which `member` has answered, or NULL.  Prefers the member's advertised
+ * address, because an endpoint may be a load balancer. */
+const struct visit *visits_find(const struct visits *visits, const struct holdfast_result *info,
+                                const struct holdfast_member *member);
+/* Returns true if the address is an endpoint, or a member has answered there. */
+bool visit_is_trusted(const struct visit *visit, const struct holdfast_result *info);
+/* Returns false if the node or the cluster has no timeline. */
+bool visit_has_other_timeline(const struct visit *visit, const struct holdfast_result *info);
+/* Returns the URL without its scheme. */
+const char *visit_address(const struct visit *visit);
+
+#endif
