@@ -29,8 +29,6 @@ export interface ClientOptions {
   token?: string | undefined;
   /** The time for a call, with all its pages and retries. Default: 10 seconds. */
   timeout?: Duration | undefined;
-  /** Whether to send requests to the leader even if it is not an endpoint. Default: only in Node.js. */
-  followLeader?: boolean | undefined;
   /** Allows the token to go to other machines over plain HTTP. */
   insecureToken?: boolean | undefined;
   /** Node.js only: the file with the certificate authority of the nodes. */
@@ -389,7 +387,7 @@ export interface Lock extends Lease {
 
 export class Client {
   /**
-   * Connects on first use. `endpoints` names some of the nodes, as in "https://db1:8001,db2,db3".
+   * Connects on first use. `endpoints` names the nodes to use, as in "https://db1:8001,db2,db3".
    * In Node.js, the defaults come from the same environment variables as for holdfast(1).
    */
   constructor(endpoints?: string | readonly string[], options?: ClientOptions);
@@ -456,7 +454,7 @@ export class Client {
 
   /**
    * Shrinks the files of one node, by default within an hour. To choose the node, make it the only
-   * endpoint of a client with `followLeader: false`.
+   * endpoint of a client.
    */
   defrag(options?: CallOptions): Promise<{ name: string; bytesBefore: number; bytesAfter: number }>;
   /** Reports that a backup was verified and stored. The cluster records the time. */

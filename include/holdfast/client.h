@@ -56,19 +56,15 @@
  * then safe.  It is safe if both calls have the same `if_revision`, or the same `idempotency_key`
  * of the caller's own.
  *
- * NODES.  Any node serves any request.  The library learns the leader from the nodes' responses,
- * and asks it first.  Unless `only_endpoints` is set, it also learns the other members, so a handle
- * still works when the nodes that it was opened with are gone.  A node that has not served a
- * request lately is first asked whether it is ready, and is skipped if it is not.  The library
- * ignores a loopback address that it learns from a remote node, and an http address that it learns
- * from an https node.
+ * NODES.  Any node with data serves any request.  The library connects only to the endpoints that
+ * it was opened with, and asks the leader first if that is among them.  A node that has not served
+ * a request lately is first asked whether it is ready, and is skipped if it is not.
  *
  * ENVIRONMENT.  The library ignores proxy settings, raises no signals, and needs no initialisation.
  *
  * SECURITY.  The library sends nothing to an https node before it has verified the node's
- * certificate.  It sends the token over plain HTTP only to this machine, whether the URL comes from
- * the endpoints, a redirect or the member list.  The certificate and key files are read again for
- * each new connection, so they can be replaced while the program runs. */
+ * certificate.  It sends the token over plain HTTP only to this machine.  The certificate and key
+ * files are read again for each new connection, so they can be replaced while the program runs. */
 #ifndef HOLDFAST_CLIENT_H
 #define HOLDFAST_CLIENT_H
 
@@ -86,8 +82,7 @@ enum {
     HOLDFAST_MESSAGE_MAX = 512,
     /* The size of a buffer that holds a node's base URL ("http://db1:8001"), with its NUL. */
     HOLDFAST_URL_MAX = 280,
-    /* A handle remembers at most this many nodes: up to HOLDFAST_ENDPOINTS_MAX that were passed to
-     * holdfast_open, and further members that it learns from the cluster. */
+    /* Enough for the endpoints of a handle and the members of a cluster together. */
     HOLDFAST_NODES_MAX = 64,
     HOLDFAST_ENDPOINTS_MAX = 32,
     HOLDFAST_KEY_MAX = 8192,
@@ -185,9 +180,6 @@ struct holdfast_options {
     size_t size;
     uint32_t timeout_ms; /* The timeout of each call that does not set its own.  0 means 5,000. */
     size_t answer_max; /* A call fails if a response has more bytes than this.  0 means 128 MiB. */
-    /* If true, the library connects only to the endpoints that were passed to holdfast_open, not to
-     * members that it learns of.  Use it behind tunnels and port forwarding. */
-    bool only_endpoints;
     /* Text that goes before the library's own name in the User-Agent header, or NULL. */
     const char *user_agent;
     /* The token that authenticates each request.  With NULL, the client is anonymous or is
@@ -214,7 +206,6 @@ enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
     { sizeof(struct holdfast_options),                                                             \
       0,                                                                                           \
       0,                                                                                           \
-      false,                                                                                       \
       NULL,                                                                                        \
       NULL,                                                                                        \
       NULL,                                                                                        \
@@ -775,8 +766,7 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 /* Returns the Raft state and counters of one node in the result's `status`.  Set `call->node` to
  * choose the node. */
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call);
-/* Returns the cluster's members in the result's `members`.  The handle `db` also remembers their
- * addresses for later calls, unless it was opened with `only_endpoints`. */
+/* Returns the cluster's members in the result's `members`. */
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call);
 
 /* Finds out which key prefixes under `prefix` hold the most bytes and the most keys.  One call may
@@ -1008,8 +998,8 @@ struct holdfast_result *holdfast_backup_verified(struct holdfast *db,
  * before and after.  If `call` sets no timeout, the timeout is one hour. */
 struct holdfast_result *holdfast_defrag(struct holdfast *db, const struct holdfast_call *call);
 
-/* Copies the base URLs of up to `max` known nodes to `urls`, starting with the endpoints that the
- * handle was opened with.  Returns the number of known nodes, which may exceed `max`. */
+/* Copies the base URLs of up to `max` of the handle's endpoints to `urls`.  Returns the number of
+ * endpoints, which may exceed `max`. */
 size_t holdfast_nodes(struct holdfast *db, char (*urls)[HOLDFAST_URL_MAX], size_t max);
 
 /* Returns the version of libholdfast, such as "0.1.0". */

@@ -370,6 +370,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         buffer_format(&url, "&resume=%s", request->resume);
     if (request->key != NULL)
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
+    if (request->forbids_redirect && !url.failed)
+        buffer_text(&url, strchr(url.data, '?') == NULL ? "?redirect=0" : "&redirect=0");
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
         tls_set_curl_options(curl, db);

@@ -86,7 +86,6 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     snprintf(db->token, sizeof(db->token), "%s", o.token != NULL ? o.token : "");
     db->read_token = o.read_token;
     db->read_token_arg = o.read_token_arg;
-    db->nodes.only_endpoints = o.only_endpoints;
     db->nodes.protect_token = db->token[0] != '\0' && !o.insecure;
     if (!tls_files_readable(db, why) ||
         !nodes_init(&db->nodes, endpoints, db->cacert != NULL || db->cert != NULL, why))
@@ -161,17 +160,9 @@ bool handle_renew_token(struct holdfast *db, const struct holdfast_result *resul
 
 size_t holdfast_nodes(struct holdfast *db, char (*urls)[HOLDFAST_URL_MAX], size_t max)
 {
-    size_t n = 0;
-    pthread_mutex_lock(&db->lock);
-    for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++) {
-        if (db->nodes.slots[i].id == 0)
-            continue;
-        if (n < max)
-            memcpy(urls[n], db->nodes.slots[i].url, HOLDFAST_URL_MAX);
-        n++;
-    }
-    pthread_mutex_unlock(&db->lock);
-    return n;
+    for (size_t i = 0; i < db->nodes.n_endpoints && i < max; i++)
+        memcpy(urls[i], db->nodes.slots[i].url, HOLDFAST_URL_MAX);
+    return db->nodes.n_endpoints;
 }
 
 struct connection *connection_take(struct holdfast *db)

@@ -22,9 +22,6 @@ struct holdfast {
     struct nodes nodes;
     struct connection *idle;
     uint32_t n_idle;
-    /* The time at which the list of members is next refreshed.  It is 0, which means no refresh,
-     * until a request on this handle has succeeded. */
-    uint64_t refresh_members_at_ms;
     /* The token for the Authorization header, or "" if there is none. */
     char token[TOKEN_MAX + 1];
     unsigned token_version; /* Counts the changes of `token`. */

@@ -1,9 +1,8 @@
-/* nodes.c - tracks the nodes that a client handle knows, which node is the leader, and which node
- * gets the next request.
+/* nodes.c - tracks the endpoints of a client handle, which of them is the leader, and which gets
+ * the next request.
  *
- * The URLs that the application passed to holdfast_open are called endpoints, and are never
- * dropped.  All other URLs come from responses and are not trusted, so nodes_accept decides whether
- * requests may be sent to them. */
+ * The endpoints are the URLs that the application passed to holdfast_open.  No other URL is ever
+ * added: from here, the address that a node advertises may lead to another cluster. */
 #include <client/nodes.h>
 
 #include <client/resolve.h>
@@ -184,8 +183,8 @@ bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAS
 
 static struct known_node *find_node(struct nodes *nodes, const char *url)
 {
-    for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++) {
-        if (nodes->slots[i].id != 0 && strcmp(nodes->slots[i].url, url) == 0)
+    for (uint32_t i = 0; i < nodes->n_endpoints; i++) {
+        if (strcmp(nodes->slots[i].url, url) == 0)
             return &nodes->slots[i];
     }
     return NULL;
@@ -196,7 +195,6 @@ bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
 {
     static const char separators[] = ", \t\r\n";
     char before[HOLDFAST_URL_MAX] = "";
-    nodes->next_id = 1;
     if (tls)
         snprintf(before, sizeof(before), "https://localhost:%d", DEFAULT_PORT);
     for (const char *p = endpoints; *p != '\0';) {
@@ -216,21 +214,18 @@ bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
                      HOLDFAST_ENDPOINTS_MAX);
             return false;
         }
-        struct known_node *node = &nodes->slots[nodes->n_endpoints++];
-        node->id = nodes->next_id++;
-        memcpy(node->url, url, sizeof(node->url));
+        memcpy(nodes->slots[nodes->n_endpoints++].url, url, sizeof(url));
     }
     if (nodes->n_endpoints == 0) {
         snprintf(why, HOLDFAST_MESSAGE_MAX,
                  "no endpoint given, name the nodes like http://localhost:8001,8002,8003");
         return false;
     }
-    nodes->preferred = nodes->slots[0].id;
     return true;
 }
 
-bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
-                  char out[HOLDFAST_URL_MAX])
+bool nodes_find_endpoint(const struct nodes *nodes, const char *from, const char *text,
+                         char out[HOLDFAST_URL_MAX])
 {
     char why[HOLDFAST_MESSAGE_MAX], secure[HOLDFAST_URL_MAX + 16];
     if (text[0] == '\0' || strstr(text, "://") == NULL ||
@@ -243,38 +238,12 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
         if (!url_parse(secure, strlen(secure), "", out, why))
             return false;
     }
-    if (find_node((struct nodes *)nodes, out) != NULL)
-        return true;
-    if (nodes->only_endpoints)
-        return false;
-    /* If a remote node returns a URL such as http://localhost:8002, that URL refers to the remote
-     * machine.  Reject it, because our request would go to a port on this machine instead. */
-    bool elsewhere = url_is_loopback(out) && !url_is_loopback(from);
-    return !elsewhere && nodes_may_send(nodes, out, why);
-}
-
-void nodes_learn(struct nodes *nodes, const char *url)
-{
-    if (find_node(nodes, url) != NULL)
-        return;
-    /* Take a free slot if there is one.  Otherwise replace the oldest entry, whose node is the most
-     * likely to have left the cluster.  In both cases that is the slot with the lowest `id`: a free
-     * slot has 0, and entries are numbered from 1 as they are added. */
-    struct known_node *slot = NULL;
-    for (uint32_t i = nodes->n_endpoints; i < HOLDFAST_NODES_MAX; i++) {
-        if (slot == NULL || nodes->slots[i].id < slot->id)
-            slot = &nodes->slots[i];
-    }
-    memset(slot, 0, sizeof(*slot));
-    slot->id = nodes->next_id++;
-    snprintf(slot->url, sizeof(slot->url), "%s", url);
+    return find_node((struct nodes *)nodes, out) != NULL;
 }
 
 void nodes_set_leader(struct nodes *nodes, const char *url)
 {
     snprintf(nodes->leader, sizeof(nodes->leader), "%s", url);
-    if (url[0] != '\0')
-        nodes_learn(nodes, url);
 }
 
 void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms)
@@ -284,7 +253,7 @@ void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_
         node->avoid_until_ms = 0;
         if (ready)
             node->ready_until_ms = now_ms + READY_MS;
-        nodes->preferred = node->id;
+        nodes->preferred = (uint32_t)(node - nodes->slots);
     }
 }
 
@@ -328,15 +297,15 @@ bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leade
      * response.  In a tie, the node in the lowest slot wins. */
     const struct known_node *best = NULL;
     int best_rank = 0;
-    for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++) {
+    for (uint32_t i = 0; i < nodes->n_endpoints; i++) {
         const struct known_node *node = &nodes->slots[i];
-        if (node->id == 0 || round_has(round, node->url))
+        if (round_has(round, node->url))
             continue;
         enum { RANK_MOST_RECENT_RESPONSE = 1, RANK_NOT_FAILED = 2 };
         int rank = 0;
         if (node->avoid_until_ms <= now_ms)
             rank += RANK_NOT_FAILED;
-        if (node->id == nodes->preferred)
+        if (i == nodes->preferred)
             rank += RANK_MOST_RECENT_RESPONSE;
         if (best == NULL || rank > best_rank) {
             best = node;
@@ -347,15 +316,6 @@ bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leade
         return false;
     memcpy(out, best->url, HOLDFAST_URL_MAX);
     return true;
-}
-
-uint32_t nodes_count(const struct nodes *nodes)
-{
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++)
-        if (nodes->slots[i].id != 0)
-            n++;
-    return n;
 }
 
 bool nodes_is_ready(const struct nodes *nodes, const char *url, uint64_t now_ms)

@@ -1,7 +1,7 @@
-/* nodes.h - the nodes that a client handle knows, which of them leads, and which to ask next.
+/* nodes.h - the endpoints of a client handle, which of them leads, and which to ask next.
  *
- * Hold the handle's lock when calling a function that takes `struct nodes`.  Only nodes_init and
- * nodes_may_send need no lock. */
+ * Hold the handle's lock when calling a function that takes `struct nodes`.  The URLs and their
+ * number never change, so nodes_init, nodes_may_send and nodes_find_endpoint need no lock. */
 #ifndef CLIENT_NODES_H
 #define CLIENT_NODES_H
 
@@ -14,7 +14,6 @@ enum {
 };
 
 struct known_node {
-    uint64_t id; /* Counts up in the order in which the nodes became known.  0 marks a free slot. */
     char url[HOLDFAST_URL_MAX];
     /* The node has failed, so other nodes are tried first until this time (monotonic_ms). */
     uint64_t avoid_until_ms;
@@ -23,14 +22,10 @@ struct known_node {
 };
 
 struct nodes {
-    /* The first `n_endpoints` slots hold the nodes that were passed to holdfast_open.  The others
-     * hold members that the handle has learned from responses. */
-    struct known_node slots[HOLDFAST_NODES_MAX];
+    struct known_node slots[HOLDFAST_ENDPOINTS_MAX];
     uint32_t n_endpoints;
-    uint64_t next_id;
-    uint64_t preferred;            /* The id of the node that answered most recently. */
+    uint32_t preferred;            /* The slot of the node that answered most recently. */
     char leader[HOLDFAST_URL_MAX]; /* The leader's base URL, or "" if the leader is not known. */
-    bool only_endpoints;
     /* True if requests carry a token that must not cross the network in plain text.  Plain HTTP is
      * then allowed only to this machine. */
     bool protect_token;
@@ -44,23 +39,17 @@ bool url_parse(const char *text, size_t size, const char *before, char out[HOLDF
                char why[HOLDFAST_MESSAGE_MAX]);
 bool url_is_https(const char *url);
 /* Fills `nodes` from the list of endpoints.  If `tls` is true, the default scheme is https.  The
- * caller must already have set nodes->only_endpoints and nodes->protect_token.  On failure, returns
+ * caller must already have set nodes->protect_token.  On failure, returns
  * false with a message in `why`. */
 bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
                 char why[HOLDFAST_MESSAGE_MAX]);
 /* Returns false, with a message in `why`, if a request to `url` would send the token to another
  * machine in plain text. */
 bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX]);
-/* Decides whether requests may go to `text`, a URL found in a response from the node `from`.  If
- * so, writes the URL to `out` as "scheme://host:port" and returns true.
- *
- * The URL of a known node is accepted.  Any other URL is refused if `only_endpoints` is set, if it
- * would send the token to another machine in plain text, or if it is a loopback address and `from`
- * is another machine. */
-bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
-                  char out[HOLDFAST_URL_MAX]);
-/* Adds a member to the known nodes.  `url` must have passed nodes_accept. */
-void nodes_learn(struct nodes *nodes, const char *url);
+/* Returns true if `text`, a URL in a response from the node `from`, is one of the endpoints, and
+ * then writes it to `out` as "scheme://host:port". */
+bool nodes_find_endpoint(const struct nodes *nodes, const char *from, const char *text,
+                         char out[HOLDFAST_URL_MAX]);
 void nodes_set_leader(struct nodes *nodes, const char *url);
 /* Records that the node has answered, so that it is preferred from now on.  `ready` is true if the
  * response also shows that the node can serve requests. */
@@ -72,7 +61,7 @@ void nodes_on_failure(struct nodes *nodes, const char *url, uint64_t now_ms);
 /* A call tries the known nodes one after another, and one pass over all of them is a round.  This
  * struct lists the nodes that were asked in the current round, so that none is asked twice. */
 struct round {
-    char asked[HOLDFAST_NODES_MAX + 1][HOLDFAST_URL_MAX];
+    char asked[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
     uint32_t n_asked;
 };
 void round_add(struct round *round, const char *url);
@@ -81,7 +70,6 @@ void round_add(struct round *round, const char *url);
  * node that answered most recently.  Nodes that failed recently come last. */
 bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
                 uint64_t now_ms, char out[HOLDFAST_URL_MAX]);
-uint32_t nodes_count(const struct nodes *nodes);
 /* Returns true if the node has served a request so recently that it needs no readiness check before
  * the next one. */
 bool nodes_is_ready(const struct nodes *nodes, const char *url, uint64_t now_ms);

@@ -40,6 +40,7 @@ struct request {
      * a witness refuses the request because it stores no data, another node is still tried. */
     bool wants_raw_response;
     bool wants_leader;
+    bool forbids_redirect;     /* Sends ?redirect=0.  retry.c sets it. */
     bool works_without_leader; /* True if even a node without a leader can serve the request. */
     /* True if the response is a stream of events, as for a watch.  Once the stream has begun, the
      * request is not retried. */

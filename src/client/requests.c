@@ -701,10 +701,7 @@ struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfa
 
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call)
 {
-    struct holdfast_result *r = get_document(db, "/cluster/info", call, false, RESPONSE_INFO);
-    if (r->error == HOLDFAST_OK)
-        learn_members(db, (struct result *)r);
-    return r;
+    return get_document(db, "/cluster/info", call, false, RESPONSE_INFO);
 }
 
 static bool path_is_valid(const char *path)

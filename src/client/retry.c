@@ -1,6 +1,6 @@
 /* retry.c - tries a request on one node after another, until it succeeds or must be given up.
  *
- * A call proceeds in rounds.  Each round asks every known node once, and a growing pause separates
+ * A call proceeds in rounds.  Each round asks every endpoint once, and a growing pause separates
  * the rounds.  The central rule is that a write that may have been applied is not sent again,
  * unless it has an idempotency key.
  *
@@ -42,12 +42,8 @@ enum {
     HANDSHAKE_MS = 1500,
     BACKOFF_MIN_MS = 20,
     BACKOFF_MAX_MS = 400,
-    REDIRECTS_MAX = 4,
     /* A write is not retried if less than this time is left before the deadline. */
     WRITE_AGAIN_MIN_MS = 50,
-    /* The longest time that a call spends on refreshing the list of members. */
-    REFRESH_TIMEOUT_MS = 500,
-    REFRESH_EVERY_MS = 30 * 1000,
     /* After each failed round, the call doubles the pause between rounds, and the timeout for
      * checking a node's readiness.  The doubling stops after this many rounds. */
     DOUBLINGS_MAX = 5,
@@ -58,8 +54,6 @@ enum {
     /* Likewise, connecting gets only a quarter of the call's remaining time, provided that the
      * quarter exceeds this minimum. */
     CONNECT_SHARE_MIN_MS = 200,
-    /* A call does not refresh the list of members unless it has more than this time left. */
-    REFRESH_TIME_LEFT_MIN_MS = 40,
     /* The shortest and the longest time that a node accepts in ?wait= and ?poll=. */
     WAIT_MIN_MS = 100,
     WAIT_MAX_MS = 10 * 60 * 1000,
@@ -87,15 +81,11 @@ struct client_call {
      * GET /readyz says that they cannot serve requests. */
     uint64_t last_resort_ms;
     struct idempotency key;
-    /* True if the cluster had no space for the write's idempotency key.  The write is then sent
-     * again without a key.  That retry is allowed even in a call that normally makes a single
-     * attempt because `only_node` is set. */
-    bool dropped_key;
     unsigned token_version; /* The version of the handle's token when the call began. */
     bool switched_token;    /* True once the call has used its one retry with a new token. */
     struct round round;
     unsigned rounds; /* How many passes over all nodes have failed so far. */
-    unsigned redirects;
+    bool was_redirected;
     /* The node that must be asked next, for example after a redirect, or "" if the choice is
      * free. */
     char next[HOLDFAST_URL_MAX];
@@ -123,7 +113,7 @@ static void extend_deadline_by_lookup(struct client_call *call, uint64_t lookup_
 }
 
 /* Updates `call->db->nodes` after a request to `node`: whether that node responded, and which node
- * is the leader.  If the response is a redirect, stores its target in `call->next`.
+ * is the leader.
  *
  * Set `shows_readiness` if the HTTP status shows whether the node can serve requests: for GET
  * /readyz, or if the response shows that the node knows a leader.  Any status but 503 then marks
@@ -145,13 +135,10 @@ static void learn_from(struct client_call *call, const char *node, const struct 
             nodes_on_failure(&db->nodes, node, now);
         else
             nodes_on_response(&db->nodes, node, shows_readiness, now);
-        if (nodes_accept(&db->nodes, node, exchange->leader, url))
+        if (nodes_find_endpoint(&db->nodes, node, exchange->leader, url))
             nodes_set_leader(&db->nodes, url);
         else if (strcmp(db->nodes.leader, node) == 0)
             nodes_set_leader(&db->nodes, "");
-        bool redirect = exchange->status == 307 || exchange->status == 308;
-        if (redirect && nodes_accept(&db->nodes, node, exchange->location, url))
-            memcpy(call->next, url, sizeof(call->next));
     }
     pthread_mutex_unlock(&db->lock);
 }
@@ -256,6 +243,20 @@ static enum verdict handle_error_response(struct client_call *call, const char *
     return again ? CALL_TRY_NEXT : CALL_DONE;
 }
 
+/* Continues at `location` if that is an endpoint, and otherwise at the same node.  From now on the
+ * request has redirect=0, so any node forwards it to the leader. */
+static enum verdict handle_redirect(struct client_call *call, const char *node,
+                                    const char *location)
+{
+    call->result->public.outcome = HOLDFAST_NOT_APPLIED;
+    result_error(call->result, HOLDFAST_NO_LEADER, "%s redirects to %s", node,
+                 location[0] != '\0' ? location : "an unusable Location");
+    if (!call->was_redirected && !nodes_find_endpoint(&call->db->nodes, node, location, call->next))
+        snprintf(call->next, sizeof(call->next), "%s", node);
+    call->was_redirected = true;
+    return CALL_TRY_NEXT;
+}
+
 static enum verdict handle_response(struct client_call *call, const char *node,
                                     struct exchange *exchange)
 {
@@ -268,20 +269,8 @@ static enum verdict handle_response(struct client_call *call, const char *node,
     memset(&exchange->body, 0, sizeof(exchange->body));
     r->leader = result_text(result, exchange->leader);
     r->revision = exchange->revision;
-    if (exchange->status == 307 || exchange->status == 308) {
-        r->outcome = HOLDFAST_NOT_APPLIED;
-        if (exchange->location[0] == '\0')
-            result_error(result, HOLDFAST_NO_LEADER, "%s sent a redirect without a usable Location",
-                         node);
-        else
-            result_error(result, HOLDFAST_NO_LEADER, "%s redirects to %s, which gave no answer",
-                         node, exchange->location);
-        if (call->next[0] != '\0')
-            call->redirects++;
-        if (call->redirects > REDIRECTS_MAX)
-            call->next[0] = '\0';
-        return CALL_TRY_NEXT;
-    }
+    if (exchange->status == 307 || exchange->status == 308)
+        return handle_redirect(call, node, exchange->location);
     cJSON *json = response_parse(&result->body);
     enum verdict verdict = CALL_DONE;
     bool accepts_any_body = call->request->wants_raw_response || call->request->sink != NULL;
@@ -300,13 +289,10 @@ static enum verdict handle_response(struct client_call *call, const char *node,
 }
 
 /* Returns true if the call has no other node to fall back on, because the application named one
- * node or the handle knows only one. */
-static bool has_single_node(struct client_call *call)
+ * node or the handle has only one endpoint. */
+static bool has_single_node(const struct client_call *call)
 {
-    pthread_mutex_lock(&call->db->lock);
-    bool alone = call->only_node != NULL || nodes_count(&call->db->nodes) == 1;
-    pthread_mutex_unlock(&call->db->lock);
-    return alone;
+    return call->only_node != NULL || call->db->nodes.n_endpoints == 1;
 }
 
 /* Returns true if the request should be sent even to a node whose readiness check answered 503. */
@@ -425,6 +411,7 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
     uint64_t wait_ms = saturating_sub(call->wait_until_ms, now);
     request.wait_ms = wait_ms > 0 ? min_u64(max_u64(wait_ms, WAIT_MIN_MS), WAIT_MAX_MS) : 0;
     request.poll_ms = call->poll_ms;
+    request.forbids_redirect = call->was_redirected;
     request.resume = call->resume[0] != '\0' ? call->resume : NULL;
     bool can_move_on = !request.is_write || request.key != NULL;
     /* If there are other nodes to try, connecting gets only a quarter of the remaining time.  If
@@ -454,7 +441,6 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
     if (verdict == CALL_DONE)
         result_clear(&before); /* No earlier error may hide why the call has ended. */
     result_prefer_response(call->result, &before);
-    call->dropped_key |= next == KEY_SEND_WITHOUT;
     if (next == KEY_SEND_WITHOUT || has_new_token) {
         snprintf(call->next, sizeof(call->next), "%s", node);
         call->retry_after_ms = 0;
@@ -504,8 +490,7 @@ static bool choose_node(struct client_call *call, char node[HOLDFAST_URL_MAX])
     struct holdfast *db = call->db;
     if (call->only_node != NULL) {
         snprintf(node, HOLDFAST_URL_MAX, "%s", call->only_node);
-        unsigned free_attempts = (call->dropped_key ? 1u : 0u) + (call->switched_token ? 1u : 0u);
-        return call->result->public.attempts == free_attempts;
+        return call->result->public.attempts == 0 || call->next[0] != '\0';
     }
     if (call->next[0] != '\0') {
         memcpy(node, call->next, HOLDFAST_URL_MAX);
@@ -589,66 +574,6 @@ static void try_until_done(struct client_call *call)
         result_error(call->result, HOLDFAST_TIMEOUT, "timed out before contacting a node");
 }
 
-/* ---- learning the members, so that a handle still works when its endpoints are gone */
-
-void learn_members(struct holdfast *db, struct result *info)
-{
-    struct holdfast_result *r = &info->public;
-    pthread_mutex_lock(&db->lock);
-    for (size_t i = 0; i < r->n_members; i++) {
-        char text[HOLDFAST_URL_MAX + 16], url[HOLDFAST_URL_MAX];
-        int n = snprintf(text, sizeof(text), "http%s://%s", url_is_https(r->node) ? "s" : "",
-                         r->members[i].http_addr);
-        if (r->members[i].http_addr[0] == '\0' || n < 0 || (size_t)n >= sizeof(text) ||
-            !nodes_accept(&db->nodes, r->node, text, url))
-            continue;
-        nodes_learn(&db->nodes, url);
-        if (r->members[i].leader)
-            nodes_set_leader(&db->nodes, url);
-    }
-    db->refresh_members_at_ms = monotonic_ms() + REFRESH_EVERY_MS;
-    pthread_mutex_unlock(&db->lock);
-}
-
-/* Fetches the list of members from one node if a refresh is due, and ignores errors.  Returns the
- * milliseconds spent on DNS lookups.  The caller adds them to its deadline. */
-static uint64_t refresh_members(struct holdfast *db, struct connection *connection,
-                                uint64_t deadline_ms)
-{
-    static const struct request request = { .method = "GET", .target = "/cluster/info" };
-    uint64_t now = monotonic_ms();
-    pthread_mutex_lock(&db->lock);
-    /* `refresh_members_at_ms` is 0 until a request on `db` has succeeded.  So a program that makes
-     * only one request does not pay for a refresh. */
-    bool due = !db->nodes.only_endpoints && db->refresh_members_at_ms != 0 &&
-               now >= db->refresh_members_at_ms;
-    if (due)
-        db->refresh_members_at_ms = now + REFRESH_EVERY_MS;
-    pthread_mutex_unlock(&db->lock);
-    struct result *result =
-        due && deadline_ms > now + REFRESH_TIME_LEFT_MIN_MS ? result_new() : NULL;
-    if (result == NULL)
-        return 0;
-    uint64_t quarter_ms = (deadline_ms - now) / 4;
-    uint64_t most_ms = min_u64(quarter_ms, REFRESH_TIMEOUT_MS);
-    struct client_call call = { .db = db,
-                                .request = &request,
-                                .result = result,
-                                .connection = connection,
-                                .deadline_ms = now + most_ms };
-    char node[HOLDFAST_URL_MAX];
-    pthread_mutex_lock(&db->lock);
-    bool found = nodes_pick(&db->nodes, &call.round, false, now, node);
-    pthread_mutex_unlock(&db->lock);
-    if (found && try_node(&call, node, now) == CALL_DONE && result->public.error == HOLDFAST_OK) {
-        response_fill(result, RESPONSE_INFO);
-        learn_members(db, result);
-    }
-    wipe_secret(call.key.token, sizeof(call.key.token));
-    holdfast_result_free(&result->public);
-    return call.deadline_ms - (now + most_ms);
-}
-
 /* Gives the call its timeout, counted from `start_ms`.  In the last quarter of that time, the call
  * also tries nodes that report that they are not ready. */
 static void set_deadline(struct client_call *call, uint64_t start_ms)
@@ -701,8 +626,8 @@ static bool prepare_next_poll(struct client_call *call)
     /* The place in a queue is valid at any node, but this node is known to work. */
     snprintf(call->next, sizeof(call->next), "%s", result->public.node);
     result_clear(result);
-    call->dropped_key = call->switched_token = false;
-    call->round.n_asked = call->rounds = call->redirects = call->untrusted = 0;
+    call->switched_token = call->was_redirected = false;
+    call->round.n_asked = call->rounds = call->untrusted = 0;
     allow_full_wait(call);
     return true;
 }
@@ -762,8 +687,6 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     char only_node[HOLDFAST_URL_MAX];
     if (!call_init(&call, asked, only_node))
         return;
-    if (call.only_node == NULL)
-        extend_deadline_by_lookup(&call, refresh_members(db, call.connection, call.deadline_ms));
     do
         try_until_done(&call);
     while (!is_inherited(&call) && prepare_next_poll(&call));
@@ -782,10 +705,4 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     }
     idempotency_end(db, &call.key, &result->public);
     connection_return(db, call.connection);
-    if (result->public.error == HOLDFAST_OK) {
-        pthread_mutex_lock(&db->lock);
-        if (db->refresh_members_at_ms == 0)
-            db->refresh_members_at_ms = monotonic_ms();
-        pthread_mutex_unlock(&db->lock);
-    }
 }

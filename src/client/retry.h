@@ -14,8 +14,5 @@
  * `sink` or `wants_raw_response` set, the response may have any body. */
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *call,
               struct result *result);
-/* Adds the cluster members listed in `info` to the nodes that `db` knows.  `info` is a parsed
- * response of GET /cluster/info. */
-void learn_members(struct holdfast *db, struct result *info);
 
 #endif

@@ -219,7 +219,6 @@ int connect_open(struct connect *connect, struct holdfast_options *options, stru
     if (!resolve_settings(connect, &why))
         return usage_error("%s", why.text);
     options->user_agent = "holdfast";
-    options->only_endpoints = connect->only_endpoints;
     options->token = connect->token;
     options->read_token = connect->token_file != NULL ? on_token_refused : NULL;
     options->read_token_arg = (void *)(uintptr_t)connect->token_file;

@@ -217,7 +217,6 @@ int main(int argc, char **argv)
     url = argv[1];
     options.cacert = argv[2][0] != '\0' ? argv[2] : NULL;
     options.timeout_ms = 120 * 1000;
-    options.only_endpoints = true;
     CHECK(holdfast_open(url, &options, &db, NULL) == HOLDFAST_OK);
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++) {
         if (strcmp(argv[3], scenarios[i].name) == 0) {

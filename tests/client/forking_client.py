@@ -14,7 +14,7 @@ import time
 import holdfast
 
 URL, CACERT, SCENARIO = sys.argv[1:]
-OPTIONS = {"cacert": CACERT, "timeout": 60, "follow_leader": False}
+OPTIONS = {"cacert": CACERT, "timeout": 60}
 db = holdfast.Client(URL, **OPTIONS)
 
 

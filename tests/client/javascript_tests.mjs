@@ -135,7 +135,7 @@ export async function other_requests_reach_their_routes({ db, connect, endpoints
   const item = await db.get("other ü", { at: new Date(Date.now() + 1000), minRevision: revision });
   equal([item.leaseTtl, typeof item.lease], [3_600_000, "string"]);
   await db.backupVerified();
-  equal((await connect(endpoints[0], { followLeader: false }).defrag()).name, "node1");
+  equal((await connect(endpoints[0]).defrag()).name, "node1");
 }
 
 export async function lists_and_watches_reassemble_pages({ db, op }) {
@@ -191,9 +191,16 @@ export async function a_watch_ends_by_break_close_or_signal({ db, connect }) {
   await rejects(other.get("ends"), Error, /^closed/);
 }
 
-export async function the_leader_is_found({ connect, control }) {
-  const db = connect(await control("follower"), { followLeader: true });
+export async function the_leader_is_preferred_if_it_is_an_endpoint({ connect, control, endpoints }) {
+  const db = connect([await control("follower"), ...endpoints]);
   await until(async () => (await db.request("GET", "/status")).state === "leader");
+}
+
+export async function only_the_endpoints_get_requests({ connect, control }) {
+  const db = connect(await control("follower"));
+  const { name } = await db.request("GET", "/status");
+  await db.put("forwarded", "");
+  equal((await db.request("GET", "/status")).name, name);
 }
 
 // ---- leases and locks
@@ -290,7 +297,7 @@ export async function many_calls_share_a_client_and_a_signal_in_node({ db }) {
 
 export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node({ db, connect, holdfast, endpoints }) {
   const sockets = () => process.getActiveResourcesInfo().filter(kind => kind === "TCPSocketWrap").length;
-  const single = connect(endpoints[0], { followLeader: false }),
+  const single = connect(endpoints[0]),
     before = sockets();
   let done = 0,
     most = 0;
@@ -335,7 +342,7 @@ export async function a_key_that_is_given_as_text_is_not_printed_in_node({ conne
 // ---- failures
 
 export async function writes_watches_and_locks_survive_kills_of_the_leader({ db, connect, control }) {
-  const watch = await connect(await control("leader_first"), { followLeader: false }).watch({ key: "survivor" });
+  const watch = await connect(await control("leader_first")).watch({ key: "survivor" });
   const sums = [];
   await db.withLock("survivor lock", { ttl: "10m" }, async lock => {
     for (const _ of range(2)) {
@@ -382,7 +389,7 @@ export async function waiting_requests_survive_a_kill_of_the_leader({ db, op, co
 
 export async function a_write_whose_response_is_lost_is_applied_once({ db, connect, controlUrl, endpoints }) {
   // test_javascript.py passes a batch on to the cluster, and closes the connection without a response.
-  equal(await connect([controlUrl, ...endpoints], { followLeader: false }).add("once"), 1n);
+  equal(await connect([controlUrl, ...endpoints]).add("once"), 1n);
   equal((await db.get("once")).text, "1");
 }
 
@@ -393,7 +400,7 @@ export async function a_write_that_failed_after_it_was_applied_is_not_repeated({
   holdfast,
 }) {
   // test_javascript.py answers a transaction with the error "overloaded" and the outcome "applied".
-  const db = connect([controlUrl, ...endpoints], { followLeader: false });
+  const db = connect([controlUrl, ...endpoints]);
   const body = { then: [{ type: "add", key: "twice" }] };
   equal((await rejects(db.request("POST", "/txn", { body }), holdfast.UnavailableError)).outcome, "applied");
   equal(await db.get("twice"), undefined);
@@ -402,12 +409,9 @@ export async function a_write_that_failed_after_it_was_applied_is_not_repeated({
 export async function waiters_and_watches_leave_a_node_that_hangs({ connect, control, endpoints }) {
   const follower = await control("follower"),
     others = endpoints.filter(url => url !== follower);
-  const db = connect(others, { followLeader: false }),
-    moving = connect([follower, ...others], { followLeader: false });
-  const watch = await connect([follower, ...others], { followLeader: false }).watch(
-    { key: "hang" },
-    { heartbeat: 100 },
-  );
+  const db = connect(others),
+    moving = connect([follower, ...others]);
+  const watch = await connect([follower, ...others]).watch({ key: "hang" }, { heartbeat: 100 });
   const first = await db.lock("hang", { ttl: "10m" }),
     waiting = moving.lock("hang", { ttl: "10m" });
   await until(async () => (await db.request("GET", "/locks/hang")).waiters.length);
@@ -420,8 +424,8 @@ export async function waiters_and_watches_leave_a_node_that_hangs({ connect, con
 
 export async function a_silent_node_causes_lease_loss_and_true_outcomes_in_node({ connect, control, holdfast }) {
   const follower = await control("follower");
-  const lease = await connect(follower, { followLeader: false }).lease({ ttl: "1s" });
-  const hasty = connect(follower, { followLeader: false, timeout: 300 });
+  const lease = await connect(follower).lease({ ttl: "1s" });
+  const hasty = connect(follower, { timeout: 300 });
   await control("pause_follower");
   await aborted(lease.signal);
   const sent = hasty.put("silent", "", { timeout: "3s" }); // a busy machine needs time to send it

@@ -421,7 +421,7 @@ TEST(the_leader_named_in_a_response_gets_the_next_request)
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", fake_url(b));
     fake_respond(a, 200, leader, PUT_DONE);
     fake_respond(b, 200, leader, PUT_DONE);
-    open_a(PATIENT_MS); /* b is no endpoint */
+    open_a_b(PATIENT_MS);
     struct holdfast_result *r = put("k", "1");
     ck_assert_str_eq(r->leader, fake_url(b));
     holdfast_result_free(r);
@@ -433,12 +433,13 @@ TEST(the_leader_named_in_a_response_gets_the_next_request)
 
 TEST(a_leader_that_is_gone_is_forgotten)
 {
-    char leader[128], dead[64];
+    char leader[128], dead[64], both[256];
     int fd = refusing_port(dead);
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", dead);
     fake_respond(a, 200, leader, PUT_DONE);
     fake_respond(a, 200, NULL, PUT_DONE);
-    open_a(PATIENT_MS);
+    snprintf(both, sizeof(both), "%s,%s", fake_url(a), dead);
+    open_db(both, PATIENT_MS);
     holdfast_result_free(put("k", "1"));
     struct holdfast_result *r = put("k", "2");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -453,7 +454,7 @@ TEST(a_redirect_is_followed_with_method_body_and_our_own_path)
     snprintf(location, sizeof(location), "Location: %s/kv/other?raw\r\n", fake_url(b));
     fake_respond(a, 307, location, "");
     fake_respond(b, 200, NULL, PUT_DONE);
-    open_a(PATIENT_MS);
+    open_a_b(PATIENT_MS);
     struct holdfast_result *r = put("mine", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     holdfast_result_free(r);
@@ -497,46 +498,43 @@ TEST(a_redirect_loop_ends)
     holdfast_result_free(r);
 }
 
-TEST(a_client_fails_over_when_its_only_configured_endpoint_dies)
+TEST(an_address_that_is_no_endpoint_gets_no_request)
 {
-    char info[256];
-    snprintf(info, sizeof(info),
-             "{\"members\":[{\"id\":\"2\",\"role\":\"voter\",\"http_addr\":\"%s\"}]}",
+    char headers[256], info[256];
+    snprintf(headers, sizeof(headers), "Holdfast-Leader: %s\r\nLocation: %s/\r\n", fake_url(b),
+             fake_url(b));
+    snprintf(info, sizeof(info), "{\"members\":[{\"role\":\"leader\",\"http_addr\":\"%s\"}]}",
              fake_url(b) + strlen("http://"));
     fake_set_info(a, info);
-    fake_respond(a, 200, NULL, GET_DONE);
-    fake_respond(a, 200, NULL, GET_DONE);
-    fake_respond(b, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, headers, PUT_DONE);
+    fake_respond(a, 307, headers, "");
+    fake_respond(a, 200, headers, PUT_DONE);
     open_a(PATIENT_MS);
-    holdfast_result_free(get("k"));
-    ck_assert_uint_eq(fake_info_count(a), 0); /* one call, one request */
-    holdfast_result_free(get("k"));
-    ck_assert_uint_eq(fake_info_count(a), 1);
-    fake_stop(a);
-    struct holdfast_result *r = put("k", "v");
-    expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
-    ck_assert_str_eq(r->node, fake_url(b));
-    holdfast_result_free(r);
-}
-
-TEST(only_endpoints_disables_member_discovery)
-{
-    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
-    char leader[256];
-    snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\nLocation: %s/\r\n", fake_url(b),
-             fake_url(b));
-    fake_respond(a, 200, leader, PUT_DONE);
-    fake_respond(a, 307, leader, "");
-    fake_respond(a, 200, leader, PUT_DONE);
-    options.only_endpoints = true;
-    ck_assert(holdfast_open(fake_url(a), &options, &db, NULL) == HOLDFAST_OK);
+    holdfast_result_free(holdfast_info(db, NULL));
     holdfast_result_free(put("k", "1"));
     struct holdfast_result *r = put("k", "2");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     holdfast_result_free(r);
-    ck_assert_uint_eq(fake_count(a), 3);
-    ck_assert_uint_eq(fake_count(b), 0);
-    ck_assert_uint_eq(fake_info_count(a), 0);
+    ck_assert_uint_eq(fake_connections(b), 0);
+    ck_assert_uint_eq(fake_info_count(a), 1);
+    ck_assert_ptr_null(strstr(fake_request(a, 1).target, "redirect"));
+    ck_assert_ptr_nonnull(strstr(fake_request(a, 2).target, "&redirect=0"));
+}
+
+TEST(a_call_for_one_node_asks_it_again_after_a_redirect)
+{
+    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    char location[128];
+    snprintf(location, sizeof(location), "Location: %s/\r\n", fake_url(b));
+    fake_respond(a, 307, location, "");
+    fake_respond(a, 200, NULL, "{}");
+    open_a_b(PATIENT_MS);
+    call.node = fake_url(a);
+    struct holdfast_result *r = holdfast_document(db, "/usage", &call);
+    expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
+    holdfast_result_free(r);
+    ck_assert_str_eq(fake_request(a, 1).target, "/usage?redirect=0");
+    ck_assert_uint_eq(fake_connections(b), 0);
 }
 
 TEST(a_call_for_one_node_goes_to_no_other)
@@ -583,7 +581,6 @@ TEST(many_threads_share_a_client)
     unsigned good[THREADS] = { 0 };
     char leader[128];
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", fake_url(b));
-    fake_set_info(a, "{\"members\":[]}");
     fake_add(a, (struct fake_step){
                     .status = 200, .headers = leader, .forever = true, .body = GET_DONE });
     fake_add(b, (struct fake_step){ .status = 200, .body = GET_DONE, .forever = true });

@@ -54,7 +54,6 @@ static void setup(void)
     to_server = ends[0];
     ck_assert_int_eq(read(to_server, &port, sizeof port), sizeof port);
     snprintf(url, sizeof url, "http://127.0.0.1:%u", port);
-    options.only_endpoints = true;
     options.timeout_ms = HANG_MS;
     ck_assert_msg(holdfast_open(url, &options, &db, why) == HOLDFAST_OK, "%s", why);
 }

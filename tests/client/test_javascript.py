@@ -206,7 +206,7 @@ class Failover(unittest.TestCase):
             cluster.wait_ready()
             stopped, other = cluster.followers()
             output = run_script(f"""
-                const connect = endpoints => new holdfast.Client(endpoints, {{ followLeader: false }});
+                const connect = endpoints => new holdfast.Client(endpoints);
                 const clients = Array.from({{ length: 16 }}, () => connect("{stopped.http_addr},{other.http_addr}"));
                 const watches = await Promise.all(clients.map(client => client.watch("w/")));
                 const changes = watches.map(async watch => {{

@@ -81,18 +81,6 @@ class Client(unittest.TestCase):
         # A kill, or an election on a busy machine, may hit the write in flight.
         self.assertGreaterEqual(ends.count("applied"), len(ends) * 9 // 10)
 
-    def test_a_client_fails_over_when_its_only_configured_endpoint_dies(self):
-        with Cluster(3, environment=PATIENT) as cluster:
-            leader = cluster.wait_announced()
-            first = next(node for node in cluster.nodes if node is not leader)
-            shell = Shell(first.url)
-            self.assertEqual(shell.put("a", "1"), "applied")
-            self.assertEqual(shell.put("b", "2"), "applied")
-            first.kill()
-            self.assertEqual(shell.put("c", "3"), "applied")
-            self.assertEqual(shell.execute("get a")["value"], "1")
-            self.assertEqual(shell.close(), 0)
-
     def test_an_unavailable_endpoint_does_not_delay_commands(self):
         lonely = Cluster(3, f"--max-timeout={NEVER}")
         self.addCleanup(lonely.close)
@@ -116,7 +104,7 @@ class Client(unittest.TestCase):
                 self.assertIn("leader", ran.stdout)  # of the members
             paused.resume()
 
-    def test_redirects_lead_to_the_leader(self):
+    def test_a_follower_that_redirects_serves_as_the_only_endpoint(self):
         with Cluster(3, "--redirect", environment=PATIENT) as cluster:
             leader = cluster.wait_announced()
             follower = next(node for node in cluster.nodes if node is not leader)
@@ -126,12 +114,12 @@ class Client(unittest.TestCase):
             self.assertEqual(shell.execute("get k")["value"], "v")
             self.assertEqual(shell.close(), 0)
 
-    def test_any_single_endpoint_works_without_discovery(self):
+    def test_any_single_endpoint_works(self):
         with Cluster(3) as cluster:
             cluster.wait_ready()
             for node in cluster.nodes:
                 ran = subprocess.run(
-                    [PROGRAM, "put", "k", node.name, "--only-endpoints", "--timeout=60s", f"--endpoints={node.url}"],
+                    [PROGRAM, "put", "k", node.name, "--timeout=60s", f"--endpoints={node.url}"],
                     capture_output=True,
                     text=True,
                     env={**os.environ, "http_proxy": "http://127.0.0.1:1"},

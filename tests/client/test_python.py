@@ -124,9 +124,16 @@ class Requests(SharedCluster):
                 self.db.put("loud", "")
             self.assertEqual(reader.result(HANG_S), [])
 
-    def test_the_leader_is_found(self):
-        with self.cluster.client(self.cluster.followers()[:1]) as db:
+    def test_the_leader_is_preferred_if_it_is_an_endpoint(self):
+        with self.cluster.client([self.cluster.followers()[0], self.cluster.wait_announced()]) as db:
             wait_for("the leader answers", lambda: db.request("GET", "/status")["state"] == "leader")
+
+    def test_only_the_endpoints_get_requests(self):
+        self.cluster.wait_announced()
+        follower = self.cluster.followers()[0]
+        with self.cluster.client([follower]) as db:
+            db.put("forwarded", "")
+            self.assertEqual(db.request("GET", "/status")["name"], follower.name)
 
     def test_a_lock_renews_itself(self):
         for ttl in 1, 4, 16:  # a busy machine may lose a short one
@@ -215,7 +222,7 @@ class Requests(SharedCluster):
 
     def test_a_burst_opens_few_connections(self):
         async def burst():
-            async with self.cluster.client(self.cluster.nodes[:1], holdfast.AsyncClient, follow_leader=False) as db:
+            async with self.cluster.client(self.cluster.nodes[:1], holdfast.AsyncClient) as db:
                 before = len(os.listdir("/proc/self/fd"))
                 self.assertEqual(len(set(await asyncio.gather(*(db.add("burst") for _ in range(1000))))), 1000)
                 self.assertLessEqual(len(os.listdir("/proc/self/fd")) - before, 32)
@@ -349,8 +356,8 @@ class Faults(unittest.TestCase):
             ):
                 cluster.wait_ready()
                 with (
-                    cluster.client(follow_leader=False) as db,
-                    cluster.client(follow_leader=False) as reader,
+                    cluster.client() as db,
+                    cluster.client() as reader,
                     reader.watch("n", heartbeat=0.1) as watch,
                     concurrent.futures.ThreadPoolExecutor() as pool,
                 ):
@@ -365,8 +372,8 @@ class Faults(unittest.TestCase):
         with Cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
             cluster.wait_ready()
             with (
-                cluster.client(cluster.nodes[1:], follow_leader=False) as db,
-                cluster.client(follow_leader=False, timeout=5) as other,
+                cluster.client(cluster.nodes[1:]) as db,
+                cluster.client(timeout=5) as other,
             ):
                 waiter = other.lock("x", ttl=600)
                 with db.lock("x", ttl=600) as first:

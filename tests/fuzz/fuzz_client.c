@@ -115,10 +115,9 @@ static void fuzz_url(struct slice text)
     memcpy(endpoints, text.data, text.size);
     endpoints[text.size] = '\0';
     if (nodes_init(&nodes, endpoints, false, why)) {
-        FUZZ_MUST(nodes.n_endpoints >= 1 && nodes.n_endpoints <= HOLDFAST_NODES_MAX);
-        if (nodes_accept(&nodes, nodes.slots[0].url, endpoints, url))
-            nodes_learn(&nodes, url);
-        FUZZ_MUST(nodes_count(&nodes) <= HOLDFAST_NODES_MAX);
+        FUZZ_MUST(nodes.n_endpoints >= 1 && nodes.n_endpoints <= HOLDFAST_ENDPOINTS_MAX);
+        FUZZ_MUST(nodes_find_endpoint(&nodes, nodes.slots[0].url, nodes.slots[0].url, url));
+        nodes_find_endpoint(&nodes, nodes.slots[0].url, endpoints, url);
     }
     free(endpoints);
 }

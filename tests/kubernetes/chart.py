@@ -208,7 +208,7 @@ class Clients:
             thread.join()
 
     def client(self):
-        return holdfast.Client(f"https://{SERVICE}:8001", token=self.token, cacert="ca.crt", follow_leader=False)
+        return holdfast.Client(f"https://{SERVICE}:8001", token=self.token, cacert="ca.crt")
 
     def write(self):
         with self.client() as client:

@@ -63,7 +63,7 @@ class Balancer:
     def pass_a_job_to_an_idle_worker(self, test):
         """The worker waits in polls."""
         trust = {"cacert": self.cluster.path("ca.crt")} if self.cluster.tls else {}
-        with holdfast.Client(f"127.0.0.1:{self.port}", follow_leader=False, timeout=HANG_S, **trust) as db:
+        with holdfast.Client(f"127.0.0.1:{self.port}", timeout=HANG_S, **trust) as db:
             job = db.append("idle/", "")
             db.put(f"claims/{job}", "", ttl=6)  # hides the job for longer than one poll
             test.assertEqual(db.pop("idle/", to="claims/", ttl=600, wait=math.inf).key, job)

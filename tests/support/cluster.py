@@ -272,7 +272,7 @@ class Node:
 
     def client(self, **options):
         """The Python client, for this node alone."""
-        return self.cluster.client([self], follow_leader=False, **options)
+        return self.cluster.client([self], **options)
 
     # ---- requests, each on a connection of its own
 

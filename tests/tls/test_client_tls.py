@@ -184,7 +184,7 @@ class ClientTls(unittest.TestCase):
             [
                 os.path.abspath(PROGRAM),
                 "shell",
-                f"--endpoints={node.url}",
+                f"--endpoints={node.url},https://localhost:{leader.port}",
                 "--cacert=ca.crt",
                 "--token-file=app.token",
                 NO_DEADLINE,

@@ -149,7 +149,6 @@ const unanswered = (request, { maybeSent, untrusted }, message) => ({
 
 export class Caller {
   #transport;
-  #followLeader;
   /** @type {Record<string, string>} */
   #headers;
   #closing = new AbortController();
@@ -162,11 +161,10 @@ export class Caller {
   /**
    * @param {Transport} transport
    * @param {import("./nodes.js").Nodes} nodes
-   * @param {{ token: string | undefined, timeoutMs: number, followLeader: boolean }} settings
+   * @param {{ token: string | undefined, timeoutMs: number }} settings
    */
-  constructor(transport, nodes, { token, timeoutMs, followLeader }) {
+  constructor(transport, nodes, { token, timeoutMs }) {
     this.#transport = transport;
-    this.#followLeader = followLeader;
     this.#headers = token ? { Authorization: `Bearer ${visibleAscii("token", token)}` } : {};
     this.nodes = nodes;
     this.timeoutMs = timeoutMs;
@@ -176,11 +174,7 @@ export class Caller {
 
   /** Returns an open caller with the same settings. */
   copy() {
-    const caller = new Caller(this.#transport, this.nodes, {
-      token: undefined,
-      timeoutMs: this.timeoutMs,
-      followLeader: this.#followLeader,
-    });
+    const caller = new Caller(this.#transport, this.nodes, { token: undefined, timeoutMs: this.timeoutMs });
     caller.#headers = this.#headers;
     return caller;
   }
@@ -365,7 +359,7 @@ export class Caller {
     try {
       const head = await exchange.readHead(answerBy, soon());
       const leader = head.header("holdfast-leader");
-      if (leader && this.#followLeader) this.nodes.learnLeader(leader, node);
+      if (leader) this.nodes.preferLeader(leader, node);
       status = head.status;
       if (request.streams && status === 200) return { node, status, exchange, json, sinceSent };
       bytes = await exchange.readBody(soon);
@@ -377,7 +371,7 @@ export class Caller {
       throw errorFrom(unanswered(request, exchange.progress, `${node}: ${message || code}`));
     }
     if (status === 307 && call.query.redirect === undefined) {
-      call.query.redirect = 0; // The token may go only to nodes that `Nodes` accepts, so this node must forward.
+      call.query.redirect = 0; // The leader may be no endpoint, so this node must forward.
       return this.#attempt(node, call);
     }
     if (status < 300) return { node, status, exchange, json, sinceSent };

@@ -30,7 +30,7 @@ const PAGE_SIZE_MAX = 1000;
 const DEFAULT_LEASE_TTL = "15s";
 
 // The names of the options that several methods share.
-export const CLIENT_OPTIONS = ["token", "timeout", "followLeader", "insecureToken"];
+export const CLIENT_OPTIONS = ["token", "timeout", "insecureToken"];
 const CALL = ["signal", "timeout"];
 const WRITE = [...CALL, "idempotencyKey"];
 const READ = [...CALL, "at", "revision", "consistency", "minRevision", "maxStale"];
@@ -98,17 +98,13 @@ export class BaseClient {
    * @param {string | readonly string[] | undefined} endpoints
    * @param {import("../index.js").ClientOptions} options
    */
-  constructor(transport, endpoints, { token, timeout = "10s", followLeader, insecureToken, cacert, cert }) {
+  constructor(transport, endpoints, { token, timeout = "10s", insecureToken, cacert, cert }) {
     const nodes = new Nodes(
       endpoints ?? "localhost:8001,8002,8003",
       cacert || cert ? "https" : "http",
       !!token && !insecureToken,
     );
-    this.#caller = new Caller(transport, nodes, {
-      token,
-      timeoutMs: milliseconds(timeout),
-      followLeader: !!followLeader,
-    });
+    this.#caller = new Caller(transport, nodes, { token, timeoutMs: milliseconds(timeout) });
   }
 
   close() {

@@ -115,7 +115,7 @@ export class Client extends BaseClient {
    */
   constructor(endpoints = setting("ENDPOINTS"), options = {}) {
     checkOptions(options, [...CLIENT_OPTIONS, "cacert", "cert", "key"]);
-    const { cacert = setting("CACERT"), cert = setting("CERT"), key = setting("KEY"), followLeader = true } = options;
+    const { cacert = setting("CACERT"), cert = setting("CERT"), key = setting("KEY") } = options;
     const token =
       options.token ?? setting("TOKEN") ?? readIfNamed("HOLDFAST_TOKEN_FILE", setting("TOKEN_FILE"))?.toString();
     // Without a file of its own, the private key is in the certificate's file.
@@ -124,6 +124,6 @@ export class Client extends BaseClient {
       cert: readIfNamed("cert", cert),
       key: readIfNamed("key", cert && (key ?? cert)),
     };
-    super(newTransport(tls), endpoints, { ...options, cacert, cert, followLeader, token: token?.trim() });
+    super(newTransport(tls), endpoints, { ...options, cacert, cert, token: token?.trim() });
   }
 }

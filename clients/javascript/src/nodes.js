@@ -1,8 +1,7 @@
-// The nodes that a client knows, and which of them to ask next.  A node is named by its base URL,
+// The endpoints of a client, and which of them to ask next.  A node is named by its base URL,
 // such as "https://db1:8001".
 import { now } from "./timers.js";
 
-const LEARNED_MAX = 16;
 // A leader may be reachable for the other nodes only, so the client does not return to a failed one at once.
 const AVOID_MS = 30_000;
 const ENDPOINT = /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[\w.-]+)?(?::(\d{1,5}))?\/?$/i;
@@ -40,12 +39,10 @@ const isPrivate = endpoint => endpoint.scheme === "https" || isLoopback(endpoint
 
 export class Nodes {
   /**
-   * By URL: first the application's endpoints, then the leaders that the client has learned of.
+   * By URL.
    * @type {Map<string, Endpoint & { avoidUntil: number }>}
    */
   #all = new Map();
-  #givenCount;
-  #privateOnly;
 
   /**
    * @param {string | readonly string[]} endpoints
@@ -67,28 +64,22 @@ export class Nodes {
       this.#all.set(urlOf(endpoint), { ...endpoint, avoidUntil: 0 });
       previous = endpoint;
     }
-    this.#givenCount = this.#all.size;
-    this.#privateOnly = privateOnly;
     /** The node to ask next. */
     this.current = [...this.#all.keys()][0];
   }
 
   /**
-   * Moves on to the leader that the node `source` has named, if that is safe.
+   * Moves on to the leader that the node `source` has named, if that is an endpoint.  From here, any
+   * other address may lead to another cluster.
    * @param {string} leaderUrl
    * @param {string} source
    */
-  learnLeader(leaderUrl, source) {
+  preferLeader(leaderUrl, source) {
     const from = this.#all.get(source),
       leader = from && parse(leaderUrl, from);
-    if (!from || !leader || leader.scheme !== from.scheme || (this.#privateOnly && !isPrivate(leader))) return;
-    // The loopback address of another machine would lead to an unrelated program on this one.
-    if (isLoopback(leader) && !isLoopback(from)) return;
-    const url = urlOf(leader),
-      node = this.#all.get(url) ?? { ...leader, avoidUntil: 0 };
-    this.#all.set(url, node);
-    if (this.#all.size > this.#givenCount + LEARNED_MAX) this.#all.delete([...this.#all.keys()][this.#givenCount]);
-    if (node.avoidUntil <= now()) this.current = url;
+    if (!from || !leader || leader.scheme !== from.scheme) return;
+    const node = this.#all.get(urlOf(leader));
+    if (node && node.avoidUntil <= now()) this.current = urlOf(leader);
   }
 
   /**

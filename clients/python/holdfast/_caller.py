@@ -119,12 +119,10 @@ def _is_stored(error: Error) -> bool:
 class Caller:
     """Serves one process. Leases, watches and requests keep the caller that they began with."""
 
-    def __init__(
-        self, io: Io, nodes: Nodes, tls: ssl.SSLContext | None, token: str | None, timeout: float, follow_leader: bool
-    ) -> None:
+    def __init__(self, io: Io, nodes: Nodes, tls: ssl.SSLContext | None, token: str | None, timeout: float) -> None:
         self.io, self.nodes, self.timeout = io, nodes, timeout
         self.closed = io.flag()
-        self._tls, self._follow_leader = tls, follow_leader
+        self._tls = tls
         self._headers = {"Authorization": "Bearer " + _visible("token", token)} if token else {}
         self._done: collections.deque[str] = collections.deque(maxlen=_DONE_MAX)
         self._process = this_process()
@@ -134,7 +132,7 @@ class Caller:
 
     def copy(self, io: Io) -> Caller:
         """An open caller with the same settings, and connections of its own."""
-        caller = Caller(io, self.nodes.copy(), self._tls, None, self.timeout, self._follow_leader)
+        caller = Caller(io, self.nodes.copy(), self._tls, None, self.timeout)
         caller._headers = self._headers
         return caller
 
@@ -274,8 +272,8 @@ class Caller:
                 await connection.stream.send(data, soon)
             await connection.read_head(answer_by)
             status = connection.status
-            if self._follow_leader and "holdfast-leader" in connection.headers:
-                self.nodes.learn_leader(connection.headers["holdfast-leader"], node)
+            if "holdfast-leader" in connection.headers:
+                self.nodes.prefer_leader(connection.headers["holdfast-leader"], node)
             if request.streams and status == 200:
                 keep = True
                 return Response(node, connection, status, None, sent)
@@ -292,7 +290,7 @@ class Caller:
         if keep:
             self.nodes.keep_idle(node, connection)
         if status == 307 and "redirect" not in request.query:
-            request.query["redirect"] = 0  # credentials go only to nodes that `Nodes` accepts
+            request.query["redirect"] = 0  # the leader may be no endpoint, so this node must forward
             return await self._attempt(node, request, headers, attempt_s, answer_by, deadline)
         if status < 300:
             return Response(node, connection, status, answer, sent)

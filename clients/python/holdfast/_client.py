@@ -71,15 +71,13 @@ class BaseClient:
         cert: str | None = None,
         key: str | None = None,
         timeout: Duration = 10.0,
-        follow_leader: bool = True,
         insecure_token: bool = False,
     ) -> None:
         """Connects on first use. Defaults come from the same variables as for holdfast(1).
 
-        endpoints: some of the nodes, such as "https://db1:8001,db2,db3".
+        endpoints: the nodes to connect to, such as "https://db1:8001,db2,db3".
         cacert, cert, key: files with the authority of the nodes, and a client certificate.
         timeout: seconds for a call, with all its pages and retries.
-        follow_leader: False keeps to `endpoints`, for example behind a load balancer.
         insecure_token: allows a token over plain HTTP to other machines.
         """
         token = _setting("TOKEN") if token is None else token
@@ -98,7 +96,7 @@ class BaseClient:
         if endpoints is None:
             endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
         nodes = Nodes(endpoints, "https" if tls else "http", bool(token) and not insecure_token)
-        self._callers = {this_process(): Caller(self._io(), nodes, tls, token, seconds(timeout), follow_leader)}
+        self._callers = {this_process(): Caller(self._io(), nodes, tls, token, seconds(timeout))}
 
     @property
     def _caller(self) -> Caller:
@@ -434,7 +432,7 @@ class AsyncClient(BaseClient):
     async def defrag(self, *, wait: Duration = 3600.0) -> Any:
         """Shrinks the files of one node; returns its `name`, `bytes_before` and `bytes_after`.
 
-        To choose the node, make it the only endpoint of a client with `follow_leader=False`.
+        To choose the node, make it the only endpoint of a client.
         """
         return await self._caller.call(Request("POST", "/defrag", timeout=seconds(wait), no_retry=True))
 

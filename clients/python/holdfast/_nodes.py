@@ -1,4 +1,4 @@
-"""The nodes that a client knows: which one to ask next, and idle connections to them."""
+"""The endpoints of a client: which one to ask next, and idle connections to them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from ._http import Connection
 from ._io import PROBE_S, now
 from ._pool import POOL_SIZE
 
-_LEARNED_MAX = 16
 _IDLE_MAX = 2 * POOL_SIZE  # connections to each node
 _AVOID_S = 30.0  # a leader may be reachable for the other nodes only
 
@@ -66,7 +65,6 @@ class Nodes:
                 )
             self._all.append(before := node)
         self.current = self._all[0]
-        self._given, self._private_only = len(self._all), private_only
         self._avoided: dict[Endpoint, float] = {}
         self._idle: dict[Endpoint, list[tuple[float, Connection]]] = {}
         self._mutex = threading.Lock()
@@ -74,23 +72,16 @@ class Nodes:
     def copy(self) -> Nodes:
         """The same nodes, without the connections, and with a mutex that no thread holds."""
         nodes = copy.copy(self)
-        nodes._all, nodes._avoided = self._all.copy(), self._avoided.copy()
+        nodes._avoided = self._avoided.copy()
         nodes._idle, nodes._mutex = {}, threading.Lock()
         return nodes
 
-    def learn_leader(self, url: str, source: Endpoint) -> None:
+    def prefer_leader(self, url: str, source: Endpoint) -> None:
+        """Ignores a leader that is no endpoint: from here, its address may lead to another cluster."""
         leader = _parse(url, source)
-        if leader is None or leader.scheme != source.scheme:
-            return
-        if self._private_only and not leader.is_private:
+        if leader is None or leader not in self._all or leader.scheme != source.scheme:
             return
         with self._mutex:
-            if leader not in self._all:
-                self._all.append(leader)
-            if len(self._all) > self._given + _LEARNED_MAX:
-                oldest = self._all.pop(self._given)
-                self._avoided.pop(oldest, None)
-                self._drop_idle(oldest)
             if self._avoided.get(leader, 0) <= now():
                 self.current = leader
 

@@ -164,7 +164,6 @@ static void print_connection(const struct connect *connect)
         if (texts[i][1] != NULL)
             text_shell_word(stderr, texts[i][0], slice_text(texts[i][1]), false);
     fputs(connect->insecure ? " --insecure" : "", stderr);
-    fputs(connect->only_endpoints ? " --only-endpoints" : "", stderr);
 }
 
 void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,

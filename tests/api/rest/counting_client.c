@@ -69,7 +69,6 @@ int main(int argc, char **argv)
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     struct holdfast *db;
     options.timeout_ms = 120 * 1000;
-    options.only_endpoints = true;
     if (argc != 5 || holdfast_open(argv[1], &options, &db, NULL) != HOLDFAST_OK)
         errx(2, "usage: counting-client ENDPOINTS add|lock|hold KEY NUMBER");
     setlinebuf(stdout);

@@ -125,7 +125,7 @@ class Counting(SharedCluster):
 
     def test_python_increments_are_applied_once(self):
         proxy_list, each = self.proxies(25), INCREMENTS // 20
-        options = {"nodes": proxy_list, "follow_leader": False}
+        options = {"nodes": proxy_list}
 
         async def add(db):
             return [await db.add("python") for _ in range(each)]

@@ -20,7 +20,6 @@ int main(int argc, char **argv)
     struct holdfast_watch watch = HOLDFAST_WATCH_INIT;
     struct holdfast *db;
     options.timeout_ms = 600 * 1000;
-    options.only_endpoints = true;
     if (argc != 4 || holdfast_open(argv[1], &options, &db, NULL) != HOLDFAST_OK)
         return 2;
     watch.prefix = holdfast_text(argv[2]);

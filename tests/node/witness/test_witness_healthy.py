@@ -102,13 +102,14 @@ class Healthy(SharedCluster):
         self.assertEqual(result.stdout.count("nothing has changed"), 2)
         self.assertIn("SIGHUP", result.stderr)
 
-    def test_clients_find_the_nodes_with_data(self):
-        with self.cluster.client([self.witness]) as db:
+    def test_clients_go_on_to_an_endpoint_with_data(self):
+        endpoints = f"{self.endpoint},{self.follower.url}"
+        with self.cluster.client([self.witness, self.follower]) as db:
             db.put("found", "it")
-        self.assertEqual(output_of("get", "found", self.endpoint).strip(), "it")
+        self.assertEqual(output_of("get", "found", endpoints).strip(), "it")
         for command in "put a b", "role list", "lock name true", f"backup {self.cluster.directory}/backup":
             name, *words = command.split()
-            output_of(name, self.endpoint, *words)
+            output_of(name, endpoints, *words)
 
     def test_it_reports_no_timeline(self):
         for path in "/status", "/cluster/info":
@@ -122,7 +123,10 @@ class Healthy(SharedCluster):
         self.assertIn("writes have all their copies", output_of("doctor", self.endpoint))
         self.assertIn("witness: it has no data", output_of("doctor", f"--data-dir={self.witness.data}"))
         self.assertRegex(output_of("inspect", "meta", f"--data-dir={self.witness.data}"), r"witness\W+yes")
-        self.assertIn("a witness cannot lead", run("leader", "transfer", self.witness.name, self.endpoint).stderr)
+        self.assertIn(
+            "a witness cannot lead",
+            run("leader", "transfer", self.witness.name, f"--endpoints={self.leader.url}").stderr,
+        )
         for node in self.leader, self.witness:
             lags = [
                 value
