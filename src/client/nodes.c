@@ -121,7 +121,7 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
     }
     if (p < end && end[-1] == '/')
         end--;
-    if (p == text && is_bare_port(p, end))
+    if (is_bare_port(p, end) && (p == text || *p == ':'))
         return parse_port(*p == ':' ? p + 1 : p, end, &url->port) ||
                url_fail(why, text, size, "is not a port from 1 to 65535");
     if (memchr(p, '@', (size_t)(end - p)) != NULL)
@@ -129,7 +129,6 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
     p = parse_host(p, end, url);
     if (p == NULL)
         return url_fail(why, text, size, "has no valid host");
-    url->port = DEFAULT_PORT;
     if (p < end && *p == ':')
         return parse_port(p + 1, end, &url->port) ||
                url_fail(why, text, size, "has no port from 1 to 65535");

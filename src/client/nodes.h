@@ -32,9 +32,8 @@ struct nodes {
 };
 
 /* Parses one entry of a list of endpoints, and writes it to `out` as "scheme://host:port".
- * `before` is the parsed previous entry, or "" for the first entry.  An entry without a scheme
- * takes the scheme of `before`, and a bare port such as "8002" also takes its host.  Returns false,
- * with a message in `why`, if the entry is invalid. */
+ * `before` is the parsed previous entry, or "" for the first entry.  A missing scheme, host
+ * or port is that of `before`.  Returns false, with a message in `why`, if the entry is invalid. */
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
                char why[HOLDFAST_MESSAGE_MAX]);
 bool url_is_https(const char *url);

@@ -367,20 +367,43 @@ static struct holdfast_result *run(struct holdfast *db, const char *name, const 
     return holdfast_batch(db, all.ops, all.n, &call);
 }
 
+static cJSON *answer_endpoints(const char *list)
+{
+    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
+    struct holdfast *db;
+    if (holdfast_open(list, NULL, &db, NULL) != HOLDFAST_OK)
+        return cJSON_Parse("{\"error\":\"invalid\"}");
+    cJSON *json = cJSON_CreateArray();
+    size_t n = holdfast_nodes(db, urls, HOLDFAST_ENDPOINTS_MAX);
+    for (size_t i = 0; i < n; i++)
+        cJSON_AddItemToArray(json, cJSON_CreateString(urls[i]));
+    holdfast_close(db);
+    return json;
+}
+
+static cJSON *answer_call(struct holdfast *db, const char *name, const cJSON *arguments)
+{
+    cJSON *events = cJSON_CreateArray();
+    struct holdfast_result *r = run(db, name, arguments, events);
+    cJSON *json = r->error == HOLDFAST_OK ? write_success(name, r) : write_failure(r);
+    bool has_events = events->child != NULL;
+    holdfast_result_free(r);
+    cJSON_Delete(has_events ? json : events);
+    return has_events ? events : json;
+}
+
 static void answer(struct holdfast *db, const char *line)
 {
-    cJSON *request = cJSON_Parse(line), *events = cJSON_CreateArray();
+    cJSON *request = cJSON_Parse(line), *arguments = request->child->next;
     const char *name = request->child->valuestring;
-    struct holdfast_result *r = run(db, name, request->child->next, events);
-    cJSON *json = r->error == HOLDFAST_OK ? write_success(name, r) : write_failure(r);
-    char *printed = cJSON_PrintUnformatted(events->child != NULL ? events : json);
+    cJSON *json = is(name, "endpoints") ? answer_endpoints(text(arguments, "list"))
+                                        : answer_call(db, name, arguments);
+    char *printed = cJSON_PrintUnformatted(json);
     puts(printed);
     fflush(stdout);
     cJSON_free(printed);
     cJSON_Delete(json);
-    cJSON_Delete(events);
     cJSON_Delete(request);
-    holdfast_result_free(r);
 }
 
 int main(int argc, char **argv)

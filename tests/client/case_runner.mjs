@@ -3,6 +3,7 @@
 import { createInterface } from "node:readline";
 
 import { Client, HoldfastError, op } from "../../clients/javascript/src/node.js";
+import { Nodes } from "../../clients/javascript/src/nodes.js";
 
 const db = new Client(process.argv[2], { timeout: "10m" });
 
@@ -66,7 +67,17 @@ function result(it) {
 }
 const results = done => ({ ...done, results: done.results.map(result) });
 
+function endpoints({ list }) {
+  try {
+    return new Nodes(list, "http", false).urls;
+  } catch (error) {
+    if (error.message.startsWith("invalid endpoint")) return { error: "invalid" };
+    throw error;
+  }
+}
+
 const CALLS = {
+  endpoints,
   get: async ({ key, ...rest }) => item(await db.get(key, rest)),
   put: ({ key, value, ...rest }) => db.put(key, value, rest),
   touch: ({ key, ttl, ...rest }) => db.touch(key, ttl, rest),

@@ -131,6 +131,9 @@ def python_operations(operations):
 
 
 def python_call(db, call, arguments):
+    if call == "endpoints":
+        with holdfast.Client(arguments["list"]) as other:
+            return [f"{node.scheme}://{node.authority}" for node in other._caller.nodes._all]
     arguments = map_leaves(lambda leaf, name: int(leaf) if name in ("by", "min", "max") else leaf, arguments)
     if call == "batch":
         return python_results(db.batch(python_operations(arguments.pop("operations")), **arguments))
@@ -327,11 +330,13 @@ def command_line_runner(node):
 
 
 class Cases(unittest.TestCase):
-    def check(self, make_runner):
+    def check(self, make_runner, omitted=None):
         variables, failures = {}, []
         with Cluster(1) as cluster, make_runner(node := cluster.wait_ready()) as run:
             node.request("DELETE", "/kv?prefix=")
             for line, call, arguments, wanted in read_cases():
+                if call == omitted:
+                    continue
                 if arguments.get("name") == "busy":
                     node.request("POST", "/locks/busy?ttl=1h")
                 result = run(call, substitute(arguments, variables))
@@ -343,7 +348,7 @@ class Cases(unittest.TestCase):
             self.fail("\n" + "\n".join(failures))
 
     def test_the_command_line(self):
-        self.check(command_line_runner)
+        self.check(command_line_runner, omitted="endpoints")  # it passes the list to libholdfast
 
     def test_libholdfast(self):
         self.check(c_runner)

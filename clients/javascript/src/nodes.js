@@ -4,7 +4,7 @@ import { now } from "./timers.js";
 
 // A leader may be reachable for the other nodes only, so the client does not return to a failed one at once.
 const AVOID_MS = 30_000;
-const ENDPOINT = /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[\w.-]+)?(?::(\d{1,5}))?\/?$/i;
+const ENDPOINT = /^(?:(https?):\/\/)?(\[[\da-fA-F:.]+\]|[\w.-]+)?(?::(\d{1,5}))?\/?$/;
 
 /** @typedef {{ scheme: string, host: string, port: string }} Endpoint */
 
@@ -16,10 +16,11 @@ const ENDPOINT = /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[\w.-]+)?(?::(\d{1,5}))?\/?
  */
 function parse(text, defaults) {
   const match = ENDPOINT.exec(/^\d+$/.test(text) ? `:${text}` : text);
-  if (!text || !match) return undefined;
+  if (!match || !(match[2] || match[3])) return undefined;
   const [, scheme = defaults.scheme, host = defaults.host, port = defaults.port] = match;
+  if (Number(port) === 0) return undefined;
   try {
-    return { scheme: scheme.toLowerCase(), host: new URL(`${scheme}://${host}:${port}`).hostname, port };
+    return { scheme, host: new URL(`${scheme}://${host}:${port}`).hostname, port };
   } catch {
     return undefined;
   }
@@ -53,8 +54,8 @@ export class Nodes {
     if (typeof endpoints !== "string" && !Array.isArray(endpoints))
       throw new TypeError('the endpoints come before the options, as in new Client("db1,db2", { token })');
     let previous = { scheme, host: "localhost", port: "8001" };
-    for (const text of String(endpoints).split(",")) {
-      const endpoint = parse(text.trim(), previous);
+    for (const text of String(endpoints).match(/[^,\s]+/g) ?? [""]) {
+      const endpoint = parse(text, previous);
       if (!endpoint)
         throw new TypeError(`invalid endpoint "${text.replace(/[^/]*@/, "...@")}"; an example is https://db1:8001`);
       if (privateOnly && !isPrivate(endpoint))
@@ -65,7 +66,11 @@ export class Nodes {
       previous = endpoint;
     }
     /** The node to ask next. */
-    this.current = [...this.#all.keys()][0];
+    this.current = this.urls[0];
+  }
+
+  get urls() {
+    return [...this.#all.keys()];
   }
 
   /**

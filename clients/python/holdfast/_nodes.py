@@ -43,9 +43,10 @@ def _parse(text: str, before: Endpoint) -> Endpoint | None:
         ":" + text if text.isdigit() else text,
         re.ASCII,
     )
-    if not text or match is None or int(match[4] or 0) > 65535:
+    if match is None or not any(match.groups()[1:]) or not 1 <= int(match[4] or before.port) <= 65535:
         return None
-    return Endpoint(match[1] or before.scheme, match[2] or match[3] or before.host, int(match[4] or before.port))
+    host = match[2] or match[3] or before.host
+    return Endpoint(match[1] or before.scheme, host.lower(), int(match[4] or before.port))
 
 
 class Nodes:
@@ -54,8 +55,9 @@ class Nodes:
     def __init__(self, endpoints: str | Sequence[str], scheme: str, private_only: bool) -> None:
         self._all: list[Endpoint] = []
         before = Endpoint(scheme, "localhost", 8001)
-        for text in (endpoints if isinstance(endpoints, str) else ",".join(endpoints)).split(","):
-            node = _parse(text.strip(), before)
+        listed = endpoints if isinstance(endpoints, str) else ",".join(endpoints)
+        for text in listed.replace(",", " ").split() or [listed]:
+            node = _parse(text, before)
             if node is None:
                 text = re.sub(r"[^/]*@", "...@", text)  # a password
                 raise ValueError(f"invalid endpoint {text!r}; an example is https://db1:8001")
@@ -63,7 +65,9 @@ class Nodes:
                 raise ValueError(
                     f"the token would go to {node.authority} unencrypted; use https, or pass insecure_token=True"
                 )
-            self._all.append(before := node)
+            if node not in self._all:
+                self._all.append(node)
+            before = node
         self.current = self._all[0]
         self._avoided: dict[Endpoint, float] = {}
         self._idle: dict[Endpoint, list[tuple[float, Connection]]] = {}
