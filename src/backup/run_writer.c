@@ -5,7 +5,8 @@
  * So a crash at any step leaves a valid head.
  *
  * A step of the cluster's clock ends a segment.  The headers alone then show which times occurred
- * twice, and which were skipped. */
+ * twice, and which were skipped.  A time that a segment has covered is never taken back, because
+ * the same time would then name another state. */
 #include <backup/run_writer.h>
 
 #include <backup/backup_checksums.h>
@@ -254,15 +255,22 @@ int run_writer_begin_run(struct run_writer *writer, const struct entry_block *st
 
 /* ---- Entries, and steps of the clock */
 
+/* The log records only steps back past its last entry.  But the head also covers the idle time
+ * since, into which nodes that boot with slow clocks may return. */
+static bool follows_step(const struct segment *head, const struct record *entry)
+{
+    return record_is_step(entry) || saturating_sub(head->end_ms, entry->time_ms) > CLOCK_STEP_MS;
+}
+
 static int begin_after_step(struct run_writer *writer, const struct record *step)
 {
     /* A crash may have come after the new head was created, and before its first commit. */
     if (!segment_has_entries(&writer->head) && writer->head.begin_ms == step->time_ms)
         return 0;
-    writer->head.end_ms = step->stepped_from_ms;
+    writer->head.end_ms = max_u64(writer->head.end_ms, step->stepped_from_ms);
     int code = archive_head(writer);
+    writer->head.steps_ms += step->time_ms - writer->head.end_ms;
     writer->head.end_ms = step->time_ms;
-    writer->head.steps_ms += step->time_ms - step->stepped_from_ms;
     return code == 0 ? create_head(writer) : code;
 }
 
@@ -274,7 +282,7 @@ static int append_part(struct run_writer *writer, struct entry_block *rest, uint
     struct record entry;
     struct slice last_record;
     entry_block_next(&ahead, &entry);
-    int code = record_is_step(&entry) ? begin_after_step(writer, &entry) : 0;
+    int code = follows_step(head, &entry) ? begin_after_step(writer, &entry) : 0;
     if (code != 0)
         return code;
     if (!segment_has_entries(head)) {
@@ -314,8 +322,6 @@ int run_writer_append(struct run_writer *writer, const struct entry_block *block
     if (code != 0 || !entry_block_is_complete(block))
         return code;
     head->last = block->latest;
-    /* The nodes' readings of the cluster's clock jitter.  Only a large error is taken back. */
-    if (block->time_ms > head->end_ms || head->end_ms - block->time_ms > CLOCK_STEP_MS)
-        head->end_ms = max_u64(block->time_ms, head->last_entry_ms);
+    head->end_ms = max_u64(head->end_ms, block->time_ms);
     return 0;
 }

@@ -269,6 +269,27 @@ TEST(a_time_that_was_skipped_or_repeated_is_refused)
     remove_folder();
 }
 
+TEST(idle_time_that_was_saved_is_never_taken_back)
+{
+    /* The clock returns to after the last entry, which the log does not record, or to before it. */
+    const struct record returns[] = { { .time_ms = 4000 },
+                                      { .time_ms = 50, .stepped_from_ms = 1100 } };
+    for (size_t i = 0; i < 2; i++) {
+        create_folder();
+        save();
+        append(NULL, 0, 9000);
+        append(NULL, 0, returns[i].time_ms);
+        append(&returns[i], 1, returns[i].time_ms);
+        append(NULL, 0, 7000);
+        ck_assert_int_eq(run_writer_commit(&writer), 0);
+        ck_assert_int_eq(choose(WHEN_TIME, 6000, 0).verdict, CHOICE_AMBIGUOUS);
+        const struct backup_choice choice = choose(WHEN_TIME, 8000, 0);
+        ck_assert_int_eq(choice.verdict, CHOICE_FOUND);
+        ck_assert_uint_eq(choice.targets[0].high, 11);
+        remove_folder();
+    }
+}
+
 TEST(a_step_that_is_fetched_again_after_a_crash_counts_once)
 {
     const struct record step = { .time_ms = 500, .stepped_from_ms = 2000 };
