@@ -116,20 +116,41 @@ static bool has_other_data(const struct backup_listing *listing, uint64_t timeli
     return false;
 }
 
+/* Returns true if one backup has ended `run`, and another has continued it past `time_ms`. */
+static bool has_outlived_end(const struct backup_run *run, uint64_t time_ms)
+{
+    for (size_t i = 0; i + 1 < run->n_segments; i++)
+        if (run->segments[i].ends_run)
+            return run->segments[run->n_segments - 1].end_ms > time_ms;
+    return false;
+}
+
+/* A backup that continues a copy of the folder, as in a rehearsal, may upload its run to the same
+ * place as the real backup, which is still in an earlier run. */
+static bool is_earlier_run_current(const struct backup_listing *listing,
+                                   const struct backup_run *newest)
+{
+    if (listing->head_error == 0 && listing->head.run.id != newest->name.id)
+        return true;
+    for (const struct backup_run *run = listing->runs; run < newest; run++)
+        if (newest->n_segments > 0 && has_outlived_end(run, newest->segments[0].begin_ms))
+            return true;
+    return false;
+}
+
 static enum choice_verdict find_end(struct backup_choice *choice,
                                     const struct backup_listing *listing,
                                     const struct backup_run *run, bool is_named)
 {
     const struct segment *last = run->n_segments > 0 ? &run->segments[run->n_segments - 1] : NULL;
-    if (!is_named && (run->n_checkpoints == 0 || (last != NULL && last->ends_run)))
+    if (!is_named && run->n_checkpoints == 0)
         return CHOICE_UNFINISHED;
+    if (!is_named && ((last != NULL && last->ends_run) || is_earlier_run_current(listing, run)))
+        return CHOICE_CONTESTED;
     if (!is_named && (last == NULL || last->folder_timeline != run->timeline) &&
         has_other_data(listing, run->timeline))
         return CHOICE_UNRELATED;
-    /* In a copy, the head may be older than the newest run. */
-    bool has_head = listing->head_error == 0 &&
-                    (listing->is_mixed ? listing->head.run.id == run->name.id
-                                       : run == &listing->runs[listing->n_runs - 1]);
+    bool has_head = listing->head_error == 0 && listing->head.run.id == run->name.id;
     bool is_known =
         last != NULL && last->number >= run->last_finished && (last->ends_run || has_head);
     raft_index end = is_known ? last->end.index : UINT64_MAX;

@@ -13,8 +13,9 @@ enum choice_verdict {
     CHOICE_MIXED, /* The folder has runs of several backups. */
     CHOICE_NOT_COVERED,
     CHOICE_AMBIGUOUS,
+    CHOICE_CONTESTED, /* The last run may not be the one that the real cluster has continued. */
     /* The remaining verdicts refuse only the newest state. */
-    CHOICE_UNFINISHED,  /* The newest run has no checkpoint, or is missing. */
+    CHOICE_UNFINISHED,  /* The newest run has no checkpoint. */
     CHOICE_UNRELATED,   /* The newest run does not descend from the folder's data. */
     CHOICE_END_UNKNOWN, /* Files may be missing at the end of the run. */
 };

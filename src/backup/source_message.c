@@ -112,6 +112,12 @@ enum err source_message_refuse(struct backup_source *source, const struct backup
         offer_targets(source, choice);
         has_offered = true;
         break;
+    case CHOICE_CONTESTED:
+        SAY(source,
+            "it is unclear which run of %s is the current one: two clusters were saved to it, or "
+            "files are missing; choose a run",
+            folder);
+        break;
     case CHOICE_UNFINISHED:
         SAY(source,
             "the newest run of %s has no checkpoint: it is unfinished, or files are missing",

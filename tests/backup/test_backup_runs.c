@@ -384,6 +384,33 @@ TEST(a_second_writer_is_refused_without_a_lock_on_the_folder)
     remove_folder();
 }
 
+/* The real backup uploads its head last.  Or it cannot, because its first segment is refused. */
+TEST(a_run_from_a_copy_of_the_folder_does_not_become_the_default)
+{
+    for (int has_real_head = 0; has_real_head <= 1; has_real_head++) {
+        create_folder();
+        save();
+        struct segment real = writer.head;
+        begin_run(REAL, 20, 2000);
+        add_checkpoint();
+        ck_assert_int_eq(choose(WHEN_NOW, 0, 0).verdict, CHOICE_FOUND);
+
+        char path[SUMS_PATH_MAX];
+        unsigned char header[SEGMENT_HEADER_SIZE];
+        real.number++;
+        real.begin = real.end;
+        real.end_ms = has_real_head ? 1500 : 3000;
+        segment_encode(&real, header);
+        backup_listing_file_path(folder, real.run, real.number, SEGMENT_SUFFIX, path);
+        int fd = creat(has_real_head ? head : path, 0600);
+        ck_assert_int_eq(write(fd, header, sizeof header), sizeof header);
+        close(fd);
+        ck_assert_int_eq(choose(WHEN_NOW, 0, 0).verdict, CHOICE_CONTESTED);
+        ck_assert_int_eq(choose(WHEN_NOW, 0, has_real_head ? 1 : 2).verdict, CHOICE_FOUND);
+        remove_folder();
+    }
+}
+
 TEST(a_head_with_the_only_copy_of_its_entries_is_kept)
 {
     for (uint64_t cut = 1; cut <= 2; cut++) {
