@@ -203,11 +203,19 @@ class Accidents(unittest.TestCase):
         self.assertIn(b"precious", exported(self.top / "fetched"))
 
     def test_a_damaged_head_is_noticed_and_can_be_replaced(self):
-        (self.folder / "head").write_bytes(b"garbage")
+        (self.folder / "head").write_bytes(b"HOLDFSEG and then garbage")
         self.passes(COPY)
         self.assertFalse(self.passes(PRUNE) or self.passes(FETCH))
         shutil.copy(min((self.bucket / "heads").iterdir()), self.top / "fetched/head")
         self.assertIn(b"precious", exported(self.top / "fetched"))
+
+    def test_an_upload_does_not_compare_the_times_of_files(self):
+        """On S3, each file's time costs a request of its own."""
+        files = list(self.bucket.glob("backup/run-*/*"))
+        for file in files:
+            os.utime(file, (0, 0))
+        self.assertTrue(self.passes(COPY))
+        self.assertEqual({file.stat().st_mtime for file in files}, {0})
 
     def test_an_empty_cluster_does_not_displace_the_real_one(self):
         self.node.kill()
