@@ -2,9 +2,10 @@
  *
  * libholdfast moves to another node only if a node is unreachable.  That is not enough here: the
  * nodes keep different lengths of their logs, so one may have the entries that another has dropped.
- * So after any failure, this file asks each node that the library knows. */
+ * So after any failure, this file asks each endpoint and each member. */
 #include <cli/backup/backup_fetch.h>
 
+#include <base/address.h>
 #include <base/arithmetic.h>
 #include <base/err.h>
 #include <base/slice.h>
@@ -19,20 +20,6 @@
  * after a fetch fails by timing out, and shrinks by 1/16 after each successful fetch. */
 enum { TIMEOUT_MIN_MS = 500, TIMEOUT_MAX_MS = 30 * 1000, TIMEOUT_DECAY_DIVISOR = 16 };
 
-struct nodes {
-    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
-    size_t n, preferred;
-};
-
-static void list_nodes(const struct fetcher *fetcher, struct nodes *out)
-{
-    out->n = holdfast_nodes(fetcher->db, out->urls, HOLDFAST_NODES_MAX);
-    out->preferred = 0;
-    for (size_t i = 0; i < out->n; i++)
-        if (strcmp(out->urls[i], fetcher->node) == 0)
-            out->preferred = i;
-}
-
 static struct holdfast_call call_to(const struct fetcher *fetcher, const char *node)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
@@ -41,18 +28,68 @@ static struct holdfast_call call_to(const struct fetcher *fetcher, const char *n
     return call;
 }
 
-void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db)
+/* ---- The list of nodes */
+
+void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db, bool only_endpoints)
 {
-    *fetcher = (struct fetcher){ db, .n_endpoints = holdfast_nodes(db, NULL, 0) };
+    *fetcher = (struct fetcher){ db, .only_endpoints = only_endpoints };
+    fetcher->n_urls = fetcher->n_endpoints =
+        holdfast_nodes(db, fetcher->urls, HOLDFAST_ENDPOINTS_MAX);
+}
+
+/* Returns n_urls if the list lacks `url`. */
+static size_t position_of(const struct fetcher *fetcher, const char *url)
+{
+    size_t i = 0;
+    while (i < fetcher->n_urls && strcmp(fetcher->urls[i], url) != 0)
+        i++;
+    return i;
 }
 
 void backup_fetch_change_node(struct fetcher *fetcher)
 {
-    struct nodes nodes;
-    list_nodes(fetcher, &nodes);
-    size_t next = nodes.preferred + 1 < nodes.n ? nodes.preferred + 1 : 0;
-    memcpy(fetcher->node, nodes.urls[next], sizeof fetcher->node);
+    size_t next = (position_of(fetcher, fetcher->node) + 1) % fetcher->n_urls;
+    memcpy(fetcher->node, fetcher->urls[next], sizeof fetcher->node);
 }
+
+static bool has_data(const struct holdfast_member *member)
+{
+    return strcmp(member->role, "witness") != 0;
+}
+
+/* `http_addr` comes from fetcher->node.  If that node is remote, a loopback address means its
+ * machine, and the token must not go to a port of ours. */
+static void add_member(struct fetcher *fetcher, const char *http_addr)
+{
+    const char *source = strstr(fetcher->node, "://") + strlen("://");
+    if (http_addr[0] == '\0' || fetcher->n_urls == FETCH_NODES_MAX ||
+        (address_is_loopback(http_addr, false) && !address_is_loopback(source, false)))
+        return;
+    char url[HOLDFAST_URL_MAX];
+    snprintf(url, sizeof url, "%.*s%s", (int)(source - fetcher->node), fetcher->node, http_addr);
+    if (position_of(fetcher, url) == fetcher->n_urls)
+        memcpy(fetcher->urls[fetcher->n_urls++], url, sizeof url);
+}
+
+static void set_members(struct fetcher *fetcher, const struct holdfast_result *info)
+{
+    if (info->error != HOLDFAST_OK || fetcher->only_endpoints)
+        return;
+    fetcher->n_urls = fetcher->n_endpoints;
+    for (size_t i = 0; i < info->n_members; i++)
+        if (has_data(&info->members[i]))
+            add_member(fetcher, info->members[i].http_addr);
+}
+
+void backup_fetch_learn_members(struct fetcher *fetcher)
+{
+    const struct holdfast_call call = call_to(fetcher, fetcher->node);
+    struct holdfast_result *info = holdfast_info(fetcher->db, &call);
+    set_members(fetcher, info);
+    holdfast_result_free(info);
+}
+
+/* ---- Fetching */
 
 /* Returns FETCH_OK for any valid block, and otherwise FETCH_FAILED. */
 static struct fetched request(const struct fetcher *fetcher, const char *node,
@@ -114,7 +151,7 @@ static bool is_among(const struct holdfast_member *member, struct holdfast_resul
  * Only the node at a URL can say which member it is, because a member may have many addresses. */
 static bool refresh_and_match_members(struct fetcher *fetcher, const char *const *urls, size_t n)
 {
-    struct holdfast_result *statuses[HOLDFAST_NODES_MAX];
+    struct holdfast_result *statuses[FETCH_NODES_MAX];
     struct holdfast_call call = call_to(fetcher, fetcher->node);
     struct holdfast_result *info = holdfast_info(fetcher->db, &call);
     for (size_t i = 0; i < n; i++) {
@@ -124,10 +161,11 @@ static bool refresh_and_match_members(struct fetcher *fetcher, const char *const
     bool has_all = info->error == HOLDFAST_OK;
     for (size_t i = 0; has_all && i < info->n_members; i++) {
         const struct holdfast_member *member = &info->members[i];
-        has_all = strcmp(member->role, "witness") == 0 || is_among(member, statuses, n);
+        has_all = !has_data(member) || is_among(member, statuses, n);
     }
     for (size_t i = 0; i < n; i++)
         holdfast_result_free(statuses[i]);
+    set_members(fetcher, info);
     holdfast_result_free(info);
     return has_all;
 }
@@ -149,26 +187,25 @@ static void refresh_log_end(const struct fetcher *fetcher, const struct log_plac
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored)
 {
     struct fetched best = { .outcome = FETCH_FAILED };
-    struct nodes nodes;
-    const char *dropped_at[HOLDFAST_NODES_MAX];
+    const char *dropped_at[FETCH_NODES_MAX];
     size_t n_dropped = 0;
     bool has_timed_out = false;
-    list_nodes(fetcher, &nodes);
+    const size_t first = position_of(fetcher, fetcher->node);
     fetcher->timeout_ms = (uint32_t)max_u64(fetcher->timeout_ms, TIMEOUT_MIN_MS);
     const enum fetch_outcome wanted = place != NULL ? FETCH_OK : FETCH_OTHER_LOG;
-    for (size_t i = 0; i < nodes.n && best.outcome != wanted; i++) {
-        const size_t at = (nodes.preferred + i) % nodes.n;
+    for (size_t i = 0; i < fetcher->n_urls && best.outcome != wanted; i++) {
+        const size_t at = (first + i) % fetcher->n_urls;
         /* Report only to the node that has just continued the log, not to another cluster. */
-        bool reports = is_stored && i == 0 && fetcher->has_continued;
-        struct fetched next = ask(fetcher, nodes.urls[at], place, reports);
+        bool reports = is_stored && at == first && fetcher->has_continued;
+        struct fetched next = ask(fetcher, fetcher->urls[at], place, reports);
         has_timed_out = has_timed_out || next.result->error == HOLDFAST_TIMEOUT;
         if (next.outcome == FETCH_DROPPED)
-            dropped_at[n_dropped++] = nodes.urls[at];
+            dropped_at[n_dropped++] = fetcher->urls[at];
         bool counts = at < fetcher->n_endpoints || next.outcome >= FETCH_DROPPED;
         if (counts && is_better(&next, &best)) {
             holdfast_result_free(best.result);
             best = next;
-            memcpy(fetcher->node, nodes.urls[at], sizeof fetcher->node);
+            memcpy(fetcher->node, fetcher->urls[at], sizeof fetcher->node);
         } else {
             holdfast_result_free(next.result);
         }
@@ -184,10 +221,4 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
     else if (has_timed_out)
         fetcher->timeout_ms = (uint32_t)min_u64(2 * (uint64_t)fetcher->timeout_ms, TIMEOUT_MAX_MS);
     return best;
-}
-
-void backup_fetch_learn_members(struct fetcher *fetcher)
-{
-    const struct holdfast_call call = call_to(fetcher, fetcher->node);
-    holdfast_result_free(holdfast_info(fetcher->db, &call));
 }

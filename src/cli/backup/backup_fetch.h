@@ -7,11 +7,17 @@
 #define CLI_BACKUP_BACKUP_FETCH_H
 
 #include <holdfast/client.h>
+#include <raft/raft.h>
 #include <wire/entry_block.h>
+
+enum { FETCH_NODES_MAX = HOLDFAST_ENDPOINTS_MAX + RAFT_MEMBERS_MAX };
 
 struct fetcher {
     struct holdfast *db;
-    size_t n_endpoints;          /* How many of the first nodes of `db` are from --endpoints. */
+    bool only_endpoints;
+    /* The endpoints, and after them the other members with data. */
+    char urls[FETCH_NODES_MAX][HOLDFAST_URL_MAX];
+    size_t n_endpoints, n_urls;
     char node[HOLDFAST_URL_MAX]; /* The node that supplied the last block, and is asked first. */
     bool has_continued;          /* True if the last outcome was FETCH_OK. */
     uint32_t timeout_ms;
@@ -38,8 +44,7 @@ struct fetched {
     bool may_be_elsewhere;
 };
 
-/* Call this before `db` has made a request. */
-void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db);
+void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db, bool only_endpoints);
 /* Fetches a block that begins at *place.  If `place` is NULL, any log is another log.
  *
  * `is_stored` reports to the cluster that the state at *place can be restored, so that the cluster

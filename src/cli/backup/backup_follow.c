@@ -504,7 +504,7 @@ int backup_follow(struct session *session, const char *folder, uint64_t keep_ms)
     if (code == 0 && access(folder, W_OK) != 0)
         code = errno;
     if (code == 0) {
-        backup_fetch_init(&loop.fetcher, session->db);
+        backup_fetch_init(&loop.fetcher, session->db, session->connect.only_endpoints);
         is_stopping = false;
         signal(SIGALRM, on_stop_overdue);
         interrupt_catch(on_interrupt);
