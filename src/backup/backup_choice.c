@@ -182,6 +182,8 @@ struct backup_choice backup_choice_find(const struct backup_listing *listing, st
         choice.verdict = CHOICE_NO_SUCH_RUN;
     else if (listing->is_mixed && n_runs > 1)
         choice.verdict = CHOICE_MIXED;
+    else if (run == 0 && listing->head_error == 0 && listing->head.ends_run)
+        choice.verdict = CHOICE_CONTESTED; /* The backup has found two clusters, and stopped. */
     else if (when.kind == WHEN_NOW)
         choice.verdict = find_end(&choice, listing, newest, run != 0);
     else if (choice.n != 1)

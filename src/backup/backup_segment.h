@@ -41,7 +41,7 @@ struct segment {
     /* The timeline of the data that the folder was made for.  It differs from begin.timeline if an
      * unrelated cluster has taken the place of the real one. */
     uint64_t folder_timeline;
-    uint64_t ends_run; /* 1 if another run follows this segment, and otherwise 0. */
+    uint64_t ends_run; /* 1 if the run ends with this segment, and otherwise 0. */
     uint64_t steps_ms; /* The sum of the clock's steps in the run up to begin_ms, modulo 2^64. */
     /* The revision of the node that sent the last entries.  It is above `last` if the segment ends
      * before that node's log did, and only a replay then shows which revision is reached. */

@@ -230,11 +230,16 @@ static struct run_name next_run_name(const struct backup_listing *listing)
     return (struct run_name){ last.number + 1, last.id ^ (name.id >> 32) };
 }
 
+int run_writer_end_run(struct run_writer *writer)
+{
+    writer->head.ends_run = 1;
+    return writer->fd >= 0 ? archive_head(writer) : 0;
+}
+
 int run_writer_begin_run(struct run_writer *writer, const struct entry_block *start)
 {
     struct backup_listing listing = { 0 };
-    writer->head.ends_run = 1;
-    int code = writer->fd >= 0 ? archive_head(writer) : 0;
+    int code = run_writer_end_run(writer);
     if (code == 0)
         code = backup_listing_read(writer->folder, &listing);
     writer->head = (struct segment){

@@ -24,6 +24,9 @@ struct run_writer {
 int run_writer_open(struct run_writer *writer, const struct backup_listing *listing);
 void run_writer_close(struct run_writer *writer);
 
+/* Ends the current run, if any, and closes the writer.  A reader then needs the number of a run,
+ * until the next one begins. */
+int run_writer_end_run(struct run_writer *writer);
 /* Ends the current run, if any, and begins the next one at `start`, a block without entries. */
 int run_writer_begin_run(struct run_writer *writer, const struct entry_block *start);
 /* Appends `block`, which continues head.end.  A block without

@@ -36,6 +36,11 @@ struct log_place {
     uint64_t fingerprint;
 };
 
+static inline bool log_place_same_cluster(struct log_place a, struct log_place b)
+{
+    return a.cluster == b.cluster && a.timeline == b.timeline;
+}
+
 struct entry_block {
     struct log_place begin; /* The block's first entry has the index begin.index + 1. */
     uint64_t n;             /* The number of entries, which may be 0. */

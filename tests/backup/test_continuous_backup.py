@@ -19,6 +19,7 @@ from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 from support.commands import backup, restore, run
 from support.follower import Follower, covered, exported
+from support.members import wait_fenced
 
 DAYS_30_MS = 30 * 24 * 3600 * 1000
 ENDPOINTS_MAX = 32
@@ -507,6 +508,61 @@ class ContinuousBackup(unittest.TestCase):
         put(learned, "test")
         follower.stop()  # It asks all nodes once more.
         self.assertEqual(set(saved(self.folder)), {b"real"})
+
+    def start_with_test_copy(self, n):
+        """Returns a running backup that has saved the key `real`, and a restored copy at its last endpoint."""
+        node, file = self.start(n), self.cluster.directory + "/b.backup"
+        self.assertEqual(backup(node, file).returncode, 0)
+        copy = Cluster(1, environment=STABLE_LEADER)
+        restore(copy, file)
+        self.enterContext(copy).wait_ready()
+        self.follow().stop()
+        follower = self.follow(nodes=self.cluster.nodes + copy.nodes)
+        follower.wait_saved(put(node, "real"))
+        return follower, copy.nodes[0]
+
+    def test_a_cluster_without_a_leader_is_not_left_for_a_copy_at_an_endpoint(self):
+        follower, copy = self.start_with_test_copy(2)
+        down, up = self.cluster.nodes
+        down.kill()
+        follower.prints(f"holdfast: another cluster serves at {copy.url}; waiting .* {up.url}; remove .*")
+        down.start()
+        follower.wait_saved(put(self.cluster.wait_ready(), "later"))
+        self.assertEqual((len(follower.runs()), set(saved(self.folder))), (1, {b"real", b"later"}))
+
+    def test_the_backup_exits_and_removes_nothing_when_a_cluster_that_it_has_left_returns(self):
+        follower, copy = self.start_with_test_copy(1)
+        (node,) = self.cluster.nodes
+        node.kill()
+        follower.wait_following(2).wait_saved(put(copy, "test"))
+        in_copy = now()
+        follower.wait_current()
+        self.cluster.start().wait_ready()
+        self.assertEqual(follower.wait_end(), 1)
+        self.assertIn(f"the cluster at {node.url} has a run", follower.lines[-1])
+
+        files = set(self.folder.rglob("*"))
+        for nodes in [node, copy], [copy, node]:  # A supervisor starts it again.
+            self.assertEqual(self.enterContext(Follower(self.folder, nodes, "--keep=1s")).wait_end(), 1)
+        self.assertEqual(set(self.folder.rglob("*")), files)
+        for flags in [], [f"--at={in_copy}"]:
+            self.assertRegex(self.refusal(2, *flags), "two clusters.*--run=2 .*--run=1 ")
+        self.assertEqual(set(saved(self.folder, "--run=1")), {b"real"})
+        self.follow()
+        self.assertEqual(set(saved(self.folder)), {b"real"})
+
+    def test_a_fenced_node_does_not_keep_the_backup_from_the_recovered_cluster(self):
+        self.start(2)
+        follower, (survivor, old) = self.follow(), self.cluster.nodes
+        self.cluster.wait_applied()
+        with follower.paused():
+            old.kill()
+            survivor.kill()
+            self.assertEqual(run("recover", "--yes", *survivor.flags()).returncode, 0)
+            survivor.start()
+            old.start()
+            wait_fenced(old)
+        follower.wait_following(2).wait_saved(put(survivor, "recovered"))
 
     def test_a_running_backup_makes_up_for_lost_files(self):
         node = self.start(1)

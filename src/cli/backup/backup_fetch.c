@@ -9,6 +9,7 @@
 #include <base/arithmetic.h>
 #include <base/err.h>
 #include <base/slice.h>
+#include <cli/backup/backup_endpoints.h>
 #include <tools/connect.h>
 
 #include <inttypes.h>
@@ -123,8 +124,7 @@ static struct fetched ask(const struct fetcher *fetcher, const char *node,
         holdfast_result_free(next.result);
     }
     struct fetched end = request(fetcher, node, NULL, false);
-    bool is_dropped = is_compacted && end.block.end.cluster == place->cluster &&
-                      end.block.end.timeline == place->timeline;
+    bool is_dropped = is_compacted && log_place_same_cluster(end.block.end, *place);
     if (end.outcome == FETCH_OK)
         end.outcome = is_dropped ? FETCH_DROPPED : FETCH_OTHER_LOG;
     return end;
@@ -184,6 +184,14 @@ static void refresh_log_end(const struct fetcher *fetcher, const struct log_plac
     }
 }
 
+static bool is_stray(const struct fetcher *fetcher, const struct log_place *place,
+                     struct fetched *other)
+{
+    return place != NULL && !log_place_same_cluster(other->block.end, *place) &&
+           backup_endpoints_find_cluster(fetcher->db, *place, STATUS_LONG_TIMEOUT_MS,
+                                         other->own_node);
+}
+
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored)
 {
     struct fetched best = { .outcome = FETCH_FAILED };
@@ -212,7 +220,9 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
     }
     const bool may_be_elsewhere =
         best.outcome == FETCH_DROPPED && !refresh_and_match_members(fetcher, dropped_at, n_dropped);
-    if (best.outcome != wanted && best.outcome != FETCH_FAILED)
+    if (best.outcome == FETCH_OTHER_LOG && is_stray(fetcher, place, &best))
+        best.outcome = FETCH_STRAY;
+    else if (best.outcome != wanted && best.outcome != FETCH_FAILED)
         refresh_log_end(fetcher, place, &best);
     best.may_be_elsewhere = may_be_elsewhere;
     fetcher->has_continued = best.outcome == FETCH_OK;

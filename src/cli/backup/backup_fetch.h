@@ -27,6 +27,7 @@ struct fetcher {
 enum fetch_outcome {
     FETCH_FAILED,    /* No node has answered with a block. */
     FETCH_OTHER_LOG, /* The cluster is another one, or its log contradicts the saved one. */
+    FETCH_STRAY,     /* Another cluster serves, but the saved one still answers at an endpoint. */
     FETCH_DROPPED,   /* A node has dropped the wanted entries, and none has supplied them. */
     FETCH_OK,
 };
@@ -42,6 +43,8 @@ struct fetched {
     /* After FETCH_DROPPED: true unless every member with data has said so.  A later fetch also asks
      * the members that were not known before. */
     bool may_be_elsewhere;
+    /* After FETCH_STRAY: where the saved cluster answers.  The other one is at fetcher.node. */
+    char own_node[HOLDFAST_URL_MAX];
 };
 
 void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db, bool only_endpoints);

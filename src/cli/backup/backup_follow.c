@@ -7,8 +7,9 @@
  * The loop tells the cluster that entries are backed up only while the newest moment is known to be
  * restorable.  If a check finds a file missing or damaged, the loop makes a new checkpoint.
  *
- * The loop waits for an unreachable cluster.  It exits if it cannot write to the folder.  Functions
- * that return an int return 0 or the errno value of such a failure. */
+ * The loop waits for an unreachable cluster.  It exits if it finds a rival (backup_endpoints.h), or
+ * cannot write to the folder.  Functions that return an int return 0 or the errno value of a failed
+ * write. */
 #include <cli/backup/backup_follow.h>
 
 #include <backup/backup_checksums.h>
@@ -21,6 +22,7 @@
 #include <base/config/command_line.h>
 #include <base/error_text.h>
 #include <base/shortage.h>
+#include <cli/backup/backup_endpoints.h>
 #include <cli/backup/backup_fetch.h>
 #include <cli/backup/backup_job.h>
 #include <cli/backup/backup_save.h>
@@ -41,7 +43,7 @@
 
 enum {
     POLL_MS = 200, /* The time between two commits, and between two requests once caught up. */
-    LEARN_MEMBERS_MS = 30 * 1000,
+    SURVEY_MS = 30 * 1000, /* How often to learn the members, and to look for a rival. */
     /* How long to search for a member that still has dropped entries.  A gap is permanent, but
      * nothing is saved during the search. */
     SEARCH_S = 30,
@@ -74,8 +76,9 @@ struct backup_loop {
 
     struct fetcher fetcher;
     struct connect_retry retry;
-    bool is_failing, has_more; /* The outcome of the last fetch. */
-    uint64_t next_learn_ms;
+    enum fetch_outcome outcome; /* Of the last fetch. */
+    bool has_more;
+    uint64_t next_survey_ms;
     /* The time spent in search of dropped entries.  Only a block resets it, so a run that is
      * dropped before its first block does not wait for the same member again. */
     uint64_t searched_ms;
@@ -202,17 +205,23 @@ static bool has_run_changed(struct backup_loop *loop)
     return before.tv_sec != status.st_mtim.tv_sec || before.tv_nsec != status.st_mtim.tv_nsec;
 }
 
-static int start_job(struct backup_loop *loop, enum job_kind kind)
+static struct backup_job describe_job(const struct backup_loop *loop, enum job_kind kind)
 {
-    loop->job = (struct backup_job){
+    return (struct backup_job){
         .kind = kind,
         .session = loop->session,
         .folder = loop->folder,
         .node = loop->fetcher.node,
+        .followed = loop->writer.head.end,
         .run = loop->writer.head.run.number,
         .keep_ms = loop->keep_ms,
         .checkpoint = loop->base.index,
     };
+}
+
+static int start_job(struct backup_loop *loop, enum job_kind kind)
+{
+    loop->job = describe_job(loop, kind);
     return backup_job_start(&loop->job);
 }
 
@@ -267,6 +276,11 @@ static void on_download_ended(struct backup_loop *loop, bool is_complete, uint64
 static int poll_job(struct backup_loop *loop)
 {
     int code = loop->job.pid != 0 ? backup_job_poll(&loop->job) : JOB_RUNNING;
+    /* The job cannot tell whether the followed cluster still serves.  The next block shows that. */
+    if (code == JOB_SAW_RIVAL) {
+        loop->next_survey_ms = 0;
+        code = 0;
+    }
     if (code != 0 && code != JOB_FAILED)
         return code == JOB_RUNNING ? 0 : code;
     if (loop->job.kind == JOB_CHECK)
@@ -277,6 +291,22 @@ static int poll_job(struct backup_loop *loop)
 }
 
 /* ---- Entries and runs */
+
+/* `followed` has just answered at `node`.  If it has a rival, only a person can tell which of the
+ * two is the real cluster. */
+static bool exit_on_rival(struct backup_loop *loop, struct log_place followed, const char *node,
+                          uint32_t timeout_ms)
+{
+    char rival[HOLDFAST_URL_MAX];
+    if (!backup_endpoints_find_rival(loop->session->db, loop->folder, followed, timeout_ms, rival))
+        return false;
+    loop->status = command_fail(COMMAND_FAILED,
+                                "the cluster at %s has a run in %s, but another one answers at "
+                                "%s; remove the addresses of the wrong one from --endpoints, and "
+                                "start the backup again; until then, a restore needs --run",
+                                rival, loop->folder, node);
+    return true;
+}
 
 static int on_block(struct backup_loop *loop, const struct entry_block *block)
 {
@@ -300,9 +330,11 @@ static int on_block(struct backup_loop *loop, const struct entry_block *block)
         drop_job(loop);
     if (adds || loop->writer.head.number != segment)
         has_run_changed(loop); /* Our own changes need no check. */
-    if (now_ms >= loop->next_learn_ms) {
+    if (code == 0 && now_ms >= loop->next_survey_ms) {
+        if (exit_on_rival(loop, block->end, loop->fetcher.node, STATUS_SHORT_TIMEOUT_MS))
+            return run_writer_end_run(&loop->writer);
         backup_fetch_learn_members(&loop->fetcher);
-        loop->next_learn_ms = now_ms + LEARN_MEMBERS_MS;
+        loop->next_survey_ms = now_ms + SURVEY_MS;
     }
     return code == 0 ? start_job_if_due(loop, now_ms) : code;
 }
@@ -313,7 +345,7 @@ static int begin_run(struct backup_loop *loop, const struct entry_block *start, 
     if (code == 0)
         say("beginning run %" PRIu64 ", because %s", loop->writer.head.run.number, why);
     loop->base.state = BASE_NONE;
-    loop->next_download_ms = loop->next_learn_ms = 0;
+    loop->next_download_ms = loop->next_survey_ms = 0;
     return code;
 }
 
@@ -357,19 +389,37 @@ static int on_entries_dropped(struct backup_loop *loop, const struct entry_block
     return code == 0 ? add_checkpoint(loop) : code;
 }
 
-static int on_fetched(struct backup_loop *loop, const struct fetched *fetched, uint64_t fetch_ms)
+static bool is_waiting(enum fetch_outcome outcome)
 {
-    const bool was_failing = loop->is_failing;
-    loop->is_failing = fetched->outcome == FETCH_FAILED;
-    if (loop->is_failing && !was_failing)
+    return outcome == FETCH_FAILED || outcome == FETCH_STRAY;
+}
+
+static void say_change(const struct backup_loop *loop, const struct fetched *fetched)
+{
+    if (fetched->outcome == FETCH_STRAY)
+        say("another cluster serves at %s; waiting for this backup's cluster, which answers at %s; "
+            "remove the addresses of the wrong one from --endpoints, and start the backup again",
+            loop->fetcher.node, fetched->own_node);
+    else if (fetched->outcome == FETCH_FAILED)
         say("cannot fetch entries: %s; trying again",
             fetched->result->error != HOLDFAST_OK
                 ? fetched->result->message
                 : "the response is damaged, or comes from a later release of Holdfast");
-    if (loop->is_failing)
-        return has_run(loop) ? run_writer_commit(&loop->writer) : 0;
-    if (fetched->outcome == FETCH_OK && (was_failing || loop->searched_ms != 0))
+    else if (fetched->outcome == FETCH_OK && (is_waiting(loop->outcome) || loop->searched_ms != 0))
         say("saving entries again");
+}
+
+static int on_fetched(struct backup_loop *loop, const struct fetched *fetched, uint64_t fetch_ms)
+{
+    const bool has_changed = fetched->outcome != loop->outcome;
+    if (has_changed && fetched->outcome == FETCH_STRAY &&
+        exit_on_rival(loop, loop->writer.head.end, fetched->own_node, STATUS_LONG_TIMEOUT_MS))
+        return run_writer_end_run(&loop->writer);
+    if (has_changed)
+        say_change(loop, fetched);
+    loop->outcome = fetched->outcome;
+    if (is_waiting(fetched->outcome))
+        return has_run(loop) ? run_writer_commit(&loop->writer) : 0;
     if (fetched->outcome == FETCH_OK)
         return on_block(loop, &fetched->block);
     if (is_stopping)
@@ -378,6 +428,10 @@ static int on_fetched(struct backup_loop *loop, const struct fetched *fetched, u
         return continue_search(loop, fetch_ms);
     if (fetched->outcome == FETCH_DROPPED)
         return on_entries_dropped(loop, &fetched->block);
+    /* A supervisor restarts a backup that has exited on a rival.  That must not begin a run. */
+    if (!has_run(loop) &&
+        exit_on_rival(loop, fetched->block.end, loop->fetcher.node, STATUS_LONG_TIMEOUT_MS))
+        return 0;
     return begin_run_and_download(loop, &fetched->block,
                                   has_run(loop) ? "the cluster was restored, recovered or replaced"
                                                 : "there is none to continue");
@@ -482,9 +536,10 @@ static bool is_disk_full(int code)
 /* Returns true if the loop can start over after the error `code`. */
 static bool try_to_clear_error(struct backup_loop *loop, int code)
 {
+    const struct backup_job job = describe_job(loop, JOB_CHECK);
     uint64_t removed = 0;
     if (is_disk_full(code))
-        backup_job_remove_expired(loop->folder, loop->keep_ms, &removed);
+        backup_job_remove_expired(&job, &removed);
     if (code == EIDRM)
         say("%s/" HEAD_NAME " has been deleted or replaced", loop->folder);
     return removed > 0 || code == EIDRM;
@@ -497,6 +552,7 @@ int backup_follow(struct session *session, const char *folder, uint64_t keep_ms)
         .folder = folder,
         .keep_ms = keep_ms,
         .status = COMMAND_CONTINUE,
+        .outcome = FETCH_OK,
         .writer.fd = -1,
         .download_pause_ms = DOWNLOAD_PAUSE_MIN_MS,
     };

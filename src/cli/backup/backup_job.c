@@ -10,6 +10,7 @@
 #include <base/descriptors.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <cli/backup/backup_endpoints.h>
 #include <cli/session/interrupt.h>
 #include <holdfast/client.h>
 
@@ -83,10 +84,14 @@ static int run_download(const struct backup_job *job)
 
 /* ---- Checking */
 
-int backup_job_remove_expired(const char *folder, uint64_t keep_ms, uint64_t *removed)
+int backup_job_remove_expired(const struct backup_job *job, uint64_t *removed)
 {
+    char rival[HOLDFAST_URL_MAX];
     *removed = 0;
-    int code = keep_ms != 0 ? backup_retention_apply(folder, keep_ms, removed) : 0;
+    if (backup_endpoints_find_rival(job->session->db, job->folder, job->followed,
+                                    STATUS_LONG_TIMEOUT_MS, rival))
+        return JOB_SAW_RIVAL;
+    int code = job->keep_ms != 0 ? backup_retention_apply(job->folder, job->keep_ms, removed) : 0;
     if (*removed > 0)
         fprintf(stderr, "holdfast: removed %s\n", COUNTED(*removed, "expired file"));
     return code;
@@ -103,7 +108,7 @@ static int run_check(const struct backup_job *job)
         code = command_fail(JOB_FAILED, "the newest checkpoint in %s is missing or damaged",
                             job->folder);
     backup_source_close(&source);
-    return code == 0 ? backup_job_remove_expired(job->folder, job->keep_ms, &removed) : code;
+    return code == 0 ? backup_job_remove_expired(job, &removed) : code;
 }
 
 /* ---- The child process */

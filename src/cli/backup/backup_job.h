@@ -5,11 +5,13 @@
 
 #include <cli/session/session.h>
 #include <raft/raft.h>
+#include <wire/entry_block.h>
 
 #include <sys/types.h>
 
-/* A job ends with 0, with the errno value of a failed write to the folder, or with JOB_FAILED. */
-enum { JOB_RUNNING = -1, JOB_FAILED = 255 };
+/* A job ends with 0, with the errno value of a failed write to the folder, or with JOB_FAILED.  A
+ * check that has passed, but has removed nothing because of a rival, ends with JOB_SAW_RIVAL. */
+enum { JOB_RUNNING = -1, JOB_SAW_RIVAL = 254, JOB_FAILED = 255 };
 
 struct backup_job {
     enum job_kind {
@@ -21,6 +23,7 @@ struct backup_job {
     } kind;
     struct session *session;
     const char *folder, *node;
+    struct log_place followed;
     uint64_t run, keep_ms;
     raft_index checkpoint;
     pid_t pid;
@@ -34,8 +37,8 @@ int backup_job_poll(struct backup_job *job);
 /* Stops the job, if it runs. */
 void backup_job_cancel(struct backup_job *job);
 
-/* Removes what has expired, in this process, and says so.  Nothing expires if `keep_ms` is 0.
- * Returns 0 or an errno value. */
-int backup_job_remove_expired(const char *folder, uint64_t keep_ms, uint64_t *removed);
+/* Removes what has expired, in this process, and says so.  Nothing expires if job->keep_ms is 0.
+ * Returns 0, JOB_SAW_RIVAL or an errno value. */
+int backup_job_remove_expired(const struct backup_job *job, uint64_t *removed);
 
 #endif
