@@ -82,6 +82,8 @@ class Model:
 
         There are two only if the request names several states, and the files of all but one are gone.  What is
         left of the others may or may not show that the request is ambiguous."""
+        if not request.run and folder.head and folder.head.ends_run:
+            return [REFUSED]
         if not request.time_ms and not request.revision:
             return [self.end_of(folder, request.run) if request.run else self.newest(folder)]
         named = [
@@ -100,7 +102,7 @@ class Model:
         return a.state != b.state or (a.run in self.unrelated) != (b.run in self.unrelated)
 
     def newest(self, folder):
-        if folder.head is None or folder.head.run in self.unrelated:
+        if folder.head is None or folder.head.run in self.unrelated or folder.head.run < max(folder.runs):
             return REFUSED
         return self.end_of(folder, folder.head.run)
 

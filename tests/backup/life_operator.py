@@ -110,13 +110,13 @@ class Operator:
             ),
         )
 
-    def expect_run(self, state, number=None):
+    def expect_run(self, state, number=None, node=None):
         """The follower must begin the next run, with this state.  What it has not saved until now is lost."""
         self.model.run, self.unsaved = number or self.model.run + 1, []
         if not self.world.follower:
             self.follow()
         self.wait_restorable()
-        self.note(state, self.world.leader())
+        self.note(state, node or self.world.leader())
 
     def make_checkpoints(self, n):
         self.follow("--checkpoint-every=1s")

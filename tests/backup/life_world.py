@@ -61,6 +61,7 @@ class World(contextlib.ExitStack):
             f"--cluster-key-file={self.top}/cluster.key",
         ]
         self.follower = self.token_name = None
+        self.strays = []  # Other nodes in the follower's --endpoints.
         self.callback(self.kill_follower)
 
     # ---- the operator's commands
@@ -92,10 +93,10 @@ class World(contextlib.ExitStack):
         for node in self.nodes:
             node.start(*self.security)
 
-    def launch(self):
+    def launch(self, nodes=None):
         """As on Kubernetes, a node without data joins one that it finds in DNS, or else waits."""
         self.marker.touch()
-        for node in self.nodes:
+        for node in nodes or self.nodes:
             flags = [flag for flag in node.flags() if not flag.startswith("--peers=")]
             node.launch(
                 [
@@ -148,6 +149,7 @@ class World(contextlib.ExitStack):
     def test_copy(self, *source):
         """A cluster of one at other addresses, with the secrets of the real cluster."""
         node = Node(self.cluster, "drill", self.cluster.ports.take(), self.cluster.ports.take())
+        node.environment = self.faults["operator"].environment
         flags = [
             "--id=drill",
             f"--raft-addr={node.raft_addr}",
@@ -194,18 +196,21 @@ class World(contextlib.ExitStack):
         new.rename(self.token)
         return previous
 
-    def start_follower(self, *flags):
+    def follow(self, folder, nodes, *flags):
         environment = {**os.environ, **self.faults["follower"].environment(), "HOLDFAST_FAULTS_DISK": str(self.folder)}
-        self.follower = Program(
+        return Program(
             environment,
             PROGRAM,
             "backup",
-            self.folder,
+            folder,
             "--follow",
             f"--token-file={self.token}",
-            "--endpoints=" + ",".join(node.url for node in self.nodes),
+            "--endpoints=" + ",".join(node.url for node in nodes),
             *flags,
         )
+
+    def start_follower(self, *flags):
+        self.follower = self.follow(self.folder, self.nodes + self.strays, *flags)
 
     def wait_follower_ended(self):
         """Returns the exit status and the messages."""

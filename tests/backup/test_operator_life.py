@@ -15,7 +15,7 @@ import unittest
 
 from life_model import REFUSED, Request, State
 from life_operator import DAY_MS, HOUR_MS, Operator
-from life_world import World, call, contents, true_ms
+from life_world import CLOCK_STEP_MS, World, call, contents, true_ms
 
 from support import ram_disk
 from support.cluster import SEED, env_int, main, wait_for
@@ -98,6 +98,54 @@ def a_test_copy_runs_beside_the_cluster(op):
         call(copy, "PUT", "/kv/drill", {"value": "must not reach the backup"})
         op.write()
         op.wait_saved()
+
+
+@event
+def a_test_copy_runs_at_an_endpoint_during_outages(op):
+    world, state = op.world, op.model.state
+    with world.test_copy(op.folder.path, *op.clock_flags()) as copy:
+        copied = op.check_new_cluster(copy, state)
+        world.strays = [copy]
+        op.follow()
+        op.tell("  the cluster loses its majority")
+        down = op.random.sample(world.nodes, 2)
+        for node in down:
+            node.kill()
+        world.follower.prints(f"holdfast: another cluster serves at {copy.url}; waiting .*")
+        world.launch(down)
+        op.wait_serving()
+        op.wait_restorable()
+
+        op.tell("  all its nodes are down")
+        world.kill_nodes()
+        op.expect_run(copied, node=copy)
+        op.wait_saved()
+        world.launch()
+        status, text = world.wait_follower_ended()
+        assert status == 1 and "has a run in" in text, text
+        assert op.audit() is REFUSED
+    world.strays = []
+    op.wait_serving()
+    op.expect_run(state)
+
+
+@event
+def a_rehearsal_uploads_to_the_same_bucket(op):
+    world = op.world
+    fetched = op.folder.copy(world.top / "fetched")
+    with world.test_copy(fetched.path, *op.clock_flags()) as copy:
+        follower = world.follow(fetched.path, [copy])
+        try:
+            follower.prints("holdfast: following the cluster .*")
+        finally:
+            follower.end()
+    op.write()
+    op.wait_saved()
+    bucket, theirs = op.folder.copy(world.top / "bucket"), max(fetched.path.glob("run-*"))
+    shutil.copytree(theirs, bucket.path / theirs.name)
+    assert max(bucket.read().runs) > op.model.run
+    assert [op.probe(Request(), bucket), op.probe(Request(run=op.model.run), bucket)] == [REFUSED, op.model.state]
+    op.ask_doctor(bucket, REFUSED)
 
 
 @event
@@ -191,6 +239,42 @@ def a_time_occurs_twice(op):
     op.write()
     op.wait_saved()
     assert op.probe(Request(twice_ms)) is REFUSED
+
+
+def boots_into_idle_time(op, idle_ms):
+    """Returns a saved time that the slow clocks have passed again after a write, or None if the boot took too long.
+    The model gets no time that may occur twice."""
+    world, machines = op.world, [*(node.name for node in op.world.nodes), "operator"]
+    offset_ms, op.had_wrong_clock = world.faults["operator"].get(WALL_MS), True
+
+    def cluster_ms():
+        return world.leader().status()["cluster_time_ms"]
+
+    op.write(1, time_of=lambda _: None)
+    written_ms = cluster_ms()
+    twice_ms = written_ms + idle_ms
+    op.wait_folder("the idle time is saved", lambda _: op.folder.head.end_ms > twice_ms + CLOCK_STEP_MS)
+    assert op.export(op.folder.path, *Request(twice_ms).flags())[0] == op.model.state
+    world.kill_nodes()
+    world.set_clocks(machines, written_ms - true_ms())
+    world.launch()
+    op.wait_serving()
+    op.write(1, time_of=lambda _: None)
+    is_in_time = cluster_ms() < twice_ms
+    wait_for("the time comes again", lambda: cluster_ms() > twice_ms, every=0.2, progress=cluster_ms)
+    op.set_most_clocks(offset_ms)
+    op.write(1)
+    op.wait_saved()
+    return twice_ms if is_in_time else None
+
+
+@event
+def a_quiet_cluster_boots_with_slow_clocks(op):
+    idle_ms = 3000
+    while not (twice_ms := boots_into_idle_time(op, idle_ms)):
+        idle_ms *= 2
+    found, done = op.export(op.folder.path, *Request(twice_ms).flags())
+    assert found is REFUSED and "names several states" in done.stderr, done
 
 
 # ---- the follower
