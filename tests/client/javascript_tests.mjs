@@ -313,6 +313,16 @@ export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node
   equal([(await db.get("burst")).text, most <= 34], ["2000", true]);
 }
 
+export async function a_release_overtakes_a_burst_in_node({ db }) {
+  const lock = await db.lock("overtaking", { ttl: "10m" }),
+    controller = new AbortController();
+  const burst = range(2000).map(() => db.add("overtaken", 1, { signal: controller.signal }).catch(() => {}));
+  await lock.release();
+  controller.abort();
+  await Promise.all(burst);
+  equal([await db.count("overtaking/"), Number((await db.get("overtaken"))?.text ?? 0) < 1900], [0, true]);
+}
+
 export async function an_aborted_pop_gives_its_claim_back_even_if_its_client_is_closed({ db, connect, endpoints }) {
   for (const _ of range(10)) {
     // Both jobs arrive together, so the second pop is usually aborted too late.

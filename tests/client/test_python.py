@@ -301,7 +301,7 @@ class Faults(unittest.TestCase):
             )
             self.assertEqual(db.count("claims/"), 0)
 
-    def test_requests_time_out_in_a_full_pool_but_renewals_and_waits_pass(self):
+    def test_requests_time_out_in_a_full_pool_but_renewals_releases_and_waits_pass(self):
         arrived = []
 
         class HungForAllButLeases(http.server.BaseHTTPRequestHandler):
@@ -314,9 +314,12 @@ class Faults(unittest.TestCase):
                     b'Content-Length: 13\r\n\r\n{"lease":"1"}'
                 )
 
+            do_DELETE = do_POST
+
         async def run():
             async with holdfast.AsyncClient(f"127.0.0.1:{node.server_port}", timeout=HANG_S) as db:
                 await db.lease(ttl=6).acquire()
+                await (released := db.lease(ttl=600)).acquire()
                 hung = [asyncio.create_task(db.request("POST", "/hung")) for _ in range(40)]
                 hung.append(asyncio.create_task(db.pop("jobs/", wait=600)))
                 with self.assertRaisesRegex(holdfast.Unavailable, "behind other requests"):
@@ -330,6 +333,9 @@ class Faults(unittest.TestCase):
                         and any("wait=" in path for path in arrived)
                     ),
                 )
+                await released.release()
+                self.assertTrue(any(path.startswith("/leases/1?") for path in arrived))
+                self.assertFalse(any(task.done() for task in hung))
                 self.assertEqual(arrived.count("/hung"), 32)
             # Places become free before the list's deadline, but too late for a whole attempt.
             async with holdfast.AsyncClient(f"127.0.0.1:{node.server_port}", timeout=4) as db:

@@ -33,7 +33,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  *   if the request may have been applied or has a place in a queue.
  * @property {number} [waitMs] How long the request may wait until it can succeed.
  * @property {number} [pollMs] The longest poll, if that must be shorter than usual.
- * @property {boolean} [renews] True if it keeps a lease alive, and so must not wait behind other requests.
+ * @property {boolean} [isUrgent] True if it renews or ends a lease, and so must not wait behind other requests.
  * @property {number} [timeoutMs] The time for all attempts, in addition to `waitMs`.
  * @property {AbortSignal} [signal]
  * @property {boolean} [streams] If true, the receiver reads a successful response, and closes its exchange.
@@ -155,7 +155,7 @@ export class Caller {
   /** @type {string[]} The idempotency keys that later writes may acknowledge. */
   #done = [];
   #pool = new Pool();
-  #renewals = new Pool();
+  #urgentPool = new Pool();
   chores = new Chores(this);
 
   /**
@@ -198,7 +198,7 @@ export class Caller {
    */
   async send(request) {
     const call = this.#prepare(request);
-    const pool = request.waitMs || request.streams ? undefined : request.renews ? this.#renewals : this.#pool;
+    const pool = request.waitMs || request.streams ? undefined : request.isUrgent ? this.#urgentPool : this.#pool;
     // A request without the time for one attempt would only break its connection, and end in doubt.
     if (pool && !(await pool.enter(call.deadline - call.attemptMs, [request.signal, this.closed]))) {
       this.#throwIfStopped(call);

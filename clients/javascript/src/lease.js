@@ -32,8 +32,9 @@ const lost = message => new LeaseLostError({ code: "no_such_lease", message });
  */
 async function revoke(caller, id, ttlMs) {
   if (caller.closed.aborted) return;
+  const timeoutMs = Math.min(ttlMs, caller.timeoutMs);
   await caller
-    .call({ kind: "keyed", method: "DELETE", path: `/leases/${id}`, timeoutMs: Math.min(ttlMs, caller.timeoutMs) })
+    .call({ kind: "keyed", method: "DELETE", path: `/leases/${id}`, isUrgent: true, timeoutMs })
     .catch(ignore(LeaseLostError, UnavailableError));
 }
 
@@ -46,7 +47,7 @@ async function revoke(caller, id, ttlMs) {
  */
 async function renew(caller, grant, { timeoutMs = caller.timeoutMs, signal }) {
   const deadline = now() + timeoutMs,
-    limits = () => ({ renews: true, timeoutMs: deadline - now(), signal });
+    limits = () => ({ isUrgent: true, timeoutMs: deadline - now(), signal });
   const { sinceSent } = await caller.send({
     kind: "repeatable",
     method: "POST",

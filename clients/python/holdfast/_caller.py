@@ -53,7 +53,7 @@ class Request:
     claims: bool = False  # its result may be needed long after it, to give claims back
     no_retry: bool = False  # cannot be repeated safely
     streams: bool = False
-    renews: bool = False  # keeps a lease alive, so it must not wait behind other requests
+    urgent: bool = False  # renews or ends a lease, so it must not wait behind other requests
     wait: float = 0.0  # for how long it may wait until it can succeed; the timeout begins after that
     poll: float = POLL_S
     timeout: float | None = None
@@ -126,7 +126,7 @@ class Caller:
         self._headers = {"Authorization": "Bearer " + _visible("token", token)} if token else {}
         self._done: collections.deque[str] = collections.deque(maxlen=_DONE_MAX)
         self._process = this_process()
-        self._pool, self._renewals = Pool(io), Pool(io)
+        self._pool, self._urgent_pool = Pool(io), Pool(io)
         self._waiting: set[Connection] = set()
         self.chores = Chores(self)
 
@@ -172,7 +172,7 @@ class Caller:
         wait_end = now() + request.wait
         if request.wait or request.streams:
             return await self._send(request, wait_end, timeout)
-        pool = self._renewals if request.renews else self._pool
+        pool = self._urgent_pool if request.urgent else self._pool
         # A request without the time for one attempt would only break its connection, and end in doubt.
         admit_by = wait_end + timeout - _first_attempt_s(request, timeout)
         return await pool.run(lambda: self._send(request, wait_end, timeout), admit_by)

@@ -96,14 +96,15 @@ class AsyncLease:
             await self._revoke(self._caller, self.id)
 
     async def _revoke(self, caller: Caller, lease: str) -> None:
-        await caller.call(Request("DELETE", f"/leases/{lease}", keyed=True, timeout=min(self.ttl, caller.timeout)))
+        timeout = min(self.ttl, caller.timeout)
+        await caller.call(Request("DELETE", f"/leases/{lease}", keyed=True, urgent=True, timeout=timeout))
 
     async def _obtain(self, begun: float) -> Response:
         """Each attempt that is answered has granted the lease, or has renewed it."""
         return await self._caller.send(Request("POST", "/leases", body={"ttl": duration(self.ttl)}, keyed=True))
 
     async def _renew(self, lease: str, timeout: float) -> None:
-        request = Request("POST", f"/leases/{lease}/keepalive", renews=True, timeout=timeout)
+        request = Request("POST", f"/leases/{lease}/keepalive", urgent=True, timeout=timeout)
         deadline = now() + timeout
         sent = (await self._caller.send(request)).sent
         await self._check_key(lease, deadline - now())
@@ -161,7 +162,7 @@ class AsyncLock(AsyncLease):
 
     async def _check_key(self, lease: str, timeout: float) -> None:
         query = {"prefix": self.key, "limit": 1, "keys_only": True}
-        page = await self._caller.call(Request("GET", "/kv", query, renews=True, timeout=timeout))
+        page = await self._caller.call(Request("GET", "/kv", query, urgent=True, timeout=timeout))
         if [(kv["create_revision"], kv.get("lease")) for kv in page["kvs"]] != [(self.token, lease)]:
             raise LeaseLost({"code": "no_such_lease", "message": "the key of the lock is gone"})
 
