@@ -16,6 +16,7 @@ import sys
 import tempfile
 import threading
 import unittest
+from unittest import mock
 
 from support.chaos_cluster import ChaosCluster
 from support.cluster import HANG_S, PROGRAM, PYTHON_CLIENT, TOP, Cluster, SharedCluster, holdfast, main, wait_for
@@ -116,6 +117,27 @@ class Requests(SharedCluster):
             self.assertIsNone(watch.next(0.01))
             db.delete_prefix("many/")
             self.assertEqual([event.key for event in watch.next(HANG_S).events], keys)
+
+    def test_a_slow_response_is_read_for_as_long_as_bytes_arrive(self):
+        async def receive_1000_bytes_in_a_second(stream, deadline):
+            nonlocal seconds
+            seconds += 1
+            self.assertLess(seconds, 200, "the client has started over again and again")
+            if seconds > deadline:
+                raise TimeoutError
+            return await receive(stream, math.inf)
+
+        revision = self.db.put("slow", "x" * 50_000)
+        receive, seconds = holdfast._io.Stream.receive, 0
+        with (
+            self.cluster.client(timeout=60) as db,
+            mock.patch("time.clock_gettime", lambda _: seconds),
+            mock.patch("holdfast._io._READ_SIZE", 1000),
+            mock.patch("holdfast._io.Stream.receive", receive_1000_bytes_in_a_second),
+        ):
+            self.assertEqual(len(db.get("slow").value), 50_000)
+            with db.watch(key="slow", from_revision=revision) as watch:
+                self.assertEqual(watch.next(60).revision, revision)
 
     def test_another_thread_can_close_a_watch(self):
         with concurrent.futures.ThreadPoolExecutor() as pool:

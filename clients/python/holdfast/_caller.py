@@ -270,14 +270,14 @@ class Caller:
             request.in_doubt = True
             with contextlib.suppress(ConnectionError, ssl.SSLEOFError):  # a refusal can arrive before the body left
                 await connection.stream.send(data, soon)
-            await connection.read_head(answer_by)
+            await connection.read_head(lambda: answer_by)
             status = connection.status
             if "holdfast-leader" in connection.headers:
                 self.nodes.prefer_leader(connection.headers["holdfast-leader"], node)
             if request.streams and status == 200:
                 keep = True
                 return Response(node, connection, status, None, sent)
-            body = await connection.read_body(min(now() + attempt_s, deadline))
+            body = await connection.read_body(lambda: min(now() + attempt_s, deadline))
             is_json = body and "json" in connection.headers.get("content-type", "")
             answer = json.loads(body) if is_json else body
             keep = connection.headers.get("connection") != "close" and not self.closed.is_set()

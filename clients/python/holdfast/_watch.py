@@ -23,7 +23,6 @@ class AsyncWatch:
         self._timeline: str | None = None  # of `_from`; a rebuilt cluster has another
         self._silence = _SILENT_HEARTBEATS * heartbeat + 1
         self._response: Response | None = None
-        self._silent_at = 0.0
         self._events: list[Event] = []  # of a revision whose last line has not arrived
         self._ready: Change | None = None
         self._begun = self._closed = False
@@ -77,18 +76,19 @@ class AsyncWatch:
         except Unavailable:
             if not self._begun:
                 raise
-        self._events, self._silent_at = [], now() + self._silence
+        self._events = []
 
     async def _advance(self, deadline: float) -> None:
         """Connects, or reads one line."""
         response = self._response
         if response is None:
             return await self._connect(deadline)
+        connection = response.connection
         try:
-            line = await response.connection.read_line(min(deadline, self._silent_at))
+            line = await connection.read_line(lambda: min(deadline, connection.received_at + self._silence))
             return self._accept(json.loads(line))
         except TimeoutError:
-            if now() < self._silent_at:
+            if now() < connection.received_at + self._silence:
                 return
         except (OSError, ValueError, Unavailable):
             pass
@@ -105,7 +105,7 @@ class AsyncWatch:
         if "error" in line:
             raise error_from(line["error"])
         revision = line["revision"]
-        self._begun, self._silent_at = True, now() + self._silence
+        self._begun = True
         self._events += [read_event(event, revision) for event in line.get("events", ())]
         if self._initial and not line.get("synced"):
             return
