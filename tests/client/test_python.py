@@ -7,6 +7,7 @@ import contextlib
 import datetime
 import glob
 import http.server
+import itertools
 import math
 import os
 import shutil
@@ -15,7 +16,9 @@ import subprocess
 import sys
 import tempfile
 import threading
+import types
 import unittest
+import warnings
 from unittest import mock
 
 from support.chaos_cluster import ChaosCluster
@@ -24,6 +27,20 @@ from support.guides import blocks
 
 op = holdfast.op
 WHEELS = "/usr/share/python-wheels"
+
+
+class Interrupt(Exception):
+    """What a signal handler raises."""
+
+
+def raise_interrupt(*_):
+    raise Interrupt
+
+
+def wait_for_chores():
+    for thread in threading.enumerate():
+        if thread.name == "holdfast" and not thread.daemon:
+            thread.join()
 
 
 class Requests(SharedCluster):
@@ -195,10 +212,10 @@ class Requests(SharedCluster):
                 with self.assertRaises(asyncio.CancelledError):
                     await task
 
-        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, signal.default_int_handler))
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, raise_interrupt))
         with self.db.lock("left", ttl=600), concurrent.futures.ThreadPoolExecutor() as pool:
             interrupter = pool.submit(interrupt)
-            self.assertRaises(KeyboardInterrupt, self.db.lock("left", ttl=600).acquire)
+            self.assertRaises(Interrupt, self.db.lock("left", ttl=600).acquire)
             interrupter.result()
             wait_for("it has left", lambda: not waiters())
             asyncio.run(cancel())
@@ -274,6 +291,128 @@ class Requests(SharedCluster):
                 pop = threads.submit(db.pop, "closed/", wait=600)
                 wait_for("it waits", lambda: leader.request("GET", "/stats").json()["state"]["waiting_requests"])
             self.assertEqual((pop.exception().code, pop.exception().outcome), ("closed", "unknown"))
+
+
+def call_with_signal(step, handler, work):
+    """Calls `work`, and `handler` at its nth step.  Returns False if it has fewer steps.
+
+    Python runs a signal handler when a function starts, and after a call of a built-in.  The steps are those that the
+    client takes itself, and the starts of the functions that it calls."""
+    steps, package = itertools.count(), os.path.dirname(holdfast.__file__)
+    was_called = False
+
+    def on_event(frame, event, _):
+        nonlocal was_called
+        if frame.f_code.co_name == "<genexpr>":  # may be called by a finalizer, whose exceptions Python ignores
+            return
+        frames = {"call": [frame, frame.f_back], "c_return": [frame]}.get(event, [])
+        if any(each and each.f_code.co_filename.startswith(package) for each in frames) and next(steps) == step:
+            was_called = True
+            handler()
+
+    with contextlib.suppress(Interrupt):
+        try:
+            sys.setprofile(on_event)
+            work()
+        finally:
+            sys.setprofile(None)
+    return was_called
+
+
+class Signals(SharedCluster):
+    NODES = 1
+
+    def setUp(self):
+        self.enterContext(warnings.catch_warnings(action="ignore"))  # of sockets and coroutines that were just created
+        self.db = self.enterContext(self.cluster.client())
+
+    def test_a_handler_can_use_the_client_at_each_step(self):
+        def work():
+            self.db.put("handled", "")
+            lease.wait_lost(0.001)
+
+        def handler():
+            self.db.delete("handled")
+            lease.release()
+
+        for step in itertools.count():
+            (lease := self.db.lease(600)).acquire()
+            if not call_with_signal(step, handler, work):
+                break
+
+    def test_an_exception_at_each_step_of_a_request_leaves_its_place_in_the_pool_free(self):
+        with mock.patch("holdfast._pool.POOL_SIZE", 1), self.cluster.client() as db:
+            for step in itertools.count():
+                if not call_with_signal(step, raise_interrupt, lambda: db.put("pool", "")):
+                    break
+                db.put("pool", "")
+
+    def test_an_exception_at_each_step_of_a_lock_leaves_it_free(self):
+        for step in itertools.count():
+            lock = self.db.lock("free", ttl=3600)
+            is_interrupted = call_with_signal(step, raise_interrupt, lock.acquire)
+            self.assertEqual(lock.held, not is_interrupted, step)
+            wait_for_chores()
+            self.assertEqual(self.db.count("free/"), not is_interrupted, step)
+            if not is_interrupted:
+                break
+        for step in itertools.count():
+            is_interrupted = call_with_signal(step, raise_interrupt, lock.release)
+            if lock.held:  # the release had not begun
+                continue
+            wait_for_chores()
+            self.assertEqual(self.db.count("free/"), 0, step)
+            if not is_interrupted:
+                break
+            (lock := self.db.lock("free", ttl=3600)).acquire()
+
+    def test_a_cancellation_at_each_step_of_a_lock_leaves_it_free(self):
+        async def lock_and_release():
+            async with db.lock("cancelled", ttl=3600):
+                pass
+
+        @types.coroutine
+        def cancel_at(step, coroutine):
+            """Runs the coroutine, and cancels it when it suspends for the nth time."""
+            for count, awaited in enumerate(coroutine.__await__()):
+                if count == step:
+                    coroutine.throw(asyncio.CancelledError)
+                yield awaited
+
+        async def run(step):
+            await cancel_at(step, lock_and_release())
+
+        for step in itertools.count():
+            db = self.cluster.client(kind=holdfast.AsyncClient)
+            with contextlib.closing(db), contextlib.suppress(asyncio.CancelledError):
+                asyncio.run(run(step))
+                break
+            wait_for_chores()
+            self.assertEqual(self.db.count("cancelled/"), 0, step)
+
+    def test_an_exception_at_each_step_of_a_pop_leaves_no_claim(self):
+        self.db.append("jobs/", "job")
+        for step in itertools.count():
+            if not call_with_signal(step, raise_interrupt, lambda: self.db.pop("jobs/", to="claims/", ttl=3600)):
+                break
+            self.db.put("next", "")  # acknowledges the idempotency key of a pop that was answered
+            wait_for_chores()
+            self.assertEqual(self.db.count("claims/"), 0, step)
+
+    def test_an_exception_at_each_step_of_a_watch_loses_and_repeats_no_change(self):
+        revisions = [self.db.put("watched", "") for _ in range(3)]
+
+        def read():
+            while len(seen) < len(revisions):
+                seen.append(watch.next(HANG_S))
+
+        for step in itertools.count():
+            with contextlib.closing(self.db.watch(key="watched", from_revision=revisions[0])) as watch:
+                seen = []
+                if not call_with_signal(step, raise_interrupt, read):
+                    break
+                read()
+                self.assertEqual([event.revision for change in seen for event in change.events], revisions, step)
 
 
 class Faults(unittest.TestCase):

@@ -60,6 +60,7 @@ class Request:
     # `send` keeps these up to date, so that they are known even after a cancellation.
     sent_key: str | None = None  # the Idempotency-Key
     in_doubt: bool = False  # an attempt may have been applied, and its result is not known
+    result: Any = None  # the JSON of its success
 
     def encode(self, headers: dict[str, str]) -> bytes:
         query = urllib.parse.urlencode(
@@ -218,6 +219,7 @@ class Caller:
                 pause = min(2 * pause, _PAUSE_MAX_S)
                 continue
             if not request.wait or response.status != _STILL_WAITING:
+                request.result = response.json
                 self._finished(request, headers, maybe_applied)
                 return response
             request.query["resume"], request.in_doubt = response.json["resume"], maybe_applied

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import sys
 import threading
 from typing import TYPE_CHECKING, Any, Callable, Coroutine
 
@@ -28,31 +29,30 @@ class Chores:
     def __init__(self, owner: Caller) -> None:
         self._owner = owner
         self._queue: collections.deque[Chore] = collections.deque()
-        self._mutex = threading.RLock()
+        self._working = threading.Lock()
 
     def add(self, chore: Chore) -> None:
-        with self._mutex:
-            self._queue.append(chore)
-            if len(self._queue) == 1:
-                threading.Thread(target=self._run, name="holdfast", daemon=False).start()
+        self._queue.append(chore)
+        # The interpreter closes abandoned coroutines at its very end, when no thread can start.
+        if not self._working.locked() and not sys.is_finalizing():
+            threading.Thread(target=self._run, name="holdfast", daemon=False).start()
 
     def _run(self) -> None:
-        with contextlib.closing(self._owner.copy(BlockingIo())) as caller:
-            while self._run_first(caller):
-                pass
+        while self._queue and self._working.acquire(blocking=False):
+            try:
+                with contextlib.closing(self._owner.copy(BlockingIo())) as caller:
+                    while self._queue:
+                        self._attempt(self._queue.popleft(), caller)
+            finally:
+                self._working.release()
 
-    def _run_first(self, caller: Caller) -> bool:
-        """False: no chore is left."""
+    def _attempt(self, chore: Chore, caller: Caller) -> None:
         try:
-            run(self._queue[0](caller))
+            run(chore(caller))
         except Unavailable:
             if not self._owner.closed.is_set() and threading.main_thread().is_alive():
-                return True
-            with self._mutex:
+                self._queue.appendleft(chore)
+            else:
                 self._queue.clear()
-            return False
         except Error:
             pass  # nothing is left to clean up, or the client has lost its permissions
-        with self._mutex:
-            self._queue.popleft()
-            return bool(self._queue)

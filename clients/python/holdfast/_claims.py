@@ -18,20 +18,26 @@ def makes_claim(operation: Json) -> bool:
     return operation.get("type") == "pop" and ("to" in operation or "to_b64" in operation)
 
 
-async def give_back_claims(caller: Caller, request: Request) -> None:
-    async def post(path: str, body: Json | bytes | None, key: str | None = None) -> Any:
-        return await caller.call(Request("POST", path, {}, body, keyed=True, key=key, brief_key=True))
+async def _post(caller: Caller, path: str, body: Json | bytes | None, key: str | None = None) -> Any:
+    return await caller.call(Request("POST", path, {}, body, keyed=True, key=key, brief_key=True))
 
+
+async def _settle(caller: Caller, request: Request) -> Any:
+    """The result of a request that was in doubt. None: it was not applied, and never will be."""
     try:
         # An empty transaction uses up the idempotency key, so the request can no longer be applied.
-        await post("/txn", {}, request.sent_key)
-        return
+        await _post(caller, "/txn", {}, request.sent_key)
+        return None
     except Error as error:
         if error.code != "idempotency_key_reused":
             raise
     # The request has been applied, so repeating it only fetches its results.
-    for job in read_txn(await post(request.path, request.body, request.sent_key)).results:
+    return await _post(caller, request.path, request.body, request.sent_key)
+
+
+async def give_back_claims(caller: Caller, request: Request) -> None:
+    result = request.result or await _settle(caller, request)
+    for job in read_txn(result).results if result else ():
         if job.claim:
-            await post(
-                "/txn", {"if": [op.compare(job.claim, revision=job.claim_revision)], "then": [op.delete(job.claim)]}
-            )
+            body = {"if": [op.compare(job.claim, revision=job.claim_revision)], "then": [op.delete(job.claim)]}
+            await _post(caller, "/txn", body)

@@ -4,6 +4,9 @@ The rest of the package is written once, as coroutines over `Io`. Those of `Bloc
 instead of suspending, so `run` can execute any of it without an event loop.
 
 No stream and no flag belongs to an event loop, because frameworks such as Flask make a new loop for each request.
+
+A signal handler may use the client, or raise an exception, at the start of any function and after any call. So
+shared state changes in single steps, and no mutex excludes its own thread.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import queue
 import selectors
 import socket
 import ssl
@@ -185,9 +189,30 @@ def _select(sock: socket.socket, event: int, deadline: float) -> bool:
         return bool(selector.select(_left(deadline)))
 
 
-class _BlockingFlag(threading.Event):
+class _BlockingFlag:
+    """threading.Event would deadlock a signal handler that sets it while its thread is inside `wait`."""
+
+    def __init__(self) -> None:
+        self._is_set = False
+        self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+    def set(self) -> None:
+        if not self._is_set:
+            self._is_set = True
+            self._wakeups.put(None)
+
+    def is_set(self) -> bool:
+        return self._is_set
+
     async def wait_until(self, deadline: float) -> None:
-        self.wait(_left(deadline))
+        if self._is_set:
+            return
+        try:
+            with contextlib.suppress(queue.Empty):
+                self._wakeups.get(timeout=_left(deadline))
+        finally:
+            if self._is_set:
+                self._wakeups.put(None)  # for the next waiter
 
 
 class BlockingIo:

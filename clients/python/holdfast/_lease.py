@@ -6,7 +6,6 @@ client counts from that moment, so it gives a lease up before the cluster ends i
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import math
 from typing import TypeVar
@@ -18,7 +17,6 @@ from ._values import Data, Duration, duration, member, read_key, seconds
 
 _RENEWALS = 3  # in each time to live
 _LOCK_RENEW_MAX_S = 1.0
-_INTERRUPTS = KeyboardInterrupt, SystemExit, asyncio.CancelledError
 Self = TypeVar("Self", bound="AsyncLease")
 
 
@@ -29,6 +27,7 @@ class AsyncLease:
         self.id, self.ttl = "", ttl
         self._caller, self._renewed, self._ended = caller, 0.0, caller.io.flag()
         self._released, self._interval = False, ttl / _RENEWALS
+        self._request: Request | None = None  # the latest one that asked for the lease
 
     async def __aenter__(self: Self) -> Self:
         await self.acquire()
@@ -72,28 +71,52 @@ class AsyncLease:
         """Obtains it, and starts to renew it."""
         if self.id:
             raise RuntimeError("a lease or lock can be acquired only once; make a new one")
-        begun = now()
-        while not self.id:
-            with contextlib.suppress(LeaseLost):  # it ended before the response arrived
-                response = await self._obtain(begun)
-                lease, self._renewed = str(response.json["lease"]), response.sent
-                try:
+        try:
+            begun = now()
+            while not self.id:
+                with contextlib.suppress(LeaseLost):  # it ended before the response arrived
+                    response = await self._obtain(begun)
+                    lease, self._renewed = str(response.json["lease"]), response.sent
                     if now() > self._renewed + self.ttl / _RENEWALS:
                         await self._renew(lease, self._caller.timeout)
-                except _INTERRUPTS:
-                    self._caller.chores.add(lambda caller: self._revoke(caller, lease))
-                    raise
-                self.id = lease
-        self._caller.io.spawn(self._keep())
+                    self.id = lease
+            self._caller.io.spawn(self._keep())
+        except (Locked, Unavailable):
+            raise  # the cluster has nothing to clean up, or cannot be reached
+        except BaseException:
+            self._abandon()
+            raise
 
     async def release(self) -> None:
         """Ends it and deletes its keys. If no node can be reached, it expires instead."""
         if not self.id or self._released or self._caller.inherited:
             return
-        self._released = True
-        self._ended.set()
-        with contextlib.suppress(LeaseLost, Unavailable):
+        try:
+            self._released = True
+            self._ended.set()
             await self._revoke(self._caller, self.id)
+        except (LeaseLost, Unavailable):
+            pass
+        except Error:
+            raise
+        except BaseException:
+            self._abandon()
+            raise
+
+    def _abandon(self) -> None:
+        """Undoes in the background whatever `acquire` has achieved."""
+        if self.id:
+            self._ended.set()
+        request = self._request
+        if request is None or self._caller.inherited:
+            return
+        if request.result:
+            self._caller.chores.add(lambda caller: self._revoke(caller, request.result["lease"]))
+        elif request.sent_key and (request.in_doubt or "resume" in request.query):
+            self._caller.chores.add(lambda caller: self._withdraw(caller, request))
+
+    async def _withdraw(self, caller: Caller, waiting: Request) -> None:
+        """Undoes a request without a result. A lease that nobody knows has no keys, so it can just expire."""
 
     async def _revoke(self, caller: Caller, lease: str) -> None:
         timeout = min(self.ttl, caller.timeout)
@@ -101,7 +124,8 @@ class AsyncLease:
 
     async def _obtain(self, begun: float) -> Response:
         """Each attempt that is answered has granted the lease, or has renewed it."""
-        return await self._caller.send(Request("POST", "/leases", body={"ttl": duration(self.ttl)}, keyed=True))
+        self._request = Request("POST", "/leases", body={"ttl": duration(self.ttl)}, keyed=True)
+        return await self._caller.send(self._request)
 
     async def _renew(self, lease: str, timeout: float) -> None:
         request = Request("POST", f"/leases/{lease}/keepalive", urgent=True, timeout=timeout)
@@ -137,7 +161,7 @@ class AsyncLock(AsyncLease):
     async def _obtain(self, begun: float) -> Response:
         while True:
             # Each poll renews the lease, so a process that hangs keeps its place for only one ttl.
-            request = Request(
+            self._request = Request(
                 "POST",
                 "/locks/" + self._name,
                 dict(self._query),
@@ -147,11 +171,7 @@ class AsyncLock(AsyncLease):
                 poll=min(POLL_S, self.ttl / _RENEWALS),
             )
             try:
-                response = await self._caller.send(request)
-            except _INTERRUPTS:
-                if request.sent_key and not self._caller.inherited:
-                    self._caller.chores.add(lambda caller: self._withdraw(caller, request))
-                raise
+                response = await self._caller.send(self._request)
             except (Locked, Unavailable) as error:
                 self._has_waited |= isinstance(error, Locked)  # and has lost its place
                 if now() >= begun + self._wait or not self._has_waited:

@@ -71,13 +71,13 @@ class Nodes:
         self.current = self._all[0]
         self._avoided: dict[Endpoint, float] = {}
         self._idle: dict[Endpoint, list[tuple[float, Connection]]] = {}
-        self._mutex = threading.Lock()
+        self._mutex = threading.RLock()
 
     def copy(self) -> Nodes:
         """The same nodes, without the connections, and with a mutex that no thread holds."""
         nodes = copy.copy(self)
         nodes._avoided = self._avoided.copy()
-        nodes._idle, nodes._mutex = {}, threading.Lock()
+        nodes._idle, nodes._mutex = {}, threading.RLock()
         return nodes
 
     def prefer_leader(self, url: str, source: Endpoint) -> None:
@@ -100,8 +100,8 @@ class Nodes:
     def take_idle(self, node: Endpoint) -> Connection | None:
         """Proxies and firewalls drop idle connections without notice, so old ones are not used."""
         with self._mutex:
-            idle = self._idle.get(node)
-            if idle and now() - idle[-1][0] < PROBE_S:
+            oldest_usable, idle = now() - PROBE_S, self._idle.get(node)
+            if idle and idle[-1][0] > oldest_usable:
                 return idle.pop()[1]
             self._drop_idle(node)
             return None

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import collections
-import threading
 from typing import Awaitable, Callable, TypeVar
 
 from ._errors import Unavailable
@@ -17,16 +15,14 @@ class Pool:
     """Admits requests in the order of their arrival, from any thread and any event loop."""
 
     def __init__(self, io: Io) -> None:
-        self._io, self._free = io, POOL_SIZE
-        self._waiting: collections.OrderedDict[Flag, None] = collections.OrderedDict()
-        self._mutex = threading.RLock()  # a signal handler or a finalizer may make a request
+        self._io = io
+        self._requests: list[Flag] = []  # the first POOL_SIZE are in progress
 
     async def run(self, work: Callable[[], Awaitable[T]], deadline: float) -> T:
         admitted = self._io.flag()
         try:
-            with self._mutex:
-                self._waiting[admitted] = None
-                self._admit()
+            self._requests.append(admitted)
+            self._admit()
             while not admitted.is_set():
                 await admitted.wait_until(deadline)
                 if now() >= deadline:
@@ -39,12 +35,11 @@ class Pool:
                     )
             return await work()
         finally:
-            with self._mutex:
-                self._waiting.pop(admitted, None)
-                self._free += admitted.is_set()
-                self._admit()
+            self._requests.remove(admitted)
+            self._admit()
 
     def _admit(self) -> None:
-        while self._free > 0 and self._waiting:
-            self._free -= 1
-            self._waiting.popitem(last=False)[0].set()
+        """Also completes an earlier call that an exception has interrupted."""
+        for admitted in self._requests[:POOL_SIZE]:
+            if not admitted.is_set():
+                admitted.set()

@@ -71,12 +71,12 @@ class AsyncWatch:
     async def _connect(self, deadline: float) -> None:
         query = self._query | {"from_revision": self._from, "timeline": self._timeline, "initial": self._initial}
         timeout = min(self._caller.timeout, max(deadline - now(), 1)) if self._begun else None
+        self._events = []
         try:
             self._response = await self._caller.send(Request("GET", "/watch", query, streams=True, timeout=timeout))
         except Unavailable:
             if not self._begun:
                 raise
-        self._events = []
 
     async def _advance(self, deadline: float) -> None:
         """Connects, or reads one line."""
