@@ -41,6 +41,9 @@ struct sending {
     const struct cancel *cancel;
     const struct holdfast_sink *sink;
     size_t answer_max;
+    /* If not 0, the transfer times out when no byte of the body has arrived for this long. */
+    uint64_t silence_ms;
+    uint64_t deadline_ms;
     unsigned sends_begun; /* How many times libcurl has begun to send the request. */
     bool too_big;
     /* True if libcurl wanted to resolve the host name, because it had no open connection to
@@ -102,6 +105,12 @@ static size_t write_to_sink(struct sending *sending, const char *data, size_t si
     return more ? size : 0;
 }
 
+static void postpone_deadline(struct sending *sending)
+{
+    sending->deadline_ms =
+        sending->silence_ms == 0 ? UINT64_MAX : monotonic_ms() + sending->silence_ms;
+}
+
 static size_t on_body(char *data, size_t size, size_t n, void *arg)
 {
     struct sending *sending = arg;
@@ -113,6 +122,7 @@ static size_t on_body(char *data, size_t size, size_t n, void *arg)
         sending->too_big = true;
         return 0;
     }
+    postpone_deadline(sending);
     buffer_add(body, data, bytes);
     return body->failed ? 0 : bytes;
 }
@@ -292,7 +302,9 @@ static void record_outcome(const struct holdfast *db, const char *node, CURLcode
 
 static CURLcode transfer(struct sending *sending)
 {
-    return fork_perform(sending->connection->multi, sending->curl, sending->cancel);
+    postpone_deadline(sending);
+    return fork_perform(sending->connection->multi, sending->curl, sending->cancel,
+                        &sending->deadline_ms);
 }
 
 /* Runs the transfer, but does not let libcurl look up the node's host name (resolve.c says why).
@@ -376,8 +388,11 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
         tls_set_curl_options(curl, db);
         if (request->sink == NULL) {
+            uint64_t poll_ms = min_u64(request->wait_ms, request->poll_ms);
+            if (request->response_ms > timeout_ms)
+                sending.silence_ms = poll_ms + timeout_ms;
             curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS,
-                             (long)(timeout_ms + min_u64(request->wait_ms, request->poll_ms)));
+                             (long)(poll_ms + max_u64(timeout_ms, request->response_ms)));
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
             /* A watch or a snapshot download has no total timeout, and fails only after a long

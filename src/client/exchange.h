@@ -46,7 +46,8 @@ struct exchange {
 };
 
 /* Sends `request` once to the base URL `node`, and waits for the response.  `connect_ms` limits the
- * time to connect, and `timeout_ms` the whole exchange.  The caller frees `out->body`. */
+ * time to connect, and `timeout_ms` the whole exchange, but see `request->response_ms`.  The caller
+ * frees `out->body`. */
 void exchange_run(struct holdfast *db, struct connection *connection, const struct request *request,
                   const char *node, uint32_t timeout_ms, uint32_t connect_ms, struct exchange *out);
 

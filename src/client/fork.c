@@ -14,8 +14,10 @@
  * forked from a callback, the library call that resumes in the child could write to that file. */
 #include <client/fork.h>
 
+#include <base/arithmetic.h>
 #include <base/tcp.h>
 #include <client/buffer.h>
+#include <client/clock.h>
 #include <client/curl_handles.h>
 #include <client/handle.h>
 
@@ -191,28 +193,34 @@ static int close_socket(void *arg, curl_socket_t fd)
     return close(fd);
 }
 
-CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel)
+CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel,
+                      const uint64_t *deadline_ms)
 {
     unsigned began = generation;
     int running = 0, queued;
-    bool stopped = false;
+    CURLcode result = CURLE_OK;
     curl_easy_setopt(curl, CURLOPT_OPENSOCKETFUNCTION, open_socket);
     curl_easy_setopt(curl, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
     fork_block();
     CURLMcode code = curl_multi_add_handle(multi, curl);
-    while (code == CURLM_OK && !stopped) {
+    while (code == CURLM_OK && result == CURLE_OK) {
         code = curl_multi_perform(multi, &running);
         if (code != CURLM_OK || running == 0)
             break;
+        uint64_t left_ms = saturating_sub(*deadline_ms, monotonic_ms());
         fork_allow();
-        code = curl_multi_poll(multi, NULL, 0, POLL_MS, NULL);
-        stopped = (cancel != NULL && cancel->wanted(cancel->arg)) || fork_is_inherited(began);
+        code = curl_multi_poll(multi, NULL, 0, (int)min_u64(left_ms, POLL_MS), NULL);
+        if ((cancel != NULL && cancel->wanted(cancel->arg)) || fork_is_inherited(began))
+            result = CURLE_ABORTED_BY_CALLBACK;
+        else if (left_ms == 0)
+            result = CURLE_OPERATION_TIMEDOUT;
         fork_block();
     }
     const CURLMsg *done = curl_multi_info_read(multi, &queued);
-    CURLcode result = stopped ? CURLE_ABORTED_BY_CALLBACK : CURLE_OUT_OF_MEMORY;
     if (done != NULL)
         result = done->data.result;
+    else if (result == CURLE_OK)
+        result = CURLE_OUT_OF_MEMORY;
     curl_multi_remove_handle(multi, curl);
     fork_allow();
     return result;

@@ -19,8 +19,10 @@ void fork_remove_handle(struct holdfast *db);
 void fork_block(void);
 void fork_allow(void);
 /* Runs a transfer like curl_easy_perform, but lets other threads fork while it waits for the
- * network.  `cancel` may be NULL. */
-CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel);
+ * network.  `cancel` may be NULL.  The transfer times out at `*deadline_ms`, which its callbacks
+ * may postpone. */
+CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel,
+                      const uint64_t *deadline_ms);
 /* Returns a counter that increases in the child at each fork.  An object stores the value when it
  * is created, and fork_is_inherited later checks whether the object comes from the parent. */
 unsigned fork_generation(void);

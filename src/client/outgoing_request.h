@@ -35,6 +35,9 @@ struct request {
      * each attempt, retry.c sets this and `wait_ms` to the values to send. */
     uint32_t poll_ms;
     const char *resume; /* What the last poll has answered, or NULL.  retry.c sets it. */
+    /* A response that keeps arriving may take this long, even if the attempt has a shorter timeout.
+     * retry.c sets it. */
+    uint32_t response_ms;
     /* True if the caller wants the raw response.  The body then need not be JSON, and an error
      * response is returned to the caller instead of causing a retry on another node.  Exception: if
      * a witness refuses the request because it stores no data, another node is still tried. */

@@ -412,6 +412,7 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
     request.wait_ms = wait_ms > 0 ? min_u64(max_u64(wait_ms, WAIT_MIN_MS), WAIT_MAX_MS) : 0;
     request.poll_ms = call->poll_ms;
     request.forbids_redirect = call->was_redirected;
+    request.response_ms = remaining;
     request.resume = call->resume[0] != '\0' ? call->resume : NULL;
     bool can_move_on = !request.is_write || request.key != NULL;
     /* If there are other nodes to try, connecting gets only a quarter of the remaining time.  If

@@ -149,7 +149,7 @@ static bool speaks_tls(const char *node)
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)PROBE_MS);
     curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, error);
-    CURLcode code = fork_perform(probe->multi, curl, NULL);
+    CURLcode code = fork_perform(probe->multi, curl, NULL, &(uint64_t){ UINT64_MAX });
     curl_handles_free(probe);
     return code == CURLE_OK || (code == CURLE_SSL_CONNECT_ERROR && strstr(error, "alert") != NULL);
 }

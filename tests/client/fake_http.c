@@ -87,6 +87,18 @@ static bool read_request(int fd, struct fake_request *request)
     return true;
 }
 
+static bool send_body(int fd, const struct fake_step *step)
+{
+    if (step->byte_pause_us == 0)
+        return send_all(fd, step->body, strlen(step->body));
+    for (const char *byte = step->body; *byte != '\0'; byte++) {
+        usleep(step->byte_pause_us);
+        if (!send_all(fd, byte, 1))
+            return false;
+    }
+    return true;
+}
+
 static bool respond(int fd, const struct fake_step *step)
 {
     char head[2048];
@@ -99,7 +111,7 @@ static bool respond(int fd, const struct fake_step *step)
     if (n < 0 || !send_all(fd, head, (size_t)n))
         return false;
     if (step->body != NULL)
-        return send_all(fd, step->body, size) && step->kind != FAKE_CUT;
+        return send_body(fd, step) && step->kind != FAKE_CUT;
     char filler[4096];
     memset(filler, 'x', sizeof(filler));
     for (size_t sent = 0; sent < size; sent += sizeof(filler)) {

@@ -24,7 +24,8 @@ struct fake_step {
     const char *headers; /* whole lines, each ending in \r\n; or NULL */
     const char *body;    /* text, or NULL for `filler` times 'x' */
     size_t filler;
-    bool forever; /* never used up */
+    unsigned byte_pause_us; /* before each byte of `body` */
+    bool forever;           /* never used up */
 };
 
 struct fake_request {

@@ -123,6 +123,20 @@ TEST(an_unresponsive_node_does_not_use_up_a_reads_timeout)
     holdfast_result_free(r);
 }
 
+TEST(a_response_that_keeps_arriving_may_use_a_reads_whole_timeout)
+{
+    const struct fake_step slow = { .status = 200,
+                                    .body = GET_DONE,
+                                    .byte_pause_us = 1000 * 1000 / sizeof(GET_DONE),
+                                    .forever = true };
+    fake_add(a, slow);
+    fake_add(b, slow);
+    open_a_b(1600);
+    struct holdfast_result *r = get("k");
+    expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
+    holdfast_result_free(r);
+}
+
 /* ---- idempotency keys */
 
 #define REFUSAL(code, message)                                                                     \
