@@ -1,8 +1,8 @@
 /* leases.c - leases and locks that the library renews in the background.
  *
  * After a successful renewal, a lease is certain to last for its time to live (TTL), counted from
- * the moment when the renewal was *sent*.  One thread renews the lease four times per TTL.  The
- * lease of a lock is renewed at least once a second.
+ * the moment when the renewal was *sent*.  One thread renews the lease four times per TTL, or more
+ * often if the TTL is long.
  *
  * If renewals fail, the lease counts as lost when only a quarter of the TTL is left.  The
  * application then has time to stop before another client gets the lock.  A second thread reports
@@ -32,6 +32,9 @@
 enum {
     DEFAULT_TTL_MS = 15 * 1000,
     RENEWALS_PER_TTL = 4,
+    /* Keeps the connection in use (CONNECTION_AGE_MAX_S), so that a renewal needs no name server.
+     */
+    LEASE_RENEW_MAX_MS = 15 * 1000,
     LOCK_RENEW_MAX_MS = 1000,
     RENEW_AGAIN_MS = 50,
     /* The longest single sleep.  The timer of a condition variable stops while the machine is
@@ -148,9 +151,8 @@ static void *renew_loop(void *arg)
 {
     struct holdfast_lease *lease = arg;
     bool is_lock = lease->key.size > 0;
-    uint64_t interval_ms = lease->options.ttl_ms / RENEWALS_PER_TTL;
-    if (is_lock)
-        interval_ms = min_u64(interval_ms, LOCK_RENEW_MAX_MS);
+    uint64_t interval_ms = min_u64(lease->options.ttl_ms / RENEWALS_PER_TTL,
+                                   is_lock ? LOCK_RENEW_MAX_MS : LEASE_RENEW_MAX_MS);
     uint64_t renew_at_left_ms = lease->options.ttl_ms - interval_ms;
     uint64_t pause_ms = 0;
     while (sleep_unless_stopped(lease, pause_ms)) {

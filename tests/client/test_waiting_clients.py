@@ -1,16 +1,23 @@
 #!/usr/bin/env python3
-"""How the command line, Python and JavaScript wait for a lock.  The command line stands for libholdfast."""
+"""How the command line, Python and JavaScript wait for a lock and keep a lease.
 
+The command line waits as libholdfast does."""
+
+import collections
+import http.server
+import os
 import pathlib
 import shutil
 import signal
 import sys
+import threading
 import unittest
 
-from support.cluster import PROGRAM, STABLE_LEADER, TOP, SharedCluster, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, SharedCluster, holdfast, main, wait_for
 from support.commands import Program
 
 ENTRY = pathlib.Path(TOP, "clients/javascript/src/node.js").as_uri()
+COUNTING_CLIENT = os.path.join(os.environ.get("top_builddir", "."), "tests/api/rest/counting-client")
 
 
 def waiter(client, name, ttl):
@@ -74,6 +81,45 @@ class Waiters(SharedCluster):
         self.assertEqual(db.list("polled/").revision, revision)
         holder.release()
         self.assertEqual([(program.wait_end(), program.lines) for program in programs], [(0, ["held"])] * len(programs))
+
+
+class Renewals(unittest.TestCase):
+    def test_a_long_lease_is_renewed_on_the_connection_that_obtained_it(self):
+        """A new connection would need a name server, which may be down."""
+        connections, renewals = collections.defaultdict(set), collections.Counter()  # by client
+
+        class Node(http.server.BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+
+            def do_POST(self):
+                self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                connections[self.server.client].add(self.client_address)
+                renewals[self.server.client] += "keepalive" in self.path
+                body = b'{"lease":"0000000000000001","key":"k","revision":1,"version":1,"created":true}'
+                self.wfile.write(
+                    b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
+                    b"Content-Length: %d\r\n\r\n%s" % (len(body), body)
+                )
+
+            do_GET = do_PUT = do_POST
+
+        def node_for(client):
+            node = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Node))
+            node.client = client
+            threading.Thread(target=node.serve_forever, args=[0.05], daemon=True).start()
+            self.addCleanup(node.shutdown)
+            return f"127.0.0.1:{node.server_port}"
+
+        wanted = collections.Counter(python=1, c=2)  # libholdfast also renews at once
+        self.enterContext(holdfast.Client(node_for("python"), timeout=HANG_S)).lease("1h").acquire()
+        self.addCleanup(Program(None, COUNTING_CLIENT, node_for("c"), "hold", "k", "3600000").end)
+        if shutil.which("node"):
+            wanted["javascript"] = 1
+            script = f"""import {{ Client }} from "{ENTRY}";
+                await new Client("{node_for("javascript")}", {{ timeout: "60s" }}).lease({{ ttl: "1h" }});"""
+            self.addCleanup(Program(None, "node", "--input-type=module", "-e", script).end)
+        wait_for("each client renews its lease", lambda: all(renewals[each] >= wanted[each] for each in wanted))
+        self.assertEqual({client: len(used) for client, used in connections.items()}, dict.fromkeys(wanted, 1))
 
 
 class Secrets(unittest.TestCase):

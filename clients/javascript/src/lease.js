@@ -18,6 +18,8 @@ import { atDeadline, now, onAbort, sleepUntil } from "./timers.js";
  */
 
 const RENEWALS_PER_TTL = 3;
+// Keeps the connection in use, so that a renewal needs no name server.
+const LEASE_RENEWAL_MAX_MS = 15_000;
 // Each renewal of a lock also checks its key, so this is how soon a holder notices that the key is gone.
 const LOCK_RENEWAL_MAX_MS = 1000;
 
@@ -123,7 +125,7 @@ class Lease {
   async #keepRenewing() {
     const grant = this.#grant,
       { signal } = this;
-    const intervalMs = Math.min(this.ttl / RENEWALS_PER_TTL, grant.lock ? LOCK_RENEWAL_MAX_MS : Infinity);
+    const intervalMs = Math.min(this.ttl / RENEWALS_PER_TTL, grant.lock ? LOCK_RENEWAL_MAX_MS : LEASE_RENEWAL_MAX_MS);
     while (this.held) {
       await sleepUntil(now() + intervalMs - grant.sinceRenewed(), [signal]);
       if (!this.held) return;

@@ -22,7 +22,8 @@ export {
 export { op } from "./op.js";
 
 // Proxies and firewalls drop idle connections without notice, so the agents close theirs after `timeout`.
-const POOL = { keepAlive: true, maxFreeSockets: 2 * POOL_SIZE, timeout: 5000 };
+// That is longer than the pause between renewals, and shorter than the minute after which many proxies hang up.
+const POOL = { keepAlive: true, maxFreeSockets: 2 * POOL_SIZE, timeout: 50_000 };
 
 /**
  * @param {{ ca?: Uint8Array, cert?: Uint8Array, key?: Uint8Array }} tls

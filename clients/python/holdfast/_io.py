@@ -26,7 +26,7 @@ from typing import Any, Callable, Coroutine, Protocol, Sequence, TypeVar
 from . import _fork
 
 T = TypeVar("T")
-PROBE_S = 10  # an idle connection is probed this often
+_PROBE_S = 10  # an idle connection is probed this often
 _READ_SIZE = 65536
 _Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
 
@@ -45,14 +45,14 @@ def _left(deadline: float) -> float:
 
 def _set_options(sock: socket.socket) -> None:
     """Keeps a firewall from forgetting the connection, and ends it once the node's machine has been
-    silent for three times PROBE_S. An option that the system lacks is skipped."""
+    silent for three times _PROBE_S. An option that the system lacks is skipped."""
     options = {
         "TCP_NODELAY": 1,
-        "TCP_KEEPIDLE": PROBE_S,
-        "TCP_KEEPALIVE": PROBE_S,  # macOS's name
+        "TCP_KEEPIDLE": _PROBE_S,
+        "TCP_KEEPALIVE": _PROBE_S,  # macOS's name
         "TCP_KEEPINTVL": 1,
-        "TCP_KEEPCNT": 2 * PROBE_S,
-        "TCP_USER_TIMEOUT": 3000 * PROBE_S,
+        "TCP_KEEPCNT": 2 * _PROBE_S,
+        "TCP_USER_TIMEOUT": 3000 * _PROBE_S,
     }
     for name, value in options.items():
         with contextlib.suppress(AttributeError, OSError):

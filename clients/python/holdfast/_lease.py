@@ -16,6 +16,7 @@ from ._io import now
 from ._values import Data, Duration, duration, member, read_key, seconds
 
 _RENEWALS = 3  # in each time to live
+_LEASE_RENEW_MAX_S = 15.0  # keeps the connection in use, so that a renewal needs no name server
 _LOCK_RENEW_MAX_S = 1.0
 Self = TypeVar("Self", bound="AsyncLease")
 
@@ -26,7 +27,7 @@ class AsyncLease:
     def __init__(self, caller: Caller, ttl: float) -> None:
         self.id, self.ttl = "", ttl
         self._caller, self._renewed, self._ended = caller, 0.0, caller.io.flag()
-        self._released, self._interval = False, ttl / _RENEWALS
+        self._released, self._interval = False, min(ttl / _RENEWALS, _LEASE_RENEW_MAX_S)
         self._request: Request | None = None  # the latest one that asked for the lease
 
     async def __aenter__(self: Self) -> Self:

@@ -9,10 +9,11 @@ import threading
 from typing import NamedTuple, Sequence
 
 from ._http import Connection
-from ._io import PROBE_S, now
+from ._io import now
 from ._pool import POOL_SIZE
 
 _IDLE_MAX = 2 * POOL_SIZE  # connections to each node
+_IDLE_S = 50.0  # longer than the pause between renewals, shorter than the minute after which many proxies hang up
 _AVOID_S = 30.0  # a leader may be reachable for the other nodes only
 
 
@@ -100,7 +101,7 @@ class Nodes:
     def take_idle(self, node: Endpoint) -> Connection | None:
         """Proxies and firewalls drop idle connections without notice, so old ones are not used."""
         with self._mutex:
-            oldest_usable, idle = now() - PROBE_S, self._idle.get(node)
+            oldest_usable, idle = now() - _IDLE_S, self._idle.get(node)
             if idle and idle[-1][0] > oldest_usable:
                 return idle.pop()[1]
             self._drop_idle(node)
