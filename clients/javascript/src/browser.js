@@ -52,6 +52,6 @@ export class Client extends BaseClient {
    */
   constructor(endpoints, options = {}) {
     checkOptions(options, CLIENT_OPTIONS);
-    super(transport, endpoints, options);
+    super(transport, endpoints, options, () => options.token);
   }
 }

@@ -9,7 +9,7 @@
 import { durationText, visibleAscii } from "./arguments.js";
 import { isBytes, isData, percentEncode, toBytes, toText } from "./bytes.js";
 import { Chores } from "./chores.js";
-import { HoldfastError, UnavailableError, errorFrom } from "./errors.js";
+import { HoldfastError, UnavailableError, errorFrom, isRefusal } from "./errors.js";
 import { Exchange } from "./exchange.js";
 import { parseJson, stringifyJson } from "./json.js";
 import { Pool } from "./pool.js";
@@ -27,6 +27,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  * @property {Query} [query] Members that are undefined or false are left out.
  * @property {Uint8Array | Record<string, unknown>} [body]
  * @property {string} [idempotencyKey] A key that the application has chosen, or that was used before.
+ * @property {string} [token] The token with which `idempotencyKey` was used before.
  * @property {boolean} [isKeyBrief] True if `idempotencyKey` will not be used again.
  * @property {boolean} [claims] True if its result may be needed long after it, to give claims back.
  * @property {(state: Unfinished) => void} [onUnfinished] Called before the call fails or is aborted,
@@ -38,7 +39,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  * @property {AbortSignal} [signal]
  * @property {boolean} [streams] If true, the receiver reads a successful response, and closes its exchange.
  */
-/** @typedef {{ idempotencyKey: string | undefined, resume: string | undefined, maybeApplied: boolean }} Unfinished */
+/** @typedef {{ idempotencyKey?: string, token?: string, resume?: string, maybeApplied: boolean }} Unfinished */
 /**
  * @typedef {object} Response
  * @property {string} node
@@ -52,6 +53,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  * @property {Request} request
  * @property {Query} query
  * @property {Record<string, string>} headers
+ * @property {string} [token] The token of the latest attempt.
  * @property {Uint8Array | undefined} body
  * @property {number} waitEnd When the request's `waitMs` is over.
  * @property {number} timeoutMs
@@ -147,10 +149,12 @@ const unanswered = (request, { maybeSent, untrusted }, message) => ({
   outcome: maybeSent && request.kind !== "read" ? "unknown" : "not_applied",
 });
 
+/** @param {Call} call */
+const mayBeDoubled = ({ request, maybeApplied }) => maybeApplied && ["keyed", "once"].includes(request.kind);
+
 export class Caller {
   #transport;
-  /** @type {Record<string, string>} */
-  #headers;
+  #token;
   #closing = new AbortController();
   /** @type {string[]} The idempotency keys that later writes may acknowledge. */
   #done = [];
@@ -161,11 +165,11 @@ export class Caller {
   /**
    * @param {Transport} transport
    * @param {import("./nodes.js").Nodes} nodes
-   * @param {{ token: string | undefined, timeoutMs: number }} settings
+   * @param {{ token: import("./token.js").Token, timeoutMs: number }} settings
    */
   constructor(transport, nodes, { token, timeoutMs }) {
     this.#transport = transport;
-    this.#headers = token ? { Authorization: `Bearer ${visibleAscii("token", token)}` } : {};
+    this.#token = token;
     this.nodes = nodes;
     this.timeoutMs = timeoutMs;
     /** Aborts when the client is closed. */
@@ -174,9 +178,7 @@ export class Caller {
 
   /** Returns an open caller with the same settings. */
   copy() {
-    const caller = new Caller(this.#transport, this.nodes, { token: undefined, timeoutMs: this.timeoutMs });
-    caller.#headers = this.#headers;
-    return caller;
+    return new Caller(this.#transport, this.nodes, { token: this.#token, timeoutMs: this.timeoutMs });
   }
 
   close() {
@@ -211,9 +213,9 @@ export class Caller {
     try {
       return await this.#send(call);
     } catch (error) {
-      const { headers, resume, maybeApplied } = call;
+      const { headers, token, resume, maybeApplied } = call;
       if (maybeApplied || resume)
-        request.onUnfinished?.({ idempotencyKey: headers["Idempotency-Key"], resume, maybeApplied });
+        request.onUnfinished?.({ idempotencyKey: headers["Idempotency-Key"], token, resume, maybeApplied });
       throw error;
     } finally {
       pool?.leave();
@@ -226,6 +228,8 @@ export class Caller {
       call.headers["Idempotency-Done"] = this.#done.splice(0, DONE_PER_REQUEST).join(" ");
     for (;;) {
       this.#throwIfStopped(call);
+      // The cluster stores idempotency keys per token, so with another token it would apply a write again.
+      if (!mayBeDoubled(call)) call.token = call.request.token ?? this.#token.text;
       const node = this.nodes.current;
       const response = await this.#attempt(node, call).catch(error => this.#prepareRetry(node, call, error));
       if (!response) continue;
@@ -252,6 +256,7 @@ export class Caller {
       delete call.headers["Idempotency-Key"];
       return;
     }
+    if (this.#hasNewToken(call, error) && !mayBeDoubled(call) && now() < call.deadline) return;
     const isTransient = error instanceof UnavailableError;
     if (isTransient) this.nodes.failed(node);
     const isUnsafe = call.maybeApplied && call.request.kind === "once";
@@ -270,8 +275,9 @@ export class Caller {
    * @returns {Call}
    */
   #prepare(request) {
-    const headers = { ...this.#headers },
-      { body, timeoutMs = this.timeoutMs } = request;
+    /** @type {Record<string, string>} */
+    const headers = {};
+    const { body, timeoutMs = this.timeoutMs } = request;
     if (body) headers["Content-Type"] = isBytes(body) ? "application/octet-stream" : "application/json";
     if (request.kind === "keyed")
       headers["Idempotency-Key"] = visibleAscii(
@@ -312,6 +318,17 @@ export class Caller {
   }
 
   /**
+   * @param {Call} call
+   * @param {HoldfastError} error
+   */
+  #hasNewToken({ request, token }, error) {
+    // After many wrong tokens from one address, a node answers "overloaded".
+    if (!isRefusal(error) && error.code !== "overloaded") return false;
+    this.#token.reload();
+    return request.token === undefined && this.#token.text !== token;
+  }
+
+  /**
    * True if the cluster cannot store another idempotency key, and the write is safe without one.
    * @param {Call} call
    * @param {HoldfastError} error
@@ -342,7 +359,8 @@ export class Caller {
    * @returns {Promise<Response>}
    */
   async #attempt(node, call) {
-    const { request, headers, body } = call,
+    const { request, token, body } = call,
+      headers = token ? { ...call.headers, Authorization: `Bearer ${token}` } : call.headers,
       sinceSent = stopwatch(),
       waitMs = attemptWaitMs(call);
     const target = request.path + queryText({ ...call.query, ...attemptQuery(call, waitMs) });

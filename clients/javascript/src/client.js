@@ -19,6 +19,7 @@ import { Nodes } from "./nodes.js";
 import { checkOperation, op } from "./op.js";
 import { Item, PastChange, readPage, readReverted, readTxn } from "./results.js";
 import { now } from "./timers.js";
+import { Token } from "./token.js";
 import { Watch } from "./watch.js";
 
 /** @typedef {import("../index.js").Client} Api */
@@ -97,12 +98,14 @@ export class BaseClient {
    * @param {import("./exchange.js").Transport} transport
    * @param {string | readonly string[] | undefined} endpoints
    * @param {import("../index.js").ClientOptions} options
+   * @param {() => string | undefined} readToken
    */
-  constructor(transport, endpoints, { token, timeout = "10s", insecureToken, cacert, cert }) {
+  constructor(transport, endpoints, { timeout = "10s", insecureToken, cacert, cert }, readToken) {
+    const token = new Token(readToken);
     const nodes = new Nodes(
       endpoints ?? "localhost:8001,8002,8003",
       cacert || cert ? "https" : "http",
-      !!token && !insecureToken,
+      !!token.text && !insecureToken,
     );
     this.#caller = new Caller(transport, nodes, { token, timeoutMs: milliseconds(timeout) });
   }
@@ -291,10 +294,10 @@ export class BaseClient {
       options.idempotencyKey === undefined && operations.every(({ type }) => type === "get" || type === "list");
     const claims = operations.some(makesClaim);
     /** @param {import("./caller.js").Unfinished} state */
-    const onUnfinished = ({ idempotencyKey, maybeApplied }) => {
+    const onUnfinished = ({ idempotencyKey, token, maybeApplied }) => {
       // With a key of its own, the application can still fetch the result.
       if (claims && maybeApplied && idempotencyKey && options.idempotencyKey === undefined)
-        this.#caller.chores.add(caller => giveBackClaims(caller, { path, body, idempotencyKey }));
+        this.#caller.chores.add(caller => giveBackClaims(caller, { path, body, idempotencyKey, token }));
     };
     return readTxn(
       await this.#caller.call({

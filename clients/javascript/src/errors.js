@@ -67,6 +67,13 @@ const TRANSIENT_CODES = [
   "unreachable",
 ];
 
+/**
+ * True if another token may succeed.
+ * @param {unknown} error
+ */
+export const isRefusal = error =>
+  error instanceof HoldfastError && ["unauthenticated", "forbidden"].includes(error.code);
+
 /** @type {Record<string, typeof HoldfastError | undefined>} */
 const CLASSES = {
   condition_failed: ConditionFailedError,

@@ -5,7 +5,7 @@
 import { durationText } from "./arguments.js";
 import { percentEncode, readText } from "./bytes.js";
 import { symbols } from "./disposal.js";
-import { HoldfastError, LeaseLostError, LockedError, UnavailableError, ignore } from "./errors.js";
+import { HoldfastError, LeaseLostError, LockedError, UnavailableError, ignore, isRefusal } from "./errors.js";
 import { atDeadline, now, onAbort, sleepUntil } from "./timers.js";
 
 /** @typedef {import("./caller.js").Caller} Caller */
@@ -254,6 +254,8 @@ export async function acquireLock(caller, name, { ttlMs, waitMs, limit, body, si
         };
       } catch (error) {
         if ((signal?.aborted || caller.closed.aborted) && unfinished) withdraw(unfinished);
+        // A request in doubt cannot change to a new token, but a new request can.
+        if (isRefusal(error) && unfinished?.maybeApplied) return undefined;
         hasWaited ||= error instanceof LockedError; // It has lost its place.
         const mayQueueAgain = hasWaited && (error instanceof LockedError || error instanceof UnavailableError);
         if (!mayQueueAgain || now() >= waitEnd) throw error;

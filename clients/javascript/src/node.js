@@ -1,9 +1,10 @@
 // The entry point for Node.js.  It uses node:http instead of `fetch`, which takes no certificates,
 // gives up on a response after five minutes, and hides whether a request that failed was sent.
 import { randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
+import paths from "node:path";
 import { env } from "node:process";
 
 import { checkOptions } from "./arguments.js";
@@ -26,12 +27,15 @@ export { op } from "./op.js";
 const POOL = { keepAlive: true, maxFreeSockets: 2 * POOL_SIZE, timeout: 50_000 };
 
 /**
- * @param {{ ca?: Uint8Array, cert?: Uint8Array, key?: Uint8Array }} tls
+ * @param {() => { ca?: Uint8Array, cert?: Uint8Array, key?: Uint8Array }} readTls Is called for each new connection.
  * @returns {import("./exchange.js").Transport}
  */
-function newTransport(tls) {
+function newTransport(readTls) {
   const plainAgent = new http.Agent(POOL),
-    secureAgent = new https.Agent({ ...POOL, ...tls });
+    secureAgent = new https.Agent({ ...POOL, maxCachedSessions: 0 }); // A resumed session would keep the old certificates.
+  const connect = secureAgent.createConnection.bind(secureAgent);
+  secureAgent.createConnection = (/** @type {object} */ options, /** @type {unknown} */ callback) =>
+    connect({ ...options, ...readTls() }, callback);
   return {
     mayResend: false,
     randomId: randomUUID,
@@ -46,9 +50,9 @@ function newTransport(tls) {
           method,
           path: target,
           headers: { ...headers, ...length },
-          agent: needsNewConnection ? false : pool,
+          ...(needsNewConnection ? { agent: false, ...readTls() } : { agent: pool }),
         };
-        const request = isSecure ? https.request(node, { ...options, ...tls }) : http.request(node, options);
+        const request = (isSecure ? https : http).request(node, options);
         // `destroy` gets no error.  If the response has just ended, Node.js would emit it on a socket that has no listener.
         signal.addEventListener(
           "abort",
@@ -96,12 +100,34 @@ function newTransport(tls) {
 const setting = name => env[`HOLDFAST_${name}`] || undefined;
 
 /**
+ * Reads a file, and returns a function that reads it again.  While the file is being replaced, or is
+ * gone, that function returns the last content.
  * @param {string} option
  * @param {string | undefined} path
+ * @returns {() => Uint8Array | undefined}
  */
-function readIfNamed(option, path) {
+function fileReader(option, path) {
+  if (path === undefined) return () => undefined;
+  let content = readOrThrow(option, path);
+  const absolutePath = paths.resolve(path);
+  return () => {
+    try {
+      if (!statSync(absolutePath).isFile()) return content; // A pipe could block.
+      const latest = readFileSync(absolutePath);
+      return latest.length > 0 ? (content = latest) : content;
+    } catch {
+      return content;
+    }
+  };
+}
+
+/**
+ * @param {string} option
+ * @param {string} path
+ */
+function readOrThrow(option, path) {
   try {
-    return path === undefined ? undefined : readFileSync(path);
+    return readFileSync(path);
   } catch (/** @type {any} */ problem) {
     // The message does not repeat `path`, which may be a private key that was passed by mistake.
     // eslint-disable-next-line preserve-caught-error -- the cause quotes the option, which may be a private key
@@ -117,14 +143,12 @@ export class Client extends BaseClient {
   constructor(endpoints = setting("ENDPOINTS"), options = {}) {
     checkOptions(options, [...CLIENT_OPTIONS, "cacert", "cert", "key"]);
     const { cacert = setting("CACERT"), cert = setting("CERT"), key = setting("KEY") } = options;
-    const token =
-      options.token ?? setting("TOKEN") ?? readIfNamed("HOLDFAST_TOKEN_FILE", setting("TOKEN_FILE"))?.toString();
-    // Without a file of its own, the private key is in the certificate's file.
-    const tls = {
-      ca: readIfNamed("cacert", cacert),
-      cert: readIfNamed("cert", cert),
-      key: readIfNamed("key", cert && (key ?? cert)),
-    };
-    super(newTransport(tls), endpoints, { ...options, cacert, cert, token: token?.trim() });
+    const token = options.token ?? setting("TOKEN");
+    const readToken = token === undefined ? fileReader("HOLDFAST_TOKEN_FILE", setting("TOKEN_FILE")) : () => token;
+    const readCa = fileReader("cacert", cacert),
+      readCert = fileReader("cert", cert),
+      readKey = fileReader("key", cert && (key ?? cert)); // Without a file of its own, the key is in the certificate's.
+    const transport = newTransport(() => ({ ca: readCa(), cert: readCert(), key: readKey() }));
+    super(transport, endpoints, { ...options, cacert, cert }, () => readToken()?.toString().trim());
   }
 }

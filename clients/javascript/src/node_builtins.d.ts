@@ -2,5 +2,6 @@
 declare module "node:fs";
 declare module "node:http";
 declare module "node:https";
+declare module "node:path";
 declare module "node:process";
 declare module "node:crypto";

@@ -6,7 +6,7 @@
 import { durationText, milliseconds } from "./arguments.js";
 import { toText } from "./bytes.js";
 import { symbols } from "./disposal.js";
-import { CompactedError, UnavailableError, errorFrom } from "./errors.js";
+import { CompactedError, UnavailableError, errorFrom, isRefusal } from "./errors.js";
 import { parseJson } from "./json.js";
 import { WatchEvent } from "./results.js";
 import { now, onAbort, settlesBefore, sleepUntil } from "./timers.js";
@@ -148,7 +148,9 @@ export class Watch {
     if (line) {
       const error = errorFrom(line.error);
       // A compaction can overtake the initial keys.  None of them has been delivered, so start again.
-      if (!(error instanceof UnavailableError || (error instanceof CompactedError && this.#isInitial))) throw error;
+      const isOvertaken = error instanceof CompactedError && this.#isInitial;
+      // After a refusal, the next request finds a new token, or is refused too.
+      if (!(error instanceof UnavailableError || isOvertaken || isRefusal(error))) throw error;
     }
     this.#caller.nodes.failed(response.node);
     await sleepUntil(now() + RECONNECT_PAUSE_MS, [this.#closing.signal]);

@@ -22,14 +22,14 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ._chores import Chores
-from ._errors import Error, Unavailable, error_from
-from ._fork import in_tls, this_process
+from ._credentials import Certificates, Token
+from ._errors import REFUSALS, Error, Unavailable, error_from
+from ._fork import this_process
 from ._http import Connection
 from ._io import Io, connect, now
 from ._nodes import Endpoint, Nodes
 from ._pool import Pool
-from ._tls import new_context
-from ._values import Json, duration, to_bytes
+from ._values import Json, duration, to_bytes, visible_ascii
 
 _ATTEMPT_S = 2.0  # doubles whenever an attempt times out
 _PAUSE_MIN_S, _PAUSE_MAX_S = 0.005, 0.5
@@ -49,6 +49,7 @@ class Request:
     body: bytes | Json | None = None
     keyed: bool = False  # needs an Idempotency-Key to be repeated safely
     key: str | None = None  # chosen by the application, or used before
+    token: str | None = None  # the one with which `key` was used before
     brief_key: bool = False  # `key` will not be used again
     claims: bool = False  # its result may be needed long after it, to give claims back
     no_retry: bool = False  # cannot be repeated safely
@@ -59,6 +60,7 @@ class Request:
     timeout: float | None = None
     # `send` keeps these up to date, so that they are known even after a cancellation.
     sent_key: str | None = None  # the Idempotency-Key
+    sent_token: str | None = None
     in_doubt: bool = False  # an attempt may have been applied, and its result is not known
     result: Any = None  # the JSON of its success
 
@@ -88,12 +90,6 @@ class Response(NamedTuple):
     sent: float  # when the attempt that was answered began
 
 
-def _visible(name: str, text: str) -> str:
-    if not text or not all("!" <= character <= "~" for character in text):
-        raise ValueError(f"the {name} must consist of visible ASCII characters")
-    return text
-
-
 def _ask_to_wait(request: Request, wait_end: float, poll: float) -> float:
     """Sets the parameters of the next attempt, and returns how long the node may hold it."""
     if not request.wait:
@@ -120,11 +116,10 @@ def _is_stored(error: Error) -> bool:
 class Caller:
     """Serves one process. Leases, watches and requests keep the caller that they began with."""
 
-    def __init__(self, io: Io, nodes: Nodes, tls: ssl.SSLContext | None, token: str | None, timeout: float) -> None:
+    def __init__(self, io: Io, nodes: Nodes, tls: Certificates, token: Token, timeout: float) -> None:
         self.io, self.nodes, self.timeout = io, nodes, timeout
         self.closed = io.flag()
-        self._tls = tls
-        self._headers = {"Authorization": "Bearer " + _visible("token", token)} if token else {}
+        self._tls, self._token = tls, token
         self._done: collections.deque[str] = collections.deque(maxlen=_DONE_MAX)
         self._process = this_process()
         self._pool, self._urgent_pool = Pool(io), Pool(io)
@@ -133,9 +128,7 @@ class Caller:
 
     def copy(self, io: Io) -> Caller:
         """An open caller with the same settings, and connections of its own."""
-        caller = Caller(io, self.nodes.copy(), self._tls, None, self.timeout)
-        caller._headers = self._headers
-        return caller
+        return Caller(io, self.nodes.copy(), self._tls, self._token, self.timeout)
 
     def for_child(self) -> Caller:
         caller = self.copy(self.io)
@@ -179,13 +172,16 @@ class Caller:
         return await pool.run(lambda: self._send(request, wait_end, timeout), admit_by)
 
     async def _send(self, request: Request, wait_end: float, timeout: float) -> Response:
-        headers = self._headers | (self._key_headers(request) if request.keyed else {})
+        headers = self._key_headers(request) if request.keyed else {}
         request.sent_key = headers.get("Idempotency-Key")
         # A wait without a limit outlasts any outage, so it would hide a wrong address for ever.
         # It begins with a brief poll, which must be answered within the timeout.
         deadline, poll = (now() + timeout, _WAIT_MIN_S) if wait_end == math.inf else (wait_end + timeout, request.poll)
         attempt_s, pause, maybe_applied = _first_attempt_s(request, timeout), _PAUSE_MIN_S, False
         while True:
+            # The cluster stores idempotency keys per token, so with another token it would apply a write again.
+            if not (request.keyed and maybe_applied):
+                request.sent_token = request.token or self._token.text
             node = self.nodes.current
             poll_end = now() + _ask_to_wait(request, wait_end, poll)
             if request.keyed:
@@ -204,6 +200,9 @@ class Caller:
                     del request.query["idempotency_window"]
                     request.keyed, request.no_retry = False, True
                     return await self._send(request, wait_end, timeout)
+                may_be_doubled = maybe_applied and (request.keyed or request.no_retry)
+                if self._has_new_token(request, error) and not may_be_doubled and now() < deadline:
+                    continue
                 transient = isinstance(error, Unavailable)
                 if transient:
                     self.nodes.failed(node)
@@ -226,8 +225,14 @@ class Caller:
             deadline, poll = wait_end + timeout, request.poll
             attempt_s, pause = _first_attempt_s(request, timeout), _PAUSE_MIN_S
 
+    def _has_new_token(self, request: Request, error: Error) -> bool:
+        if error.code not in (*REFUSALS, "overloaded"):  # which follows many wrong tokens from one address
+            return False
+        self._token.reload()
+        return request.token is None and self._token.text != request.sent_token
+
     def _key_headers(self, request: Request) -> dict[str, str]:
-        key = secrets.token_hex(16) if request.key is None else _visible("key", request.key)
+        key = secrets.token_hex(16) if request.key is None else visible_ascii("key", request.key)
         done: list[str] = []
         with contextlib.suppress(IndexError):
             while len(done) < _DONE_PER_REQUEST:
@@ -239,10 +244,7 @@ class Caller:
             self._done.append(headers["Idempotency-Key"])
 
     async def _connect(self, node: Endpoint, deadline: float) -> Connection:
-        if node.scheme == "https" and self._tls is None:
-            with in_tls:
-                self._tls = new_context()
-        tls = self._tls if node.scheme == "https" else None
+        tls = self._tls.context() if node.scheme == "https" else None
         try:
             return Connection(await connect(self.io, node.host, node.port, tls, deadline))
         except OSError as problem:
@@ -261,7 +263,8 @@ class Caller:
         self.check_process()
         if self.closed.is_set():
             raise Error({"code": "closed", "message": "the client is closed"})
-        data = request.encode({"Host": node.authority} | headers)
+        authorization = {"Authorization": f"Bearer {request.sent_token}"} if request.sent_token else {}
+        data = request.encode({"Host": node.authority} | authorization | headers)
         sent = now()
         soon = min(sent + attempt_s, deadline)
         idle = None if request.no_retry else self.nodes.take_idle(node)

@@ -6,6 +6,7 @@ keep such a claim for ever.
 
 from __future__ import annotations
 
+import dataclasses
 from typing import Any
 
 from . import op
@@ -18,21 +19,27 @@ def makes_claim(operation: Json) -> bool:
     return operation.get("type") == "pop" and ("to" in operation or "to_b64" in operation)
 
 
-async def _post(caller: Caller, path: str, body: Json | bytes | None, key: str | None = None) -> Any:
-    return await caller.call(Request("POST", path, {}, body, keyed=True, key=key, brief_key=True))
-
-
 async def _settle(caller: Caller, request: Request) -> Any:
     """The result of a request that was in doubt. None: it was not applied, and never will be."""
+    again = Request(
+        "POST",
+        request.path,
+        {},
+        request.body,
+        keyed=True,
+        key=request.sent_key,
+        token=request.sent_token,
+        brief_key=True,
+    )
     try:
         # An empty transaction uses up the idempotency key, so the request can no longer be applied.
-        await _post(caller, "/txn", {}, request.sent_key)
+        await caller.call(dataclasses.replace(again, path="/txn", query={}, body={}))
         return None
     except Error as error:
         if error.code != "idempotency_key_reused":
             raise
     # The request has been applied, so repeating it only fetches its results.
-    return await _post(caller, request.path, request.body, request.sent_key)
+    return await caller.call(again)
 
 
 async def give_back_claims(caller: Caller, request: Request) -> None:
@@ -40,4 +47,4 @@ async def give_back_claims(caller: Caller, request: Request) -> None:
     for job in read_txn(result).results if result else ():
         if job.claim:
             body = {"if": [op.compare(job.claim, revision=job.claim_revision)], "then": [op.delete(job.claim)]}
-            await _post(caller, "/txn", body)
+            await caller.call(Request("POST", "/txn", {}, body, keyed=True))

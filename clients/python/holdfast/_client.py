@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import os
-import pathlib
 from typing import Any, Callable, Iterable, Sequence
 
 from . import op
 from ._caller import Caller, Request
 from ._claims import give_back_claims, makes_claim
+from ._credentials import Certificates, Token
 from ._errors import Error
-from ._fork import in_tls, this_process
+from ._fork import this_process
 from ._io import AsyncIo, Io, now
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
-from ._tls import new_context
 from ._values import (
     Consistency,
     Data,
@@ -51,14 +50,6 @@ def _setting(name: str) -> str | None:
     return os.environ.get("HOLDFAST_" + name) or None
 
 
-def _check_readable(option: str, path: str) -> None:
-    """The error does not repeat `path`, which may be a private key that was passed by mistake."""
-    try:
-        open(path, "rb").close()
-    except OSError as problem:
-        raise ValueError(f"{option} must be the name of a file that can be read: {problem.strerror}") from None
-
-
 class BaseClient:
     _io: Callable[[], Io]
 
@@ -80,23 +71,12 @@ class BaseClient:
         timeout: seconds for a call, with all its pages and retries.
         insecure_token: allows a token over plain HTTP to other machines.
         """
-        token = _setting("TOKEN") if token is None else token
-        if token is None and (path := _setting("TOKEN_FILE")):
-            token = pathlib.Path(path).read_text("ascii")
-        token = token and token.strip()
-        cacert, cert = cacert or _setting("CACERT"), cert or _setting("CERT")
-        key = key or _setting("KEY")
-        for name, file in ("cacert", cacert), ("cert", cert), ("key", key):
-            if file and (cert or name != "key"):
-                _check_readable(name, file)
-        with in_tls:
-            tls = new_context(cacert) if cacert or cert else None
-            if tls and cert:
-                tls.load_cert_chain(cert, key)
+        secret = Token(_setting("TOKEN") if token is None else token, _setting("TOKEN_FILE"))
+        tls = Certificates(cacert or _setting("CACERT"), cert or _setting("CERT"), key or _setting("KEY"))
         if endpoints is None:
             endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
-        nodes = Nodes(endpoints, "https" if tls else "http", bool(token) and not insecure_token)
-        self._callers = {this_process(): Caller(self._io(), nodes, tls, token, seconds(timeout))}
+        nodes = Nodes(endpoints, "https" if tls.are_given else "http", bool(secret.text) and not insecure_token)
+        self._callers = {this_process(): Caller(self._io(), nodes, tls, secret, seconds(timeout))}
 
     @property
     def _caller(self) -> Caller:

@@ -2,6 +2,8 @@
 
 from ._values import Json
 
+REFUSALS = "unauthenticated", "forbidden"  # the codes after which another token may succeed
+
 
 class Error(Exception):
     """A request failed.

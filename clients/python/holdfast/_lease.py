@@ -11,7 +11,7 @@ import math
 from typing import TypeVar
 
 from ._caller import POLL_S, Caller, Request, Response
-from ._errors import Error, LeaseLost, Locked, Unavailable
+from ._errors import REFUSALS, Error, LeaseLost, Locked, Unavailable
 from ._io import now
 from ._values import Data, Duration, duration, member, read_key, seconds
 
@@ -108,9 +108,9 @@ class AsyncLease:
         """Undoes in the background whatever `acquire` has achieved."""
         if self.id:
             self._ended.set()
-        request = self._request
-        if request is None or self._caller.inherited:
+        if self._request is None or self._caller.inherited:
             return
+        request = self._request
         if request.result:
             self._caller.chores.add(lambda caller: self._revoke(caller, request.result["lease"]))
         elif request.sent_key and (request.in_doubt or "resume" in request.query):
@@ -176,6 +176,10 @@ class AsyncLock(AsyncLease):
             except (Locked, Unavailable) as error:
                 self._has_waited |= isinstance(error, Locked)  # and has lost its place
                 if now() >= begun + self._wait or not self._has_waited:
+                    raise
+            except Error as error:
+                # A request in doubt cannot change to a new token, but a new request can.
+                if error.code not in REFUSALS or not self._request.in_doubt:
                     raise
             else:
                 self.key, self.token = read_key(response.json), response.json["token"]

@@ -301,3 +301,9 @@ def _read_result(json: Json, revision: int) -> Result:
 def read_txn(json: Json) -> TxnResult:
     results = [_read_result(result, json["revision"]) for result in json["results"]]
     return TxnResult(json.get("succeeded", True), json["revision"], results)
+
+
+def visible_ascii(name: str, text: str) -> str:
+    if not text or not all("!" <= character <= "~" for character in text):
+        raise ValueError(f"the {name} must consist of visible ASCII characters")
+    return text

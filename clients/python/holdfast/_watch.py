@@ -6,7 +6,7 @@ import json
 import math
 
 from ._caller import Caller, Request, Response
-from ._errors import Compacted, Unavailable, error_from
+from ._errors import REFUSALS, Compacted, Error, Unavailable, error_from
 from ._io import now
 from ._values import Change, Duration, Event, Json, duration, read_event, seconds
 
@@ -94,7 +94,9 @@ class AsyncWatch:
             pass
         except BaseException as problem:
             self._disconnect()  # a cancelled read may have lost bytes
-            if not (isinstance(problem, Compacted) and self._initial):
+            # The next request finds a new token, or is refused too.
+            is_refusal = isinstance(problem, Error) and problem.code in REFUSALS
+            if not is_refusal and not (isinstance(problem, Compacted) and self._initial):
                 raise
         self._disconnect()
         if not self._closed:
