@@ -261,10 +261,12 @@ int run_writer_begin_run(struct run_writer *writer, const struct entry_block *st
 /* ---- Entries, and steps of the clock */
 
 /* The log records only steps back past its last entry.  But the head also covers the idle time
- * since, into which nodes that boot with slow clocks may return. */
+ * since, into which nodes that boot with slow clocks may return.  The first entry of their term, a
+ * no-op, shows that.  Any other entry with an early stamp has merely been slow to commit. */
 static bool follows_step(const struct segment *head, const struct record *entry)
 {
-    return record_is_step(entry) || saturating_sub(head->end_ms, entry->time_ms) > CLOCK_STEP_MS;
+    bool is_early = saturating_sub(head->end_ms, entry->time_ms) > CLOCK_STEP_MS;
+    return record_is_step(entry) || (entry->kind == RAFT_NOOP && is_early);
 }
 
 static int begin_after_step(struct run_writer *writer, const struct record *step)
@@ -301,7 +303,7 @@ static int append_part(struct run_writer *writer, struct entry_block *rest, uint
         head->last_entry_ms = entry.time_ms;
         head->end_ms = max_u64(head->end_ms, entry.time_ms);
         head->elapsed_ms += entry.elapsed_ms;
-    } while (entry_block_next(&ahead, &entry) && !record_is_step(&entry));
+    } while (entry_block_next(&ahead, &entry) && !follows_step(head, &entry));
     rest->begin.fingerprint = entry_fingerprint(last_record);
     part.n -= rest->n;
     part.records.size -= rest->records.size;

@@ -10,6 +10,7 @@
 #include <cli/backup/backup_follow.h>
 #include <storage/datadir/directory_remove.h>
 #include <wire/checksum.h>
+#include <wire/command/command.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -81,7 +82,7 @@ static struct blob *block_of(const struct record *entries, size_t n, uint64_t ti
         struct record entry = entries[i];
         entry.index = block.begin.index + 1 + i;
         entry.term = 1;
-        entry.kind = RAFT_NOOP;
+        entry.kind = entry.payload.size > 0 ? RAFT_DATA : RAFT_NOOP;
         struct blob *record = record_encode(&entry);
         entry_block_put(records + block.records.size, blob_slice(record));
         block.records.size += ENTRY_SIZE_BYTES + record->size;
@@ -288,6 +289,20 @@ TEST(idle_time_that_was_saved_is_never_taken_back)
         ck_assert_uint_eq(choice.targets[0].high, 11);
         remove_folder();
     }
+}
+
+TEST(a_slow_commit_is_no_step)
+{
+    create_folder();
+    save();
+    append(NULL, 0, 9000);
+    struct blob *command = command_encode_time();
+    append(&(struct record){ .time_ms = 4000, .payload = blob_slice(command) }, 1, 9100);
+    blob_unref(command);
+    ck_assert_int_eq(run_writer_commit(&writer), 0);
+    ck_assert_uint_eq(writer.head.steps_ms, 0);
+    ck_assert_int_eq(choose(WHEN_TIME, 6000, 0).verdict, CHOICE_FOUND);
+    remove_folder();
 }
 
 TEST(a_step_that_is_fetched_again_after_a_crash_counts_once)
