@@ -544,6 +544,10 @@ class ContinuousBackup(unittest.TestCase):
         files = set(self.folder.rglob("*"))
         for nodes in [node, copy], [copy, node]:  # A supervisor starts it again.
             self.assertEqual(self.enterContext(Follower(self.folder, nodes, "--keep=1s")).wait_end(), 1)
+        node.kill()
+        with Follower(self.folder, [node, copy], "--keep=1s") as restarted:
+            restarted.prints(f"holdfast: it is unclear which cluster to save, .* {node.url}; .*")
+        self.cluster.start().wait_ready()
         self.assertEqual(set(self.folder.rglob("*")), files)
         for flags in [], [f"--at={in_copy}"]:
             self.assertRegex(self.refusal(2, *flags), "two clusters.*--run=2 .*--run=1 ")

@@ -43,17 +43,29 @@ static struct sighting ask_status(struct holdfast *db, const char *url, uint32_t
     return out;
 }
 
-bool backup_endpoints_find_cluster(struct holdfast *db, struct log_place cluster,
-                                   uint32_t timeout_ms, char out[HOLDFAST_URL_MAX])
+static bool find(struct holdfast *db, struct log_place cluster, bool is_member, uint32_t timeout_ms,
+                 char out[HOLDFAST_URL_MAX])
 {
     char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
     const size_t n = holdfast_nodes(db, urls, HOLDFAST_ENDPOINTS_MAX);
-    bool is_found = false;
-    for (size_t i = 0; i < n && !is_found; i++) {
+    for (size_t i = 0; i < n; i++) {
         memcpy(out, urls[i], HOLDFAST_URL_MAX);
-        is_found = log_place_same_cluster(ask_status(db, out, timeout_ms).cluster, cluster);
+        if (log_place_same_cluster(ask_status(db, out, timeout_ms).cluster, cluster) == is_member)
+            return true;
     }
-    return is_found;
+    return false;
+}
+
+bool backup_endpoints_find_cluster(struct holdfast *db, struct log_place cluster,
+                                   uint32_t timeout_ms, char out[HOLDFAST_URL_MAX])
+{
+    return find(db, cluster, true, timeout_ms, out);
+}
+
+bool backup_endpoints_find_other(struct holdfast *db, struct log_place cluster, uint32_t timeout_ms,
+                                 char out[HOLDFAST_URL_MAX])
+{
+    return find(db, cluster, false, timeout_ms, out);
 }
 
 static size_t count_runs(const struct backup_listing *listing, struct log_place cluster)

@@ -17,6 +17,9 @@ enum { STATUS_SHORT_TIMEOUT_MS = 500, STATUS_LONG_TIMEOUT_MS = 5000 };
 /* Looks for a node of `cluster`, with or without a leader.  A fenced node does not count. */
 bool backup_endpoints_find_cluster(struct holdfast *db, struct log_place cluster,
                                    uint32_t timeout_ms, char out[HOLDFAST_URL_MAX]);
+/* Looks for an endpoint at which no such node answers. */
+bool backup_endpoints_find_other(struct holdfast *db, struct log_place cluster, uint32_t timeout_ms,
+                                 char out[HOLDFAST_URL_MAX]);
 /* Looks for a *rival* of `followed`: another cluster that has a leader, and a run in `folder`. */
 bool backup_endpoints_find_rival(struct holdfast *db, const char *folder, struct log_place followed,
                                  uint32_t timeout_ms, char out[HOLDFAST_URL_MAX]);

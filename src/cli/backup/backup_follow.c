@@ -389,6 +389,23 @@ static int on_entries_dropped(struct backup_loop *loop, const struct entry_block
     return code == 0 ? add_checkpoint(loop) : code;
 }
 
+/* A supervisor restarts a backup that has ended its run on a rival.  The real cluster may be down
+ * by then, so no run begins until one cluster answers at all endpoints. */
+static bool may_begin_run(struct backup_loop *loop, struct log_place cluster, bool explains)
+{
+    char other[HOLDFAST_URL_MAX];
+    if (exit_on_rival(loop, cluster, loop->fetcher.node, STATUS_LONG_TIMEOUT_MS))
+        return false;
+    if (!loop->writer.head.ends_run ||
+        !backup_endpoints_find_other(loop->session->db, cluster, STATUS_LONG_TIMEOUT_MS, other))
+        return true;
+    if (explains)
+        say("it is unclear which cluster to save, because the one at %s does not answer at %s; "
+            "waiting for it; remove wrong addresses from --endpoints, and start the backup again",
+            loop->fetcher.node, other);
+    return false;
+}
+
 static bool is_waiting(enum fetch_outcome outcome)
 {
     return outcome == FETCH_FAILED || outcome == FETCH_STRAY;
@@ -428,9 +445,7 @@ static int on_fetched(struct backup_loop *loop, const struct fetched *fetched, u
         return continue_search(loop, fetch_ms);
     if (fetched->outcome == FETCH_DROPPED)
         return on_entries_dropped(loop, &fetched->block);
-    /* A supervisor restarts a backup that has exited on a rival.  That must not begin a run. */
-    if (!has_run(loop) &&
-        exit_on_rival(loop, fetched->block.end, loop->fetcher.node, STATUS_LONG_TIMEOUT_MS))
+    if (!has_run(loop) && !may_begin_run(loop, fetched->block.end, has_changed))
         return 0;
     return begin_run_and_download(loop, &fetched->block,
                                   has_run(loop) ? "the cluster was restored, recovered or replaced"
