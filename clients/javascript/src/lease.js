@@ -218,12 +218,13 @@ export async function acquireLock(caller, name, { ttlMs, waitMs, limit, body, si
   };
 
   // A copy of the request that does not wait leaves the queue, or gets the lock, which is then released.
-  const withdraw = (/** @type {import("./caller.js").Unfinished} */ { idempotencyKey, resume }) =>
+  const withdraw = (/** @type {import("./caller.js").Unfinished} */ { idempotencyKey, token, resume }) =>
     caller.chores.add(async other => {
       const { lease } = await other.call({
         ...request,
         query: { ...request.query, resume },
         idempotencyKey,
+        token,
         isKeyBrief: true,
       });
       await revoke(other, lease, ttlMs);

@@ -200,6 +200,7 @@ class AsyncLock(AsyncLease):
             self._body,
             keyed=True,
             key=waiting.sent_key,
+            token=waiting.sent_token,
             brief_key=True,
         )
         await self._revoke(caller, (await caller.call(request))["lease"])
