@@ -1,6 +1,7 @@
 /* visits.c - asks the endpoints and the members for their status, and checks who has answered. */
 #include <tools/visits.h>
 
+#include <base/address.h>
 #include <base/clock.h>
 #include <base/encoding/json_tree.h>
 
@@ -44,9 +45,14 @@ bool visit_is_trusted(const struct visit *visit, const struct holdfast_result *i
     return visit->is_endpoint;
 }
 
+static const char *address_of(const char *url)
+{
+    return strstr(url, "://") + strlen("://");
+}
+
 const char *visit_address(const struct visit *visit)
 {
-    return strstr(visit->url, "://") + strlen("://");
+    return address_of(visit->url);
 }
 
 const struct visit *visits_at(const struct visits *visits, const char *address)
@@ -108,11 +114,23 @@ void visits_add_endpoints(struct visits *visits)
         add(visits, urls[i], true);
 }
 
+bool visit_is_allowed(const char *source_url, const char *http_addr)
+{
+    return http_addr[0] != '\0' && (address_is_loopback(address_of(source_url), false) ||
+                                    !address_is_loopback(http_addr, false));
+}
+
+void visit_url(const char *source_url, const char *http_addr, char url[HOLDFAST_URL_MAX])
+{
+    int scheme_size = (int)(address_of(source_url) - source_url);
+    snprintf(url, HOLDFAST_URL_MAX, "%.*s%s", scheme_size, source_url, http_addr);
+}
+
 const struct visit *visits_add_address(struct visits *visits, const struct holdfast_result *info,
                                        const char *http_addr)
 {
     char url[HOLDFAST_URL_MAX];
-    snprintf(url, sizeof url, "%.*s://%s", (int)strcspn(info->node, ":"), info->node, http_addr);
+    visit_url(info->node, http_addr, url);
     return http_addr[0] != '\0' ? add(visits, url, false) : NULL;
 }
 
@@ -120,7 +138,8 @@ void visits_add_members(struct visits *visits, const struct holdfast_result *inf
 {
     for (size_t i = 0; i < info->n_members; i++) {
         const struct holdfast_member *member = &info->members[i];
-        if (visits_at(visits, member->http_addr) != NULL)
+        if (visits_at(visits, member->http_addr) != NULL ||
+            !visit_is_allowed(info->node, member->http_addr))
             continue;
         const struct visit *visit = visits_add_address(visits, info, member->http_addr);
         if (visit != NULL && !visit_is_trusted(visit, info) &&

@@ -32,12 +32,18 @@ struct visits {
 void visits_init(struct visits *visits, struct holdfast *db, const struct holdfast_call *call);
 void visits_fini(struct visits *visits);
 void visits_add_endpoints(struct visits *visits);
-/* Visits the advertised addresses that have no visit yet.  A visit that finds no member is dropped
+/* Visits the allowed addresses that have no visit yet.  A visit that finds no member is dropped
  * if the expected member has answered at another address. */
 void visits_add_members(struct visits *visits, const struct holdfast_result *info);
 /* Visits one advertised address.  Returns NULL if `http_addr` is empty, or `visits` is full. */
 const struct visit *visits_add_address(struct visits *visits, const struct holdfast_result *info,
                                        const char *http_addr);
+
+/* Returns false if an address that the node at `source_url` has listed is empty, or is a loopback
+ * address of another machine.  The token must not go to whatever has that port here. */
+bool visit_is_allowed(const char *source_url, const char *http_addr);
+/* Gives `http_addr` the scheme of `source_url`. */
+void visit_url(const char *source_url, const char *http_addr, char url[HOLDFAST_URL_MAX]);
 
 /* Returns the visit of "host:port", or NULL. */
 const struct visit *visits_at(const struct visits *visits, const char *address);

@@ -5,12 +5,12 @@
  * So after any failure, this file asks each endpoint and each member. */
 #include <cli/backup/backup_fetch.h>
 
-#include <base/address.h>
 #include <base/arithmetic.h>
 #include <base/err.h>
 #include <base/slice.h>
 #include <cli/backup/backup_endpoints.h>
 #include <tools/connect.h>
+#include <tools/visits.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -58,17 +58,12 @@ static bool has_data(const struct holdfast_member *member)
     return strcmp(member->role, "witness") != 0;
 }
 
-/* `http_addr` comes from fetcher->node.  If that node is remote, a loopback address means its
- * machine, and the token must not go to a port of ours. */
 static void add_member(struct fetcher *fetcher, const char *http_addr)
 {
-    const char *source = strstr(fetcher->node, "://") + strlen("://");
-    if (http_addr[0] == '\0' || fetcher->n_urls == FETCH_NODES_MAX ||
-        (address_is_loopback(http_addr, false) && !address_is_loopback(source, false)))
-        return;
     char url[HOLDFAST_URL_MAX];
-    snprintf(url, sizeof url, "%.*s%s", (int)(source - fetcher->node), fetcher->node, http_addr);
-    if (position_of(fetcher, url) == fetcher->n_urls)
+    visit_url(fetcher->node, http_addr, url);
+    if (visit_is_allowed(fetcher->node, http_addr) && fetcher->n_urls < FETCH_NODES_MAX &&
+        position_of(fetcher, url) == fetcher->n_urls)
         memcpy(fetcher->urls[fetcher->n_urls++], url, sizeof url);
 }
 
