@@ -221,8 +221,8 @@ enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
  * `endpoints` lists some or all of the nodes, separated by commas or spaces, as in
  * "http://db1:8001,http://db2:8001".  An entry has no path and no user name.  Its scheme defaults
  * to that of the previous entry, and a bare port uses the previous host: "localhost:8001,8002,8003"
- * names three nodes.  A host without a port means port 8001.  The first entry defaults to
- * localhost, and to http (https if `cacert` or `cert` is set).
+ * names three nodes.  A host without a port uses the previous port.  The first entry defaults to
+ * localhost and 8001, and to http (https if `cacert` or `cert` is set).
  *
  * On failure, returns HOLDFAST_BAD_ARGUMENT or HOLDFAST_NO_MEMORY, sets *out to NULL, and writes
  * the reason to `message` unless that is NULL. */

@@ -98,7 +98,7 @@ class ReadmeCluster(Cluster):
         try:
             for line in self.commands.splitlines():
                 self.start_node(line)
-            self.wait_announced()  # commands learn the other nodes from any one
+            self.wait_announced()  # commands visit the addresses that the members announce
         except BaseException:
             self.print_logs()
             self.close()

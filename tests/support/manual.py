@@ -103,7 +103,7 @@ class PracticeCluster(ManualCluster):
         try:
             servers, check = blocks(INDEX, "Start a practice cluster")
             self.run_block(servers, "")
-            self.wait_announced()  # commands learn the other nodes from any one
+            self.wait_announced()  # commands visit the addresses that the members announce
             self.run_block(check, "")
         except BaseException:
             self.print_logs()
