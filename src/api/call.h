@@ -64,7 +64,7 @@ struct route {
     uint64_t parameters; /* The query parameters that the route accepts, as PARAM_ bits. */
     void (*handle)(struct call *call);
     enum route_needs needs;
-    bool reads_body; /* If false, a REST request is refused unless its body is empty or {}. */
+    bool reads_body; /* If false, a REST request is refused unless json_is_empty(its body). */
 };
 
 struct audit_line;

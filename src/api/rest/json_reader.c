@@ -171,11 +171,17 @@ bool json_read_text(const struct cJSON *element, const char *where, struct slice
     return true;
 }
 
-bool json_require_empty(struct slice body, struct problem *problem)
+bool json_is_empty(struct slice body)
 {
     struct json_scan s = json_scan_of(body);
-    if (json_scan_at_end(&s) ||
-        (json_scan_char(&s, '{') && json_scan_char(&s, '}') && json_scan_at_end(&s)))
+    /* axios sends null when it is given no data. */
+    return json_scan_at_end(&s) || slice_equal(body, slice_text("null")) ||
+           (json_scan_char(&s, '{') && json_scan_char(&s, '}') && json_scan_at_end(&s));
+}
+
+bool json_require_empty(struct slice body, struct problem *problem)
+{
+    if (json_is_empty(body))
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,
                        "omit the body; holdfast-api(7) lists the parameters of each route",

@@ -78,7 +78,9 @@ bool json_read_text(const struct cJSON *element, const char *where, struct slice
 bool json_read_value(struct slice body, bool is_optional, struct cJSON **tree, struct slice *value,
                      struct problem *problem);
 
-/* Returns false unless the body is empty or {}. */
+/* Returns true if the body is empty, {} or null. */
+bool json_is_empty(struct slice body);
+/* The same, for a request that takes no body. */
 bool json_require_empty(struct slice body, struct problem *problem);
 
 /* Returns true if the body begins with '{', apart from white space. */

@@ -346,7 +346,7 @@ void lock_take(struct call *call)
     if (lock == NULL)
         return;
     uint64_t ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
-    if ((body.size > 0 && !json_read_value(body, true, &tree, &value, &problem)) ||
+    if ((!json_is_empty(body) && !json_read_value(body, true, &tree, &value, &problem)) ||
         !kv_request_fits(call, "the value has", value.size, &problem)) {
         call_fail(call, &problem);
     } else if (parameters->poll_ms >= ttl_ms) {

@@ -60,6 +60,18 @@ TEST(an_empty_key_is_refused)
                       "not_applied", "unknown parameter \"key\"", "known parameters");
 }
 
+TEST(a_route_without_a_body_accepts_only_what_libraries_send_for_none)
+{
+    static const char *const empty[] = { "", " ", "{}", "{ }\n", "null" };
+    static const char *const others[] = { "{\"dry_run\":true}", "dry_run=1", "[]", "{}{}" };
+    for (size_t i = 0; i < sizeof empty / sizeof *empty; i++)
+        ck_assert_int_eq(rest_request(&rest, "GET", "/kv", NULL, slice_text(empty[i]))->status,
+                         200);
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        expect_bad(rest_request(&rest, "DELETE", "/kv?prefix=", NULL, slice_text(others[i])),
+                   "takes no body");
+}
+
 TEST(a_key_of_8193_bytes_is_refused)
 {
     char target[8300] = "/kv/";

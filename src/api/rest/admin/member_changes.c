@@ -180,7 +180,7 @@ static bool read_body(struct call *call, const struct json_member_spec *specs, s
                       struct cJSON **tree, struct json_value *values, struct problem *problem)
 {
     struct slice body = http_request_body(call->http);
-    *tree = json_parse(body.size > 0 ? body : slice_text("{}"), problem);
+    *tree = json_parse(json_is_empty(body) ? slice_text("{}") : body, problem);
     /* A joining node may run a later release that sends additional JSON fields, so ignore unknown
      * fields. */
     if (*tree != NULL && call->from_node)
