@@ -555,6 +555,19 @@ class ContinuousBackup(unittest.TestCase):
         self.follow()
         self.assertEqual(set(saved(self.folder)), {b"real"})
 
+    def test_the_backup_exits_when_a_copy_of_the_data_directory_serves_too(self):
+        node = self.start(1)
+        self.follow().stop()
+        self.assertEqual(node.stop(), 0)
+        other = Cluster(1, f"--raft-addr={node.raft_addr}", environment=STABLE_LEADER)
+        (twin,) = other.nodes
+        other.extra += (f"--raft-listen={twin.raft_addr}",)
+        shutil.copytree(node.data, f"{other.directory}/data/{node.name}")
+        self.enterContext(other).wait_ready()
+        self.cluster.start().wait_ready()
+        self.assertEqual(self.enterContext(Follower(self.folder, [twin, node])).wait_end(), 1)
+        self.assertIn("two clusters", self.refusal(2))
+
     def test_a_fenced_node_does_not_keep_the_backup_from_the_recovered_cluster(self):
         self.start(2)
         follower, (survivor, old) = self.follow(), self.cluster.nodes

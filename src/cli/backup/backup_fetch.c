@@ -125,6 +125,34 @@ static struct fetched ask(const struct fetcher *fetcher, const char *node,
     return end;
 }
 
+static bool is_log_of(const struct fetched *fetched, enum fetch_outcome outcome,
+                      struct log_place cluster)
+{
+    return fetched->outcome == outcome && log_place_same_cluster(fetched->block.end, cluster);
+}
+
+/* Both requests are linearizable, so within one cluster the second finds the end of the first. */
+bool backup_fetch_find_twin(const struct fetcher *fetcher, const char *node,
+                            struct log_place cluster, uint32_t timeout_ms,
+                            char out[HOLDFAST_URL_MAX])
+{
+    struct fetcher timed = *fetcher;
+    timed.timeout_ms = timeout_ms;
+    bool is_found = false;
+    for (size_t i = 0; i < fetcher->n_endpoints && !is_found; i++) {
+        if (strcmp(fetcher->urls[i], node) == 0)
+            continue;
+        memcpy(out, fetcher->urls[i], HOLDFAST_URL_MAX);
+        struct fetched theirs = request(&timed, out, NULL, false), ours = { 0 };
+        if (is_log_of(&theirs, FETCH_OK, cluster))
+            ours = ask(&timed, node, &theirs.block.end, false);
+        is_found = is_log_of(&ours, FETCH_OTHER_LOG, cluster);
+        holdfast_result_free(theirs.result);
+        holdfast_result_free(ours.result);
+    }
+    return is_found;
+}
+
 /* Of two failures, a refusal says more than a node that is down. */
 static bool is_better(const struct fetched *next, const struct fetched *best)
 {

@@ -53,6 +53,11 @@ void backup_fetch_init(struct fetcher *fetcher, struct holdfast *db, bool only_e
  * `is_stored` reports to the cluster that the state at *place can be restored, so that the cluster
  * can measure how far the backup lags. */
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored);
+/* Looks for an endpoint that has the ids of `cluster`, but serves another log than `node`, as a
+ * copy of the data directories does.  If it returns true, `out` has the endpoint's URL. */
+bool backup_fetch_find_twin(const struct fetcher *fetcher, const char *node,
+                            struct log_place cluster, uint32_t timeout_ms,
+                            char out[HOLDFAST_URL_MAX]);
 /* Makes the next fetch begin with another node. */
 void backup_fetch_change_node(struct fetcher *fetcher);
 

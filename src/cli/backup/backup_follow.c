@@ -292,13 +292,19 @@ static int poll_job(struct backup_loop *loop)
 
 /* ---- Entries and runs */
 
-/* `followed` has just answered at `node`.  If it has a rival, only a person can tell which of the
- * two is the real cluster. */
+/* `followed` has just answered at `node`.  If it has a rival or a twin, only a person can tell
+ * which of the two is the real cluster. */
 static bool exit_on_rival(struct backup_loop *loop, struct log_place followed, const char *node,
                           uint32_t timeout_ms)
 {
     char rival[HOLDFAST_URL_MAX];
-    if (!backup_endpoints_find_rival(loop->session->db, loop->folder, followed, timeout_ms, rival))
+    /* A hung endpoint delays the search for a twin.  A busy cluster could meanwhile drop the
+     * entries that a new run needs, and so make each run fail before its first checkpoint. */
+    const bool has_time = !has_run(loop) || loop->base.state != BASE_NONE;
+    const bool is_found =
+        backup_endpoints_find_rival(loop->session->db, loop->folder, followed, timeout_ms, rival) ||
+        (has_time && backup_fetch_find_twin(&loop->fetcher, node, followed, timeout_ms, rival));
+    if (!is_found)
         return false;
     loop->status = command_fail(COMMAND_FAILED,
                                 "the cluster at %s has a run in %s, but another one answers at "
