@@ -398,9 +398,9 @@ TEST(status_lists_the_members_and_no_former_ones)
 
 /* ---- what answers at a member's advertised address */
 
-#define NODE(id, cluster, timeline, version) \
-    "{\"id\":\"" id "\",\"cluster_id\":\"" cluster "\",\"timeline\":" timeline \
-    ",\"state\":\"follower\",\"revision\":1,\"count\":0,\"name\":\"n-" version \
+#define NODE(id, cluster, timeline, version)                                                       \
+    "{\"id\":\"" id "\",\"cluster_id\":\"" cluster "\",\"timeline\":" timeline                     \
+    ",\"state\":\"follower\",\"revision\":1,\"count\":0,\"name\":\"n-" version                     \
     "\",\"version\":\"" version "\"}"
 
 static const struct {
@@ -419,7 +419,8 @@ static struct fake *advertise(const char *own, const char *other)
     char info[256];
     struct fake *far = fake_start();
     snprintf(info, sizeof info,
-             "{\"cluster_id\":\"c1\",\"timeline\":\"71\",\"members\":[{\"id\":\"a2\","
+             "{\"cluster_id\":\"c1\",\"timeline\":\"71\",\"from_leader\":true,"
+             "\"members\":[{\"id\":\"a2\",\"health\":\"ok\","
              "\"name\":\"node2\",\"role\":\"voter\",\"http_addr\":\"%s\"}]}",
              fake_url(far) + strlen("http://"));
     fake_set_info(fake, info);
@@ -454,10 +455,9 @@ LOOP_TEST(commands_trust_only_a_member_at_an_advertised_address, 0, COUNT(advert
     fake_free(far);
 }
 
-TEST(the_doctor_does_not_take_a_node_of_another_timeline_for_a_member)
+LOOP_TEST(the_doctor_does_not_take_another_node_for_a_member_that_is_alive, 2, 5)
 {
-    struct fake *far =
-        advertise(NODE("a1", "c1", "\"71\"", "near"), NODE("a2", "c1", "\"73\"", "far"));
+    struct fake *far = advertise(NODE("a1", "c1", "\"71\"", "near"), advertised[_i].status);
     run("doctor");
     ck_assert_msg(strstr(out, "does not answer at") != NULL, "%s", out);
     ck_assert_msg(strstr(out, "n-far") == NULL, "%s", out);

@@ -310,6 +310,15 @@ static void read_failure(const struct holdfast_result *result, struct observed_n
     cJSON_Delete(json);
 }
 
+/* Returns true if the leader hears from the member that advertises `address`. */
+static bool is_member_alive(const struct observed_cluster *cluster, const char *address)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        if (strcasecmp(cluster->members[i].http_addr, address) == 0)
+            return cluster->from_leader && cluster->members[i].health != HEALTH_DOWN;
+    return false;
+}
+
 static void add_node(const struct visit *visit, const struct holdfast_result *info,
                      struct observed_cluster *out)
 {
@@ -320,8 +329,12 @@ static void add_node(const struct visit *visit, const struct holdfast_result *in
     else if (!doctor_read_status(result->json, visit->asked_ms, visit->answered_ms, &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
     node.is_unrelated = !visit->is_endpoint && visit_has_other_timeline(visit, info);
-    /* The diagnosis tells clusters apart by their ids, so it would take this node for a member. */
-    if (node.is_unrelated && strcmp(node.cluster, out->id) == 0)
+    /* The diagnosis tells clusters apart by their ids, and would take a node of another cluster for
+     * a member that has lost its data. */
+    bool has_our_id = node.is_unrelated && strcmp(node.cluster, out->id) == 0;
+    bool is_in_the_way = node.responds && !visit_is_trusted(visit, info) &&
+                         is_member_alive(out, visit_address(visit));
+    if (has_our_id || is_in_the_way)
         node = (struct observed_node){ .why = VISIT_STRANGER };
     if (node.responds)
         read_survivors(result->json, &node, out);
