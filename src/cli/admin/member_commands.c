@@ -226,9 +226,25 @@ static int remove_present(struct session *session, int n, char **names)
     return status;
 }
 
+/* A removed node stops serving, and may be the only endpoint.  So it must be the last. */
+static void move_endpoint_last(struct session *session, int n, char **names)
+{
+    struct holdfast_result *result = holdfast_status(session->db, &session->call);
+    for (int i = 0; result->error == HOLDFAST_OK && i + 1 < n; i++) {
+        char *name = names[i];
+        if (strcmp(name, result->status->name) == 0 || strcmp(name, result->status->id) == 0) {
+            names[i] = names[i + 1];
+            names[i + 1] = name;
+        }
+    }
+    holdfast_result_free(result);
+}
+
 /* Removes the members one after the other, and stops at the first that cannot be removed. */
 static int remove_members(struct session *session, int n, char **names)
 {
+    if (n > 1 && holdfast_nodes(session->db, NULL, 0) == 1)
+        move_endpoint_last(session, n, names);
     if (session->flags.if_present)
         return remove_present(session, n, names);
     int status = COMMAND_OK;

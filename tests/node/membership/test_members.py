@@ -347,6 +347,16 @@ class Members(unittest.TestCase):
             renamed.launch([PROGRAM, "server", "--id=renamed", *flags, *advice.quoted(warning)[0].split()])
             wait_names("clone", "clone", "renamed")
 
+    def test_the_only_endpoint_is_removed_last(self):
+        with Cluster(3) as cluster:
+            cluster.wait_ready()
+            cluster.wait_announced()
+            first, second, _ = cluster.nodes
+            words = "member", "remove", first.name, second.name, f"--endpoints={first.http_addr}", "--timeout=60s"
+            run = subprocess.run([PROGRAM, *words], capture_output=True, text=True)
+            self.assertTrue(run.stdout.startswith(f"{second.name} was removed"), run)
+            self.assertEqual([first.process.wait(HANG_S), second.process.wait(HANG_S)], [0, 0])
+
     def test_member_add_returns_the_new_id(self):
         with one_node() as cluster:
             cluster.wait_ready()
