@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import unittest
 
 from support.cluster import HANG_S, PROGRAM, PYTHON_CLIENT, TOP, Cluster, holdfast, main, wait_for
@@ -88,6 +89,10 @@ class Rotation(unittest.TestCase):
                 replace_token("new")
                 db.request("DELETE", "/auth/tokens/old")
             expect_all_to_go_on("token")
+            db.request("DELETE", "/auth/tokens/new")
+            time.sleep(1.5)  # A lock is renewed every second, so each program is refused.
+            replace_token("late")
+            expect_all_to_go_on("gap")
             node.kill()
             replace_authority("second")
             node.start()

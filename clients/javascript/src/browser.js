@@ -1,6 +1,7 @@
 // The entry point for browsers, and for any other runtime that has `fetch` but is not Node.js.
 import { checkOptions } from "./arguments.js";
 import { BaseClient, CLIENT_OPTIONS } from "./client.js";
+import { Token } from "./token.js";
 
 export {
   CompactedError,
@@ -52,6 +53,6 @@ export class Client extends BaseClient {
    */
   constructor(endpoints, options = {}) {
     checkOptions(options, CLIENT_OPTIONS);
-    super(transport, endpoints, options, () => options.token);
+    super(transport, endpoints, options, new Token(() => options.token, false));
   }
 }

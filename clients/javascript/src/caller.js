@@ -54,6 +54,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  * @property {Query} query
  * @property {Record<string, string>} headers
  * @property {string} [token] The token of the latest attempt.
+ * @property {number} [refusals] How often the token was refused.
  * @property {Uint8Array | undefined} body
  * @property {number} waitEnd When the request's `waitMs` is over.
  * @property {number} timeoutMs
@@ -71,6 +72,8 @@ const WAIT_MIN_MS = 100,
   WAIT_MAX_MS = 600_000;
 const POLL_MS = 5000;
 const STILL_WAITING = 202;
+const REFUSALS_MAX = 5,
+  REFUSAL_PAUSE_MS = 1000;
 const FIRST_ATTEMPT_MS = 2000;
 // A short timeout is divided so that it is enough to try three nodes.
 const ATTEMPTS_MIN = 3;
@@ -257,6 +260,10 @@ export class Caller {
       return;
     }
     if (this.#hasNewToken(call, error) && !mayBeDoubled(call) && now() < call.deadline) return;
+    if (this.#awaitsToken(call, error) && !mayBeDoubled(call) && now() + REFUSAL_PAUSE_MS < call.deadline) {
+      call.refusals = (call.refusals ?? 0) + 1;
+      return void (await sleepUntil(now() + REFUSAL_PAUSE_MS, [call.request.signal, this.closed]));
+    }
     const isTransient = error instanceof UnavailableError;
     if (isTransient) this.nodes.failed(node);
     const isUnsafe = call.maybeApplied && call.request.kind === "once";
@@ -315,6 +322,16 @@ export class Caller {
         message: "the client is closed",
         outcome: maybeApplied ? "unknown" : "not_applied",
       });
+  }
+
+  /**
+   * A refusal would end a lease or a watch for good, although the next token may be a moment away.
+   * @param {Call} call
+   * @param {HoldfastError} error
+   */
+  #awaitsToken({ request, refusals = 0 }, error) {
+    const isLasting = request.isUrgent || request.streams;
+    return error.code === "unauthenticated" && this.#token.hasFile && isLasting && refusals < REFUSALS_MAX;
   }
 
   /**

@@ -19,7 +19,6 @@ import { Nodes } from "./nodes.js";
 import { checkOperation, op } from "./op.js";
 import { Item, PastChange, readPage, readReverted, readTxn } from "./results.js";
 import { now } from "./timers.js";
-import { Token } from "./token.js";
 import { Watch } from "./watch.js";
 
 /** @typedef {import("../index.js").Client} Api */
@@ -98,10 +97,9 @@ export class BaseClient {
    * @param {import("./exchange.js").Transport} transport
    * @param {string | readonly string[] | undefined} endpoints
    * @param {import("../index.js").ClientOptions} options
-   * @param {() => string | undefined} readToken
+   * @param {import("./token.js").Token} token
    */
-  constructor(transport, endpoints, { timeout = "10s", insecureToken, cacert, cert }, readToken) {
-    const token = new Token(readToken);
+  constructor(transport, endpoints, { timeout = "10s", insecureToken, cacert, cert }, token) {
     const nodes = new Nodes(
       endpoints ?? "localhost:8001,8002,8003",
       cacert || cert ? "https" : "http",

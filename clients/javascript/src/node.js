@@ -10,6 +10,7 @@ import { env } from "node:process";
 import { checkOptions } from "./arguments.js";
 import { BaseClient, CLIENT_OPTIONS } from "./client.js";
 import { POOL_SIZE } from "./pool.js";
+import { Token } from "./token.js";
 
 export {
   CompactedError,
@@ -149,6 +150,11 @@ export class Client extends BaseClient {
       readCert = fileReader("cert", cert),
       readKey = fileReader("key", cert && (key ?? cert)); // Without a file of its own, the key is in the certificate's.
     const transport = newTransport(() => ({ ca: readCa(), cert: readCert(), key: readKey() }));
-    super(transport, endpoints, { ...options, cacert, cert }, () => readToken()?.toString().trim());
+    super(
+      transport,
+      endpoints,
+      { ...options, cacert, cert },
+      new Token(() => readToken()?.toString().trim(), token === undefined),
+    );
   }
 }

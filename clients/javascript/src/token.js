@@ -4,10 +4,14 @@ import { visibleAscii } from "./arguments.js";
 export class Token {
   #read;
 
-  /** @param {() => string | undefined} read Returns the current token, if the client has one. */
-  constructor(read) {
+  /**
+   * @param {() => string | undefined} read Returns the current token, if the client has one.
+   * @param {boolean} hasFile
+   */
+  constructor(read, hasFile) {
     const text = read();
     this.#read = read;
+    this.hasFile = hasFile && !!text;
     this.text = text ? visibleAscii("token", text) : undefined;
   }
 

@@ -37,6 +37,7 @@ _DONE_PER_REQUEST, _DONE_MAX = 16, 4096
 _WAIT_MIN_S, _WAIT_MAX_S = 0.1, 600.0  # what a node accepts in ?wait= and ?poll=
 POLL_S = 5.0
 _STILL_WAITING = 202
+_REFUSALS_MAX, _REFUSAL_PAUSE_S = 5, 1.0
 _WINDOW_SLACK_S = 300  # keys are kept briefly at first: a short process never acknowledges them
 _WINDOW_FULL_S = 7 * 24 * 3600  # the node's own window limits it
 
@@ -178,6 +179,7 @@ class Caller:
         # It begins with a brief poll, which must be answered within the timeout.
         deadline, poll = (now() + timeout, _WAIT_MIN_S) if wait_end == math.inf else (wait_end + timeout, request.poll)
         attempt_s, pause, maybe_applied = _first_attempt_s(request, timeout), _PAUSE_MIN_S, False
+        refusals = 0
         while True:
             # The cluster stores idempotency keys per token, so with another token it would apply a write again.
             if not (request.keyed and maybe_applied):
@@ -203,6 +205,11 @@ class Caller:
                 may_be_doubled = maybe_applied and (request.keyed or request.no_retry)
                 if self._has_new_token(request, error) and not may_be_doubled and now() < deadline:
                     continue
+                if self._awaits_token(request, error) and not may_be_doubled and refusals < _REFUSALS_MAX:
+                    refusals += 1
+                    if now() + _REFUSAL_PAUSE_S < deadline:
+                        await self.closed.wait_until(now() + _REFUSAL_PAUSE_S)
+                        continue
                 transient = isinstance(error, Unavailable)
                 if transient:
                     self.nodes.failed(node)
@@ -230,6 +237,10 @@ class Caller:
             return False
         self._token.reload()
         return request.token is None and self._token.text != request.sent_token
+
+    def _awaits_token(self, request: Request, error: Error) -> bool:
+        """A refusal would end a lease or a watch for good, although the next token may be a moment away."""
+        return error.code == "unauthenticated" and self._token.has_file and (request.urgent or request.streams)
 
     def _key_headers(self, request: Request) -> dict[str, str]:
         key = secrets.token_hex(16) if request.key is None else visible_ascii("key", request.key)

@@ -33,6 +33,7 @@ class Token:
     def __init__(self, text: str | None, path: str | None) -> None:
         self._path = os.path.abspath(path) if path and text is None else None
         text = _read_token(self._path) if self._path else (text or "").strip()
+        self.has_file = self._path is not None
         self.text = text and visible_ascii("token", text)
 
     def reload(self) -> None:
