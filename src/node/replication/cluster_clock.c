@@ -364,16 +364,23 @@ static bool note_entry(void *arg, raft_index index, struct slice bytes)
     return true;
 }
 
+/* Returns the first entry that is not applied, or else the last one, for its stamp. */
+static raft_index first_of_interest(const struct node *node)
+{
+    raft_index next = max_u64(statemachine_applied(node->sm) + 1, raft_first_index(node->raft));
+    return min_u64(next, raft_last_index(node->raft));
+}
+
 void cluster_clock_on_new_state(struct node *node)
 {
     struct cluster_clock *clock = node->cluster_clock;
     uint64_t state_ms =
         max_u64(statemachine_applied_moment(node->sm).time_ms, statemachine_token_clock(node->sm));
-    raft_index first = max_u64(statemachine_applied(node->sm), raft_first_index(node->raft));
+    raft_index last = raft_last_index(node->raft);
     clock->last_stamp_ms = min_u64(state_ms, TIME_MAX_MS);
     clock->n_logged = 0;
-    if (!node_is_witness(node) && first <= raft_last_index(node->raft))
-        log_writer_read(node, first, note_entry, node);
+    if (!node_is_witness(node) && last >= raft_first_index(node->raft))
+        log_writer_read(node, first_of_interest(node), note_entry, node);
     forget_wall_clocks(node);
     cluster_clock_check(node);
 }
