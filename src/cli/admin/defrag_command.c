@@ -198,8 +198,10 @@ static void add_member(struct run *run, const struct holdfast_result *info,
     const struct visit *advertised = visits_at(visits, member->http_addr);
     if (found != NULL)
         add_target(run, info, found);
-    else if (advertised == NULL) /* A new member announces its address only when it has joined. */
+    else if (member->http_addr[0] == '\0') /* A member announces it only when it has joined. */
         skip(run, member->raft_addr, "it has not joined the cluster yet");
+    else if (advertised == NULL)
+        skip(run, member->raft_addr, "it advertises a loopback address; run this on its machine");
     else if (advertised->status->error == HOLDFAST_OK)
         skip(run, advertised->url, VISIT_STRANGER);
     else
