@@ -1,8 +1,7 @@
 /* test_hostile_frames.c - a member runs a broken or hostile build: whatever it sends, no other node
  * crashes, and each can restart.
  *
- * HOLDFAST_HOSTILE_SEEDS: how many floods of each kind (20); HOLDFAST_HOSTILE_FROM: the first
- * seed. */
+ * HOLDFAST_HOSTILE_SEEDS: how many floods of each kind (20); HOLDFAST_SEED: the first seed. */
 #include "tests/node/cluster.h"
 #include "tests/node/hostile_peer.h"
 #include "tests/statemachine/unknown_entries.h"
@@ -406,9 +405,7 @@ static void flood(uint64_t seed, bool lies)
 
 static void floods(bool lies)
 {
-    const char *seeds = getenv("HOLDFAST_HOSTILE_SEEDS"), *from = getenv("HOLDFAST_HOSTILE_FROM");
-    uint64_t first = from != NULL ? strtoull(from, NULL, 10) : 1;
-    uint64_t n = seeds != NULL ? strtoull(seeds, NULL, 10) : 20;
+    uint64_t first = test_first_seed(), n = test_setting("HOLDFAST_HOSTILE_SEEDS", 20);
     for (uint64_t seed = first; seed < first + n; seed++) {
         fprintf(stderr, "seed %llu%s\n", (unsigned long long)seed, lies ? ", lies" : "");
         flood(seed, lies);

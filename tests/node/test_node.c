@@ -51,7 +51,7 @@ static void must_get(struct cluster *cluster, uint32_t node, const char *key, co
     ck_assert_str_eq(op.value, value);
 }
 
-TEST_SETTINGS(.before_all = test_log_errors_only, .length_variable = "NODE_SEEDS");
+TEST_SETTINGS(.before_all = test_log_errors_only, .length_variable = "HOLDFAST_NODE_SEEDS");
 
 TEST(any_node_takes_writes_and_reads)
 {
@@ -713,9 +713,7 @@ static void one_seed(uint64_t seed)
 
 TEST(acknowledged_writes_survive_random_faults)
 {
-    const char *seeds = getenv("NODE_SEEDS"), *from = getenv("NODE_SEED_FROM");
-    uint64_t first = from != NULL ? strtoull(from, NULL, 10) : 1;
-    uint64_t count = seeds != NULL ? strtoull(seeds, NULL, 10) : 60;
+    uint64_t first = test_first_seed(), count = test_setting("HOLDFAST_NODE_SEEDS", 60);
     for (uint64_t seed = first; seed < first + count; seed++)
         one_seed(seed);
 }

@@ -205,14 +205,12 @@ static void begin_trial(uint64_t seed)
 
 static int first_seed(void)
 {
-    const char *seed = getenv("HOLDFAST_SEED");
-    return seed != NULL ? (int)(strtoul(seed, NULL, 10) % (1 << 30)) : 1;
+    return (int)(test_first_seed() % (1 << 30));
 }
 
 static int n_trials(void)
 {
-    const char *trials = getenv("HOLDFAST_TRIALS");
-    return trials != NULL ? atoi(trials) : 32;
+    return (int)test_setting("HOLDFAST_TRIALS", 32);
 }
 
 LOOP_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites, first_seed(),

@@ -56,6 +56,17 @@ void test_register_settings(int line, struct test_settings (*get)(void))
     insert((struct item){ .line = line, .get_settings = get });
 }
 
+uint64_t test_setting(const char *variable, uint64_t otherwise)
+{
+    const char *text = getenv(variable);
+    return text != NULL ? strtoull(text, NULL, 10) : otherwise;
+}
+
+uint64_t test_first_seed(void)
+{
+    return test_setting("HOLDFAST_SEED", 1);
+}
+
 void test_keep_files_in_ram(void)
 {
     struct statvfs shm;

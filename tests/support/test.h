@@ -19,6 +19,7 @@
 #define TESTS_SUPPORT_TEST_H
 
 #include <check.h>
+#include <stdint.h>
 
 /* The limit for one step, such as a request or a flush.  A step takes a hundredth of it, so it says
  * that something hangs, and never that the machine is slow.  main.c limits each whole case. */
@@ -60,6 +61,12 @@ struct test_settings {
         test_register_case(__LINE__, #name, add_##name);                                           \
     }                                                                                              \
     static void name(__attribute__((unused)) int _i)
+
+/* The number in an environment variable, or `otherwise` if that is not set. */
+uint64_t test_setting(const char *variable, uint64_t otherwise);
+
+/* The first seed of a test that makes random choices: HOLDFAST_SEED, or 1. */
+uint64_t test_first_seed(void);
 
 /* ---- Common values of before_all */
 

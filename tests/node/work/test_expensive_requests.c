@@ -448,8 +448,7 @@ TEST(one_level_of_ten_folders_costs_about_ten_gets)
 {
     enum { FOLDERS = 10, BATCH = 1000 };
     static char keys[BATCH][24];
-    const char *text = getenv("HOLDFAST_TREE_KEYS");
-    uint32_t n = text != NULL ? (uint32_t)atoi(text) : 20 * BATCH;
+    uint32_t n = (uint32_t)test_setting("HOLDFAST_TREE_KEYS", 20 * BATCH);
     start();
     for (uint32_t i = 0; i < n; i++) {
         sprintf(keys[i % BATCH], "%u/%u%07u", i / (n / FOLDERS), i % 2, i);

@@ -12,7 +12,7 @@
  * Other programs can only make a measurement slower, by evicting caches.  So a draw that exceeds a
  * limit is measured again, and fails only if its best attempt exceeds the limit too.
  *
- *     HOLDFAST_WORK_SEED=N     the first seed; the default is 1
+ *     HOLDFAST_SEED=N          the first seed; the default is 1
  *     HOLDFAST_WORK_DRAWS=N    how many seeds to try for each kind and dataset
  *     HOLDFAST_WORK_KIND=TEXT  only the kinds whose name contains this; prints each measurement
  *     HOLDFAST_WORK_DATA=NAME  only the dataset of this name */
@@ -64,12 +64,6 @@ struct tally {
     double worst_iteration_ns; /* for each unit */
     double put_delay;
 };
-
-static uint64_t number_from_environment(const char *name, uint64_t otherwise)
-{
-    const char *text = getenv(name);
-    return text != NULL ? strtoull(text, NULL, 10) : otherwise;
-}
 
 /* ---- one burst */
 
@@ -312,8 +306,8 @@ TEST_SETTINGS(.before_all = prepare_process, .length_variable = "HOLDFAST_WORK_D
 LOOP_TEST(units_of_work_predict_the_time_of_each_kind_of_request, 0, N_DATASET_SHAPES)
 {
     const char *only = getenv("HOLDFAST_WORK_KIND");
-    uint64_t first_seed = number_from_environment("HOLDFAST_WORK_SEED", 1);
-    uint64_t draws = number_from_environment("HOLDFAST_WORK_DRAWS", 1);
+    uint64_t first_seed = test_first_seed();
+    uint64_t draws = test_setting("HOLDFAST_WORK_DRAWS", 1);
     const char *only_dataset = getenv("HOLDFAST_WORK_DATA");
     if (only_dataset != NULL && strcmp(only_dataset, DATASET_SHAPES[_i].name) != 0)
         return;

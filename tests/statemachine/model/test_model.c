@@ -184,7 +184,7 @@ static void check_counters(struct world *world, struct replica *replica)
     const struct entry *entry = &world->log[applied];
     uint64_t leases = 0, ttls_ms = 0;
     snprintf(check_context, sizeof check_context,
-             "HOLDFAST_MODEL_SEED=%" PRIu64 ", replica %d, after entry %" PRIu64, world->seed,
+             "HOLDFAST_SEED=%" PRIu64 ", replica %d, after entry %" PRIu64, world->seed,
              (int)(replica - world->replicas), applied);
     EXPECT(readable == applied || (readable == applied + 1 && replica->in_entry));
     EXPECT(statemachine_durable_index(sm) <= applied);
@@ -707,17 +707,10 @@ static void run(uint64_t seed, enum kind kind, bool tiny_budgets)
     world_free(world);
 }
 
-static uint64_t number_from(const char *variable, uint64_t otherwise)
-{
-    const char *text = getenv(variable);
-    return text != NULL ? strtoull(text, NULL, 10) : otherwise;
-}
-
 /* `share`: it runs one of that many seeds. */
 static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
 {
-    uint64_t first = number_from("HOLDFAST_MODEL_SEED", 1);
-    uint64_t n = number_from("HOLDFAST_MODEL_SEEDS", getenv("HOLDFAST_MODEL_SEED") ? 1 : 24);
+    uint64_t first = test_first_seed(), n = test_setting("HOLDFAST_MODEL_SEEDS", 24);
     memset(&seen, 0, sizeof seen);
     for (uint64_t i = 0; i * share < n; i++)
         run(first + i, kind, tiny_budgets);
